@@ -188,7 +188,12 @@ impl ChainReader {
 
     /// The ends of all branches, the highest first.
     pub fn tips(&self) -> Vec<ChainTip> {
-        self.shared.tree().tips()
+        self.tips_from(0)
+    }
+
+    /// The same without the branches that end below height `lowest`, which cost nothing then.
+    pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
+        self.shared.tree().tips(lowest)
     }
 
     /// Hashes of the active chain from the tip down, dense at first, then in doubling steps, ending with the first block: with

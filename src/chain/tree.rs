@@ -10,7 +10,7 @@ mod marks;
 mod tips;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use crate::primitives::{BlockHash, Work};
 use crate::storage::{BodyState, HeaderRecord};
@@ -22,7 +22,8 @@ type Rank = (Work, Reverse<u64>, BlockHash);
 
 struct Entry {
     record: HeaderRecord,
-    children: Vec<BlockHash>,
+    /// Without room for more: nearly every block has one, and entries stay for ever.
+    children: Box<[BlockHash]>,
     /// An ancestor is invalid.
     bad_ancestor: bool,
     /// The place of its body among those that came since the tree was made.
@@ -34,6 +35,13 @@ struct Entry {
 }
 
 impl Entry {
+    fn add_child(&mut self, hash: BlockHash) {
+        let mut children = std::mem::take(&mut self.children).into_vec();
+        children.reserve_exact(1);
+        children.push(hash);
+        self.children = children.into();
+    }
+
     fn is_bad(&self) -> bool {
         self.bad_ancestor || self.record.state == BodyState::Invalid
     }
@@ -54,8 +62,8 @@ pub(super) struct BlockTree {
     candidates: BTreeSet<Rank>,
     /// The ends of all valid chains of headers: valid entries without a valid child.
     header_tips: BTreeSet<(Work, BlockHash)>,
-    /// Entries without a child.
-    leaves: HashSet<BlockHash>,
+    /// Entries without a child, the highest first.
+    leaves: BTreeSet<(Reverse<u32>, BlockHash)>,
     next_received: u64,
     next_arrival: u64,
     /// How often the active chain has changed.
@@ -74,7 +82,7 @@ impl BlockTree {
             best_headers: vec![genesis],
             candidates: BTreeSet::new(),
             header_tips: BTreeSet::new(),
-            leaves: HashSet::new(),
+            leaves: BTreeSet::new(),
             next_received: 0,
             // What was there before comes first.
             next_arrival: 1,
@@ -97,11 +105,8 @@ impl BlockTree {
         let parent = record.header.prev_block;
         let (mut bad_ancestor, mut transactions) = (false, 0);
         if let Some(entry) = self.entries.get_mut(&parent) {
-            // Nearly every block has one child; a list that grows by itself begins with room for four.
-            if entry.children.is_empty() {
-                entry.children.reserve_exact(1);
-            }
-            entry.children.push(hash);
+            entry.add_child(hash);
+            self.leaves.remove(&(Reverse(entry.record.height), parent));
             (bad_ancestor, transactions) = (entry.is_bad(), entry.transactions);
             // A bad block is marked at once; a kill may come before the body below it, which led to it, is written.
             record.received = record.received.filter(|_| entry.record.received.is_some());
@@ -111,7 +116,7 @@ impl BlockTree {
         }
         let entry = Entry {
             record,
-            children: Vec::new(),
+            children: Box::default(),
             bad_ancestor,
             arrival: 0,
             median_time: self.median_time_of(&record),
@@ -125,8 +130,7 @@ impl BlockTree {
             }
         }
         self.entries.insert(hash, Box::new(entry));
-        self.leaves.remove(&parent);
-        self.leaves.insert(hash);
+        self.leaves.insert((Reverse(record.height), hash));
         self.consider(&hash);
     }
 

@@ -7,7 +7,7 @@
 //! A block can hold a chain of thousands of payments, and the work for each grows with the number of those it depends on. So of a
 //! longer chain the first part comes back at once; the rest waits outside, and each block that confirms some lets in as many more.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 
 use super::admission::ChainView;
@@ -220,7 +220,10 @@ impl Pool {
         returned.retain(|(_, tx)| !tx.is_coinbase());
         // They came before everything that waits.
         self.arrivals.start -= i64::try_from(returned.len()).expect("20 MB hold fewer");
-        let own: HashSet<Txid> = self.own_confirmed.iter().copied().collect();
+        // Few come back, of up to a hundred thousand that are remembered: those are compared, and not hashed.
+        let ids: BTreeSet<&Txid> = returned.iter().map(|(txid, _)| txid).collect();
+        let own = self.own_confirmed.iter().filter(|txid| ids.contains(txid));
+        let own: HashSet<Txid> = own.copied().collect();
         let returned = (self.arrivals.start..).zip(returned);
         let returned = returned.map(|(number, (txid, tx))| Comeback {
             tx: Arc::new(tx.clone()),

@@ -79,7 +79,9 @@ macro_rules! hash_type {
                 if $reversed {
                     bytes.reverse();
                 }
-                f.write_str(&hex::encode(bytes))
+                let mut digits = [0; 2 * $len];
+                hex::encode_to_slice(bytes, &mut digits).expect("a byte has two digits");
+                f.write_str(str::from_utf8(&digits).expect("digits are ASCII"))
             }
         }
 

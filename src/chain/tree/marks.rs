@@ -105,12 +105,14 @@ impl BlockTree {
     }
 
     /// Finds the candidates with at least the work of an active block's parent: those with less than the tip's were pruned. Costs
-    /// the number of branches, and of their blocks with so much work.
+    /// the number of blocks with so much work, however many branches lie below.
     fn find_rivals_below(&mut self, hash: &BlockHash) {
         let parent = self.get(hash).map(|record| record.header.prev_block);
         let parent = parent.and_then(|parent| self.get(&parent));
         let least = parent.map(|record| record.chainwork);
-        let mut open: Vec<BlockHash> = self.leaves.iter().copied().collect();
+        let ends = self.header_tips.iter().rev();
+        let ends = ends.take_while(|(work, _)| Some(*work) >= least);
+        let mut open: Vec<BlockHash> = ends.map(|(_, hash)| *hash).collect();
         let mut seen = HashSet::new();
         while let Some(hash) = open.pop() {
             let record = self.get(&hash).copied();

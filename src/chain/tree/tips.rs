@@ -35,10 +35,17 @@ pub struct ChainTip {
 }
 
 impl BlockTree {
-    /// The ends of all branches. Costs the length of the branches, but for the best headers', and not that of the chain.
-    pub fn tips(&self) -> Vec<ChainTip> {
+    /// The active tip and the ends of other branches from height `lowest` on, the highest first. Costs the length of these
+    /// branches, but for the best headers', and not that of the chain.
+    pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
         let (active_tip, _) = self.tip();
-        let others = self.leaves.iter().filter(|leaf| **leaf != active_tip);
+        let high = self
+            .leaves
+            .iter()
+            .take_while(|(height, _)| height.0 >= lowest);
+        let others = high
+            .map(|(_, leaf)| leaf)
+            .filter(|leaf| **leaf != active_tip);
         let mut tips: Vec<ChainTip> = std::iter::once(&active_tip)
             .chain(others)
             .filter_map(|hash| {

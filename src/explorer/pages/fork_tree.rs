@@ -67,9 +67,9 @@ impl ForkTree {
             }
         }
         let branches = reader
-            .tips()
+            .tips_from(low)
             .into_iter()
-            .filter(|tip| tip.status != TipStatus::Active && tip.height >= low);
+            .filter(|tip| tip.status != TipStatus::Active);
         for branch in branches.take(MAX_BRANCHES) {
             tree.add_branch(
                 reader,

@@ -180,16 +180,12 @@ fn getdeploymentinfo(call: &Call<'_>) -> Answer {
 
 fn getchaintips(call: &Call<'_>) -> Answer {
     let tips = call.context.reader().tips();
-    let shown = tips.into_iter().map(|tip| {
-        json!({
-            "height": tip.height,
-            "hash": tip.hash,
-            "branchlen": tip.branch_len,
-            "status": status_name(tip.status),
-        })
-    });
     // A chain that has seen many forks has thousands.
-    let shown = with_commas(shown.map(|tip| tip.to_string()));
+    let shown = with_commas(tips.into_iter().map(|tip| {
+        let (height, hash, length) = (tip.height, tip.hash, tip.branch_len);
+        let status = status_name(tip.status);
+        format!(r#"{{"height":{height},"hash":"{hash}","branchlen":{length},"status":"{status}"}}"#)
+    }));
     call.answer_with_text(format!("[{shown}]"))
 }
 
