@@ -1,12 +1,14 @@
 //! The wallet's coins of the chain, found by outpoint, by address and by height.
 //!
 //! # Invariants
-//! The indexes hold the same coins: each is changed with the others, here alone.
+//! Each coin is found once in each of the three ways: the indexes are changed together, here alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{RangeFrom, RangeInclusive};
 
-use crate::primitives::{Coin, OutPoint, PubkeyHash, Txid};
+use itertools::Itertools;
+
+use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 
 /// Before and after all others.
 const FIRST: OutPoint = OutPoint {
@@ -21,11 +23,15 @@ const LAST: OutPoint = OutPoint {
 /// See the description of its module.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Coins {
-    by_outpoint: BTreeMap<OutPoint, Coin>,
+    /// By outpoint, those that can pay something.
+    of_value: BTreeMap<OutPoint, Coin>,
+    /// By outpoint, the others: ever more rewards once the subsidy has ended, on regtest after 4,950 blocks.
+    worthless: BTreeMap<OutPoint, Coin>,
     by_address: BTreeSet<(PubkeyHash, OutPoint)>,
-    by_height: BTreeSet<(u32, OutPoint)>,
-    /// Those that were mined, by height: the youngest may not be spent yet.
+    /// By height, those that were mined: the youngest may not be spent yet.
     mined: BTreeSet<(u32, OutPoint)>,
+    /// By height, the others.
+    paid: BTreeSet<(u32, OutPoint)>,
 }
 
 impl Coins {
@@ -33,32 +39,49 @@ impl Coins {
         // One that is here already may be of another height.
         self.remove(&point);
         self.by_address.insert((coin.pubkey_hash, point));
-        self.by_height.insert((coin.height, point));
-        if coin.is_coinbase {
-            self.mined.insert((coin.height, point));
-        }
-        self.by_outpoint.insert(point, coin);
+        self.by_height(&coin).insert((coin.height, point));
+        match coin.value > Amount::ZERO {
+            true => self.of_value.insert(point, coin),
+            false => self.worthless.insert(point, coin),
+        };
     }
 
     pub(super) fn remove(&mut self, point: &OutPoint) -> Option<Coin> {
-        let coin = self.by_outpoint.remove(point)?;
+        let coin = self.of_value.remove(point);
+        let coin = coin.or_else(|| self.worthless.remove(point))?;
         self.by_address.remove(&(coin.pubkey_hash, *point));
-        self.by_height.remove(&(coin.height, *point));
-        self.mined.remove(&(coin.height, *point));
+        self.by_height(&coin).remove(&(coin.height, *point));
         Some(coin)
     }
 
+    const fn by_height(&mut self, coin: &Coin) -> &mut BTreeSet<(u32, OutPoint)> {
+        match coin.is_coinbase {
+            true => &mut self.mined,
+            false => &mut self.paid,
+        }
+    }
+
     pub(super) fn get(&self, point: &OutPoint) -> Option<Coin> {
-        self.by_outpoint.get(point).copied()
+        let found = self.of_value.get(point);
+        found.or_else(|| self.worthless.get(point)).copied()
     }
 
     pub(super) fn contains(&self, point: &OutPoint) -> bool {
-        self.by_outpoint.contains_key(point)
+        self.get(point).is_some()
     }
 
     /// All, in the order of their outpoints.
     pub(super) fn iter(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
-        self.by_outpoint.iter().map(|(point, coin)| (*point, *coin))
+        let all = self
+            .of_value
+            .iter()
+            .merge_by(&self.worthless, |one, other| one.0 < other.0);
+        all.map(|(point, coin)| (*point, *coin))
+    }
+
+    /// The same without those that are worth nothing.
+    pub(super) fn of_value(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.of_value.iter().map(|(point, coin)| (*point, *coin))
     }
 
     /// Those of an address.
@@ -78,7 +101,11 @@ impl Coins {
         // A range from above to below is none, where a set would panic.
         let range =
             (!heights.is_empty()).then_some((*heights.start(), FIRST)..=(*heights.end(), LAST));
-        let places = range.map(|range| self.by_height.range(range));
+        let places = range.map(|range| {
+            self.mined
+                .range(range.clone())
+                .merge(self.paid.range(range))
+        });
         let places = places.into_iter().flatten();
         places.filter_map(|(_, point)| Some((*point, self.get(point)?)))
     }
@@ -96,7 +123,6 @@ impl Coins {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::primitives::Amount;
     use proptest::prelude::*;
 
     fn point(number: u8) -> OutPoint {
@@ -108,7 +134,7 @@ mod tests {
 
     fn coin(number: u8, height: u32) -> Coin {
         Coin {
-            value: Amount::ZERO,
+            value: Amount::from_units(u64::from(number % 5)).expect("small"),
             pubkey_hash: PubkeyHash::from_bytes([number % 3; 20]),
             height,
             is_coinbase: number.is_multiple_of(2),
@@ -140,6 +166,8 @@ mod tests {
             }
             let within = such(&|coin| (low..=high).contains(&coin.height));
             prop_assert_eq!(sorted(coins.at_heights(low..=high).collect()), within);
+            prop_assert!(coins.at_heights(low..=high).is_sorted_by_key(|(_, coin)| coin.height));
+            prop_assert_eq!(coins.of_value().collect::<Vec<_>>(), such(&|coin| coin.value > Amount::ZERO));
             let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
             prop_assert_eq!(sorted(coins.mined_at(low..).collect()), mined);
             prop_assert!(all.iter().all(|(point, coin)| coins.get(point) == Some(*coin) && coins.contains(point)));

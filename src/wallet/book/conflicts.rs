@@ -88,21 +88,20 @@ impl Book {
                 .map(|parent| parent.place);
             match parent {
                 Some(Place::Conflicted { with }) => with,
-                Some(_) | None => self.confirmed_spender(&point),
+                Some(_) | None => self.confirmed_spender(&point)?.place.block(),
             }
         });
         blocks.min_by_key(|(_, height)| *height)
     }
 
-    /// The block that spends an output to the wallet.
-    fn confirmed_spender(&self, point: &OutPoint) -> Option<(BlockHash, u32)> {
-        let spender = self.transactions.get(self.spent.get(point)?)?;
-        spender.place.block()
+    /// The transaction of the chain that spends an output to the wallet.
+    pub(super) fn confirmed_spender(&self, point: &OutPoint) -> Option<&WalletTx> {
+        self.transactions.at(*self.spent.get(point)?)
     }
 
     /// What spends an output to the wallet: in the chain, in the mempool or sent by the wallet.
     pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
-        let confirmed = self.spent.get(point);
+        let confirmed = self.confirmed_spender(point).map(|tx| &tx.txid);
         confirmed.into_iter().chain(self.holders.of(point))
     }
 

@@ -11,17 +11,19 @@
 
 mod coins;
 mod conflicts;
+mod history;
 mod holders;
 mod sums;
 mod transaction;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use crate::primitives::{
     Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
 use coins::Coins;
+use history::History;
 use holders::Holders;
 use transaction::{Position, UNCONFIRMED};
 
@@ -33,11 +35,10 @@ pub use transaction::{Payee, Place, WalletTx};
 pub struct Book {
     maturity: u32,
     tip: (BlockHash, u32),
-    transactions: HashMap<Txid, WalletTx>,
-    history: BTreeMap<Position, Txid>,
+    transactions: History,
     coins: Coins,
     /// Which transaction of the chain spends an output to the wallet.
-    spent: HashMap<OutPoint, Txid>,
+    spent: HashMap<OutPoint, Position>,
     /// Which waiting and sent ones do.
     holders: Holders,
     /// Sum of the coins that nothing holds, in base units.
@@ -55,8 +56,7 @@ impl Book {
         Self {
             maturity,
             tip: (tip, height),
-            transactions: HashMap::new(),
-            history: BTreeMap::new(),
+            transactions: History::default(),
             coins: Coins::default(),
             spent: HashMap::new(),
             holders: Holders::default(),
@@ -105,12 +105,14 @@ impl Book {
     pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
         let count = u32::try_from(block.transactions.len()).unwrap_or(u32::MAX);
         for (index, tx) in (0..count).zip(&block.transactions).rev() {
-            let Some(txid) = self.history.get(&(height, index)).copied() else {
-                continue;
-            };
             let is_here =
                 |tx: &&WalletTx| matches!(&tx.place, Place::Block { hash: at, .. } if at == hash);
-            if let Some(known) = self.transactions.get(&txid).filter(is_here).cloned() {
+            if let Some(known) = self
+                .transactions
+                .at((height, index))
+                .filter(is_here)
+                .cloned()
+            {
                 self.unconfirm(tx, known);
             }
         }
@@ -130,8 +132,7 @@ impl Book {
 
     /// Transactions that are not in the chain, in the order they were seen.
     fn outside_chain(&self) -> impl Iterator<Item = &WalletTx> {
-        let ids = self.history.range((UNCONFIRMED, 0)..);
-        ids.filter_map(|(_, txid)| self.transactions.get(txid))
+        self.transactions.range((UNCONFIRMED, 0)..)
     }
 
     /// Takes in a transaction that waits in the mempool, at a time in seconds since 1970.
@@ -155,7 +156,7 @@ impl Book {
         abandoned: bool,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        if !self.transactions.contains_key(&txid) {
+        if self.transactions.get(&txid).is_none() {
             let place = match (abandoned, self.rival_block(tx)) {
                 (true, _) => Place::Abandoned,
                 (false, with @ Some(_)) => Place::Conflicted { with },
@@ -166,9 +167,8 @@ impl Book {
         if let Some(known) = self.transactions.get_mut(&txid) {
             if !known.is_own {
                 self.last_sent = self.last_sent.saturating_add(1);
-                known.sent_as = self.last_sent;
+                known.make_own(tx, self.last_sent);
             }
-            known.is_own = true;
             known.is_given_up = abandoned;
             known.seen = known.seen.min(time);
         }
@@ -235,8 +235,7 @@ impl Book {
 
     /// A coin of the wallet that the chain has spent: what conflicts with that holds it once the block of its spender is left.
     fn spent_coin(&self, point: &OutPoint) -> Option<Coin> {
-        let spender = self.transactions.get(self.spent.get(point)?)?;
-        let mut debits = spender.debits.iter();
+        let mut debits = self.confirmed_spender(point)?.debits.iter();
         debits
             .find(|(spent, _)| spent == point)
             .map(|(_, coin)| *coin)
@@ -258,7 +257,6 @@ impl Book {
             if known.place.holds_coins() {
                 self.release(known);
             }
-            self.history.remove(&known.position);
         }
         let is_coinbase = tx.is_coinbase();
         let points: Vec<OutPoint> = tx.inputs.iter().map(|i| i.previous_output).collect();
@@ -269,7 +267,7 @@ impl Book {
         for point in points {
             if let Some(coin) = self.coins.remove(&point) {
                 self.free -= coin.value.units();
-                self.spent.insert(point, txid);
+                self.spent.insert(point, position);
                 debits.push((point, coin));
             }
         }
@@ -284,7 +282,7 @@ impl Book {
         if let Some(before) = before {
             known.keep_notes(&before);
         }
-        self.enter(known, position);
+        self.transactions.insert(known, position);
     }
 
     fn unconfirm(&mut self, tx: &Transaction, known: WalletTx) {
@@ -300,7 +298,6 @@ impl Book {
             self.spent.remove(point);
             self.add_coin(*point, *coin);
         }
-        self.history.remove(&known.position);
         self.transactions.remove(&known.txid);
         if known.is_own && !tx.is_coinbase() {
             let place = known.place_outside();
@@ -309,7 +306,7 @@ impl Book {
             if place.holds_coins() {
                 self.reserve(&known);
             }
-            self.enter(known, position);
+            self.transactions.insert(known, position);
         }
     }
 
@@ -344,31 +341,23 @@ impl Book {
             seen: time,
             ..WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits)
         };
-        let position = match &before {
-            Some(before) => {
-                if before.place.holds_coins() {
-                    self.release(before);
-                }
-                known.keep_notes(before);
-                before.position
+        if let Some(before) = &before {
+            if before.place.holds_coins() {
+                self.release(before);
             }
-            None => self.next_position(),
-        };
+            known.keep_notes(before);
+        }
+        let position = self.transactions.position(&txid);
+        let position = position.unwrap_or_else(|| self.next_position());
         if place.holds_coins() {
             self.reserve(&known);
         }
-        self.enter(known, position);
+        self.transactions.insert(known, position);
     }
 
     fn next_position(&mut self) -> Position {
         self.next_seen = self.next_seen.saturating_add(1);
         (UNCONFIRMED, self.next_seen)
-    }
-
-    fn enter(&mut self, known: WalletTx, position: Position) {
-        self.history.insert(position, known.txid);
-        let known = WalletTx { position, ..known };
-        self.transactions.insert(known.txid, known);
     }
 
     fn add_coin(&mut self, point: OutPoint, coin: Coin) {
@@ -429,7 +418,6 @@ impl Book {
         if known.place.holds_coins() {
             self.release(known);
         }
-        self.history.remove(&known.position);
         self.transactions.remove(&known.txid);
     }
 }

@@ -93,7 +93,13 @@ impl Book {
         self.listed_all(self.coins.iter()).chain(self.unconfirmed())
     }
 
-    /// Those of them with so many confirmations, of some addresses alone if these are named. Found by index: takes time by what
+    /// The same without confirmed ones that are worth nothing, which take no time then.
+    pub fn unspent_of_value(&self) -> impl Iterator<Item = ListedCoin> {
+        self.listed_all(self.coins.of_value())
+            .chain(self.unconfirmed())
+    }
+
+    /// The unspent ones with so many confirmations, of some addresses alone if these are named. Found by index: takes time by what
     /// there is at the addresses, or in so many blocks. Confirmed ones come first, by address if these are named; then by
     /// outpoint, or by height where not all are asked for.
     pub fn unspent_with<'b>(
@@ -290,8 +296,7 @@ impl Book {
 
     /// All transactions, the oldest first: those in the chain by their place, then the others in the order they were seen.
     pub fn history(&self) -> impl DoubleEndedIterator<Item = &WalletTx> {
-        let ids = self.history.values();
-        ids.filter_map(|txid| self.transactions.get(txid))
+        self.transactions.range(..)
     }
 
     /// The same as people look for it, the newest first: what waits comes before the chain's, and what is nowhere any more stands
@@ -301,10 +306,7 @@ impl Book {
             .outside_chain()
             .partition(|tx| tx.place == Place::Mempool);
         nowhere.sort_by_key(|tx| tx.seen);
-        let ids = self.history.range(..(UNCONFIRMED, 0)).rev();
-        let mut confirmed = ids
-            .filter_map(|(_, txid)| self.transactions.get(txid))
-            .peekable();
+        let mut confirmed = self.transactions.range(..(UNCONFIRMED, 0)).rev().peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
                 Place::Block { time, .. } => u64::from(time),
@@ -320,8 +322,7 @@ impl Book {
 
     /// Those of them that are not in the chain or in a block above a height.
     pub fn history_above(&self, height: u32) -> impl DoubleEndedIterator<Item = &WalletTx> {
-        let ids = self.history.range((height.saturating_add(1), 0)..);
-        ids.filter_map(|(_, txid)| self.transactions.get(txid))
+        self.transactions.range((height.saturating_add(1), 0)..)
     }
 }
 

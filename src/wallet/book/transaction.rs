@@ -1,6 +1,8 @@
 //! One transaction of the wallet.
 
-use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid};
+use crate::primitives::{
+    Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
+};
 
 /// Where a transaction stands in the order of the history: in the chain by height and place, else after all of those in the
 /// order in which it was seen.
@@ -96,14 +98,13 @@ pub struct WalletTx {
     /// Whether the wallet gave it up. It may be in the chain or the mempool all the same: others have it, too.
     pub(super) is_given_up: bool,
     /// Outputs to the wallet.
-    pub credits: Vec<Payee>,
+    pub credits: Box<[Payee]>,
     /// The coins of the wallet that it spends.
-    pub debits: Vec<(OutPoint, Coin)>,
-    /// Outputs to others, if it spends coins of the wallet.
-    pub payees: Vec<Payee>,
+    pub debits: Box<[(OutPoint, Coin)]>,
+    /// Outputs to others, if it [is outgoing](Self::is_outgoing).
+    pub payees: Box<[Payee]>,
     /// What the miner gets, if all it spends is the wallet's.
     pub fee: Option<Amount>,
-    pub(super) position: Position,
 }
 
 impl WalletTx {
@@ -123,13 +124,9 @@ impl WalletTx {
         credits: Vec<Payee>,
         debits: Vec<(OutPoint, Coin)>,
     ) -> Self {
-        let is_foreign = |payee: &Payee| !credits.iter().any(|credit| credit.vout == payee.vout);
         let payees = match debits.is_empty() {
             true => Vec::new(),
-            false => crate::primitives::coins_of(tx, txid, UNCONFIRMED, false)
-                .map(|(point, coin)| Payee::of(&point, &coin))
-                .filter(is_foreign)
-                .collect(),
+            false => payees(tx, txid, &credits),
         };
         let spent = Amount::checked_sum(debits.iter().map(|(_, coin)| coin.value));
         let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
@@ -153,12 +150,26 @@ impl WalletTx {
             is_own: false,
             sent_as: 0,
             is_given_up: false,
-            credits,
-            debits,
-            payees,
+            // Copies: a list that shrinks where it is leaves a hole beside it, for as long as the wallet is loaded.
+            credits: credits.as_slice().into(),
+            debits: debits.as_slice().into(),
+            payees: payees.as_slice().into(),
             fee,
-            position: (UNCONFIRMED, 0),
         }
+    }
+
+    /// Notes that the wallet sent it. Whom it pays is of interest then, even where a reorganisation took all that it spends.
+    pub(super) fn make_own(&mut self, tx: &Transaction, number: u32) {
+        (self.is_own, self.sent_as) = (true, number);
+        if self.debits.is_empty() {
+            self.payees = payees(tx, self.txid, &self.credits).into();
+        }
+    }
+
+    /// Whether the wallet pays by it, alone or with others.
+    #[must_use]
+    pub fn is_outgoing(&self) -> bool {
+        self.is_own || !self.debits.is_empty()
     }
 
     /// Takes over what does not follow from the transaction itself.
@@ -180,8 +191,19 @@ impl WalletTx {
     /// What the wallet got by it, in base units: less than nothing where it paid. Without the fee.
     #[must_use]
     pub fn balance_change(&self) -> i128 {
-        let credit: u64 = self.credits.iter().map(|credit| credit.value.units()).sum();
+        let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
+        if self.is_own && self.debits.is_empty() {
+            return -i128::from(sum(&self.payees));
+        }
         let debit: u64 = self.debits.iter().map(|(_, coin)| coin.value.units()).sum();
-        i128::from(credit) - i128::from(debit)
+        i128::from(sum(&self.credits)) - i128::from(debit)
     }
+}
+
+/// The outputs of a transaction that are not among its `credits`.
+fn payees(tx: &Transaction, txid: Txid, credits: &[Payee]) -> Vec<Payee> {
+    coins_of(tx, txid, UNCONFIRMED, false)
+        .map(|(point, coin)| Payee::of(&point, &coin))
+        .filter(|payee| !credits.iter().any(|credit| credit.vout == payee.vout))
+        .collect()
 }

@@ -306,6 +306,22 @@ fn w06_a_payment_stays_in_conflict_until_the_first_of_two_blocks_is_left() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
+/// After a start nothing told that the coin had been the wallet's, and the change was listed as money received.
+#[test]
+fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
+    let (mut world, coin) = world_with_a_coin();
+    let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
+    world.send(&payment);
+    world.leave(world.blocks.len());
+    world.settle();
+    for book in [&world.book, &world.rescan()] {
+        let known = book.transaction(&payment.txid()).expect("it was sent");
+        assert!(known.is_outgoing());
+        assert_eq!(known.payees.len(), 1);
+        assert_eq!(known.balance_change(), -i128::from(10 * COIN));
+    }
+}
+
 /// The last block is left for two that hold nothing, while nothing waits.
 fn leave_for_empty_blocks(world: &mut World) {
     world.leave(1);
