@@ -10,8 +10,18 @@ const MAX_NODES: u32 = 100_000;
 /// Finds numbers that add up to at least `least` and at most `most`, as near to `least` as the search gets, and none of which
 /// could be left out. `values` fall; the answer are positions in it, rising.
 pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>> {
-    let mut left: u64 = values.iter().sum();
-    if left < least || least == 0 {
+    // For each position what is left from it on, and where smaller values begin: so a node costs the same among many equals, as
+    // a miner's rewards are.
+    let mut left = vec![0; values.len() + 1];
+    let mut smaller = vec![0; values.len()];
+    for (at, value) in values.iter().enumerate().rev() {
+        left[at] = left[at + 1] + value;
+        smaller[at] = match values.get(at + 1) == Some(value) {
+            true => smaller[at + 1],
+            false => at + 1,
+        };
+    }
+    if left[0] < least || least == 0 {
         return None;
     }
     let mut chosen: Vec<usize> = Vec::new();
@@ -27,9 +37,8 @@ pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>
                 break;
             }
         }
-        if sum < least && sum + left >= least && next < values.len() {
+        if sum < least && sum + left[next] >= least {
             // Take the next one.
-            left -= values[next];
             sum += values[next];
             chosen.push(next);
             next += 1;
@@ -39,16 +48,9 @@ pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>
         let Some(last) = chosen.pop() else {
             break;
         };
-        while next > last + 1 {
-            next -= 1;
-            left += values[next];
-        }
         sum -= values[last];
         // Leaving out the first of equals and taking the second is the same choice again.
-        while next < values.len() && values[next] == values[last] {
-            left -= values[next];
-            next += 1;
-        }
+        next = smaller[last];
     }
     let (sum, chosen) = best?;
     Some(without_idle(values, chosen, sum, least))
