@@ -82,6 +82,9 @@ pub(super) struct Note {
 
 /// How many transactions are left out at most while coins are chosen for one payment.
 const MOST_LEFT_OUT: u32 = 100;
+/// Payments take no more addresses for change than this, which fill half of the largest wallet file. A full one could not be
+/// written, and the wallet never pay again. Tests get there.
+pub(super) const MOST_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
 
 /// The ledger of one address, all at one block unless those come faster than it is read. The mempool is read first: what is
 /// mined in between then counts once, and as mined.
@@ -113,15 +116,12 @@ pub(super) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     }
 }
 
-/// The coins that a payment may use by itself: with so many confirmations, and of one address alone if it is named.
+/// Those of some coins that a payment may use by itself.
 pub(super) fn spendable(
     open: &OpenWallet<'_>,
-    confirmations: RangeInclusive<u32>,
+    found: impl Iterator<Item = ListedCoin>,
     include_unsafe: bool,
-    from: Option<PubkeyHash>,
 ) -> Vec<WalletCoin> {
-    let from = from.map(|hash| HashSet::from([hash]));
-    let found = open.book.unspent_with(confirmations, from.as_ref());
     let coins = found.filter(|coin| {
         !coin.is_immature
             && (coin.is_trusted || include_unsafe)
@@ -190,11 +190,19 @@ pub(super) fn prepare(
     order: Order,
 ) -> Result<PreparedPayment, RpcError> {
     let fixed: BTreeSet<OutPoint> = order.fixed.iter().map(|coin| coin.outpoint).collect();
-    let mut from = match order.add_inputs {
-        true => spendable(open, order.confirmations, order.include_unsafe, order.from),
-        false => Vec::new(),
+    let address = order.from.map(|hash| HashSet::from([hash]));
+    let found = match &address {
+        Some(address) => open.book.unspent_with(0..=u32::MAX, Some(address)),
+        None => Box::new(open.book.unspent_of_value()),
     };
-    from.retain(|coin| !fixed.contains(&coin.outpoint));
+    let found = found.filter(|coin| {
+        order.confirmations.contains(&coin.confirmations) && !fixed.contains(&coin.outpoint)
+    });
+    let from = spendable(
+        open,
+        found.take_while(|_| order.add_inputs),
+        order.include_unsafe,
+    );
     let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
     let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
     let change = order.change.or(order.from);
@@ -231,7 +239,8 @@ pub(super) fn prepare(
 }
 
 /// An address for change: a new one, unless so many in a row were handed out and never paid that whoever restores the wallet from
-/// its phrase does not look beyond them. Payments that were refused or never sent leave such behind.
+/// its phrase does not look beyond them. Payments that were refused or never sent leave such behind. From
+/// [`MOST_CHANGE_ADDRESSES`] on the last one serves again.
 pub(super) fn change_address(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
@@ -245,8 +254,14 @@ pub(super) fn change_address(
         }
         (unpaid, first) = (unpaid + 1, Some(hash));
     }
-    match first.filter(|_| unpaid >= GAP_LIMIT) {
-        Some(first) => Ok(first),
+    let is_full = open.wallet.extent(coin_type).change >= MOST_CHANGE_ADDRESSES;
+    let last = open
+        .wallet
+        .newest_change(coin_type)
+        .next()
+        .filter(|_| is_full);
+    match first.filter(|_| unpaid >= GAP_LIMIT).or(last) {
+        Some(again) => Ok(again),
         None => Ok(open.wallet.new_change_address(coin_type)?),
     }
 }

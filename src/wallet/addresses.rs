@@ -6,9 +6,10 @@ use crate::consensus::ChainSpec;
 use crate::keys::SecretKey;
 use crate::primitives::{PubkeyHash, unix_now};
 
+use super::account::{Account, gap_limit};
 use super::descriptor::{DerivedKey, Descriptor, KeyOrigin};
 use super::error::{PaymentError, WalletError};
-use super::file::{Account, WalletFile};
+use super::file::WalletFile;
 use super::hd::{self, Branch, GAP_LIMIT};
 use super::owned::OwnedAddress;
 use super::payment::{self, Payment, SignedPayment};
@@ -78,14 +79,28 @@ impl Wallet {
     /// out already. Those of imported ranges are the wallet's own as it is.
     #[must_use]
     pub fn ahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
-        let mut accounts = self.file.accounts.iter();
-        let Some(account) = accounts.find(|account| account.coin_type == coin_type) else {
+        self.ahead_from(coin_type, [0, 0])
+    }
+
+    /// Those of them that were not ahead yet when the addresses went as far as this. Each takes some 50 µs.
+    #[must_use]
+    pub fn ahead_since(&self, coin_type: u32, before: &Extent) -> Vec<PubkeyHash> {
+        let ends = [before.external, before.change].map(|next| next.saturating_add(GAP_LIMIT));
+        self.ahead_from(coin_type, ends)
+    }
+
+    /// Those from an index of each branch on.
+    fn ahead_from(&self, coin_type: u32, lowest: [u32; 2]) -> Vec<PubkeyHash> {
+        let Some(account) = self.file.account(coin_type) else {
             return Vec::new();
         };
         let mut ahead = Vec::new();
-        for branch in Branch::ALL {
-            let first = account.next(branch);
-            let end = first.saturating_add(GAP_LIMIT).min(hd::INDEX_END);
+        for (branch, lowest) in Branch::ALL.into_iter().zip(lowest) {
+            let next = account.next(branch);
+            let (first, end) = (
+                next.max(lowest),
+                next.saturating_add(GAP_LIMIT).min(hd::INDEX_END),
+            );
             if let Some(hash) = account.hashes(branch) {
                 ahead.extend((first..end).map_while(hash));
             }
@@ -103,7 +118,7 @@ impl Wallet {
         let before = self.places.len();
         let imports: Vec<(usize, u32)> = paid
             .iter()
-            .filter_map(|hash| match self.places.get(hash)? {
+            .filter_map(|hash| match self.place_on(coin_type, hash)? {
                 Place::Import { import, index } => Some((import, index)),
                 Place::Phrase { .. } => None,
             })
@@ -130,7 +145,8 @@ impl Wallet {
     }
 
     /// After [`restore`](Self::restore): takes up every address of a coin type up to the last one that `is_used` says
-    /// was ever paid, on each branch, until [`GAP_LIMIT`] in a row are unused. Returns how many were added.
+    /// was ever paid, on each branch, until [`GAP_LIMIT`] in a row are unused; of much change, as many as a lost log may have had.
+    /// Returns how many were added.
     ///
     /// An address beyond such a gap is not found; call again with knowledge of it, or hand out addresses up to it.
     ///
@@ -144,6 +160,23 @@ impl Wallet {
         self.modify(|file, unlocked| {
             let account = account(file, unlocked, coin_type)?;
             take_up_used(account, &mut is_used)
+        })
+    }
+
+    /// Whether [`discover`](Self::discover) would add some to a coin type that was begun. Writes nothing.
+    ///
+    /// # Errors
+    /// [`WalletError::Derivation`].
+    pub fn has_more_to_discover(
+        &self,
+        coin_type: u32,
+        mut is_used: impl FnMut(&PubkeyHash) -> bool,
+    ) -> Result<bool, WalletError> {
+        let Some(account) = self.file.account(coin_type) else {
+            return Ok(false);
+        };
+        Branch::ALL.into_iter().try_fold(false, |found, branch| {
+            Ok(found || used_beyond(account, branch, &mut is_used)? > account.next(branch))
         })
     }
 
@@ -161,12 +194,18 @@ impl Wallet {
             .collect()
     }
 
-    /// Every hash of a coin type that the wallet watches, handed out or not, in no order.
+    /// Every hash of a coin type that the wallet watches, handed out or not, in no order, some perhaps twice.
     pub fn watched(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
         self.places
             .iter()
             .filter(move |(_, place)| self.coin_type_of(**place) == Some(coin_type))
             .map(|(hash, _)| *hash)
+    }
+
+    /// Where an address stands for networks of a coin type.
+    pub(super) fn place_on(&self, coin_type: u32, hash: &PubkeyHash) -> Option<Place> {
+        let mut places = self.places.all(hash);
+        places.find(|place| self.coin_type_of(*place) == Some(coin_type))
     }
 
     fn coin_type_of(&self, place: Place) -> Option<u32> {
@@ -182,10 +221,10 @@ impl Wallet {
         self.places.get(hash).is_some()
     }
 
-    /// What the wallet knows about an address of its own.
+    /// What the wallet knows about an address of its own on networks of a coin type.
     #[must_use]
-    pub fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
-        match self.places.get(hash)? {
+    pub fn address(&self, coin_type: u32, hash: &PubkeyHash) -> Option<OwnedAddress> {
+        match self.place_on(coin_type, hash)? {
             Place::Phrase { account, address } => {
                 let account = self.file.accounts.get(account)?;
                 let record = account.addresses.get(address)?;
@@ -201,14 +240,13 @@ impl Wallet {
     /// Whether this is an address of the wallet on networks of a coin type.
     #[must_use]
     pub fn watches(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
-        let place = self.places.get(hash);
-        place.is_some_and(|place| self.coin_type_of(place) == Some(coin_type))
+        self.place_on(coin_type, hash).is_some()
     }
 
-    /// Whether it belongs to an imported range and was not handed out yet.
+    /// Whether it belongs to an imported range of a coin type and was not handed out yet.
     #[must_use]
-    pub fn is_unissued(&self, hash: &PubkeyHash) -> bool {
-        match self.places.get(hash) {
+    pub fn is_unissued(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
+        match self.place_on(coin_type, hash) {
             Some(Place::Import { import, index }) => self.is_beyond(import, index),
             Some(Place::Phrase { .. }) | None => false,
         }
@@ -217,8 +255,7 @@ impl Wallet {
     /// How far the addresses of a coin type go: the next index of each branch, and the range of each import.
     #[must_use]
     pub fn extent(&self, coin_type: u32) -> Extent {
-        let mut accounts = self.file.accounts.iter();
-        let account = accounts.find(|account| account.coin_type == coin_type);
+        let account = self.file.account(coin_type);
         let next = |branch| account.map_or(0, |account| account.next(branch));
         let imports = self.file.imports.iter();
         let imports = imports.filter(|record| record.coin_type == coin_type);
@@ -377,7 +414,7 @@ fn account<'a>(
         .ok_or(WalletError::Derivation { coin_type })
 }
 
-/// Takes up every address up to the last one used, until [`GAP_LIMIT`] in a row are unused. Returns how many were added.
+/// Takes up every address up to the last one used, until [`gap_limit`] in a row are unused. Returns how many were added.
 fn take_up_used(
     account: &mut Account,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
@@ -407,7 +444,7 @@ fn used_beyond(
     };
     let mut end = account.next(branch);
     let mut index = end;
-    while index < hd::INDEX_END && index - end < GAP_LIMIT {
+    while index < hd::INDEX_END && index - end < gap_limit(branch, end) {
         let Some(hash) = hash(index) else {
             return Err(failed);
         };

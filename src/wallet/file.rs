@@ -13,15 +13,18 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::io::{self, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::primitives::{PubkeyHash, sha256d};
+use crate::primitives::{PubkeyHash, sha256};
 
+use super::account::Account;
 use super::error::WalletError;
-use super::hd::{AccountKey, AccountPublic, Branch, INDEX_END};
+use super::hd::{AccountKey, Branch};
 use super::records::{ImportRecord, KeptRecord, OutgoingRecord, is_false};
 use super::seal::Sealed;
 
@@ -35,8 +38,6 @@ const SECOND_VERSION: u32 = 2;
 const FIRST_VERSION: u32 = 1;
 /// The version that seals are bound to. What is sealed has not changed since the first.
 const SEAL_VERSION: u32 = 1;
-/// Room for one address in the file, generously; see [`WalletFile::render`].
-const ADDRESS_BYTES: usize = 256;
 
 /// A text that is wiped when dropped and never printed.
 #[derive(Clone)]
@@ -112,147 +113,6 @@ pub(super) struct Header {
     id: PubkeyHash,
 }
 
-/// What is known in clear about the keys of one coin type.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Account {
-    pub(super) coin_type: u32,
-    /// Extended public key of `m/44'/coin_type'/0'`.
-    xpub: String,
-    next_external: u32,
-    next_change: u32,
-    /// In the order of their making.
-    pub(super) addresses: Vec<AddressRecord>,
-}
-
-/// One address handed out.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct AddressRecord {
-    pub(super) hash: PubkeyHash,
-    change: bool,
-    pub(super) index: u32,
-    /// Unix time in seconds.
-    pub(super) created: u64,
-}
-
-impl AddressRecord {
-    pub(super) fn branch(&self) -> Branch {
-        if self.change {
-            Branch::Change
-        } else {
-            Branch::External
-        }
-    }
-}
-
-impl Account {
-    pub(super) fn new(coin_type: u32, public: &AccountPublic) -> Self {
-        let xpub = public.to_text();
-        Self {
-            coin_type,
-            xpub,
-            next_external: 0,
-            next_change: 0,
-            addresses: Vec::new(),
-        }
-    }
-
-    pub(super) fn public(&self) -> Option<AccountPublic> {
-        AccountPublic::parse(&self.xpub)
-    }
-
-    /// The index the next address of a branch gets.
-    pub(super) fn next(&self, branch: Branch) -> u32 {
-        match branch {
-            Branch::External => self.next_external,
-            Branch::Change => self.next_change,
-        }
-    }
-
-    /// The hash of any index of a branch, handed out or not.
-    pub(super) fn hashes(
-        &self,
-        branch: Branch,
-    ) -> Option<impl Fn(u32) -> Option<PubkeyHash> + use<>> {
-        let parent = self.public()?.branch(branch)?;
-        Some(move |index| parent.pubkey_hash(index))
-    }
-
-    /// Hands out the next address of a branch.
-    pub(super) fn add(&mut self, branch: Branch, now: u64) -> Result<PubkeyHash, WalletError> {
-        let index = self.next(branch);
-        if index >= INDEX_END {
-            return Err(WalletError::IndexOutOfRange {
-                what: "address index",
-                found: index,
-            });
-        }
-        let hash =
-            self.hashes(branch)
-                .and_then(|hash| hash(index))
-                .ok_or(WalletError::Derivation {
-                    coin_type: self.coin_type,
-                })?;
-        let change = branch == Branch::Change;
-        self.addresses.push(AddressRecord {
-            hash,
-            change,
-            index,
-            created: now,
-        });
-        match branch {
-            Branch::External => self.next_external += 1,
-            Branch::Change => self.next_change += 1,
-        }
-        Ok(hash)
-    }
-
-    /// Whether the addresses that `is_new` asks for are those of the extended public key.
-    fn derives(&self, is_new: impl Fn(&PubkeyHash) -> bool) -> bool {
-        Branch::ALL.into_iter().all(|branch| {
-            let of_branch = self
-                .addresses
-                .iter()
-                .filter(|record| record.branch() == branch);
-            let mut new = of_branch.filter(|record| is_new(&record.hash)).peekable();
-            if new.peek().is_none() {
-                return true;
-            }
-            self.hashes(branch)
-                .is_some_and(|hash| new.all(|record| hash(record.index) == Some(record.hash)))
-        })
-    }
-
-    fn check(&self) -> Result<(), String> {
-        if self.coin_type >= INDEX_END {
-            return Err(format!("coin type {} is too large", self.coin_type));
-        }
-        if self.public().is_none() {
-            return Err(format!(
-                "the public key of coin type {} is not one",
-                self.coin_type
-            ));
-        }
-        let mut next = [0_u32; 2];
-        for address in &self.addresses {
-            let slot = if address.change {
-                &mut next[1]
-            } else {
-                &mut next[0]
-            };
-            if address.index != *slot || address.index >= INDEX_END {
-                return Err(format!("address index {} is out of order", address.index));
-            }
-            *slot += 1;
-        }
-        if next != [self.next_external, self.next_change] {
-            return Err("the next address index does not follow the last one".to_owned());
-        }
-        Ok(())
-    }
-}
-
 impl WalletFile {
     /// A file without secret and addresses; the caller sets one of `phrase` and `encryption`.
     pub(super) fn new(id: PubkeyHash, created: u64) -> Self {
@@ -293,21 +153,43 @@ impl WalletFile {
 
     /// The bytes of the file, checksum included.
     pub(super) fn render(&self) -> Zeroizing<Vec<u8>> {
-        let mut whole = self.clone();
-        whole.version = self.needed_version();
-        whole.checksum = whole.compute_checksum();
-        let mut bytes = self.buffer();
-        serde_json::to_writer_pretty(&mut *bytes, &whole).expect(ALWAYS_JSON);
-        bytes.push(b'\n');
+        let whole = self.completed();
+        // All room at once: a buffer that grows leaves copies of the phrase in freed memory.
+        let mut length = 0;
+        whole.write(|piece| length += piece.len());
+        let mut bytes = Zeroizing::new(Vec::with_capacity(length));
+        whole.write(|piece| bytes.extend_from_slice(piece));
         bytes
     }
 
-    fn compute_checksum(&self) -> String {
-        let mut bare = self.clone();
-        bare.checksum.clear();
-        let mut bytes = self.buffer();
-        serde_json::to_writer(&mut *bytes, &bare).expect(ALWAYS_JSON);
-        hex::encode(sha256d(&bytes))
+    /// The same with the version and the checksum that belong to what it holds.
+    fn completed(&self) -> Self {
+        let mut whole = self.clone();
+        whole.version = self.needed_version();
+        whole.put_checksum();
+        whole
+    }
+
+    fn put_checksum(&mut self) {
+        self.checksum.clear();
+        let mut hasher = Sha256::new();
+        serde_json::to_writer(Pieces(|piece: &[u8]| hasher.update(piece)), self)
+            .expect(ALWAYS_JSON);
+        self.checksum = hex::encode(sha256(&hasher.finalize()));
+    }
+
+    /// Hands over its text piece by piece: that of a large wallet has tens of megabytes.
+    fn write(&self, mut take: impl FnMut(&[u8])) {
+        serde_json::to_writer_pretty(Pieces(&mut take), self).expect(ALWAYS_JSON);
+        take(b"\n");
+    }
+
+    /// Whether these are the bytes of [`render`](Self::render).
+    fn renders_as(&self, bytes: &[u8]) -> bool {
+        let mut rest = Some(bytes);
+        self.completed()
+            .write(|piece| rest = rest.and_then(|rest| rest.strip_prefix(piece)));
+        rest.is_some_and(<[u8]>::is_empty)
     }
 
     /// The oldest version that has room for what the file holds.
@@ -321,32 +203,6 @@ impl WalletFile {
             (true, false) => SECOND_VERSION,
             (false, _) => VERSION,
         }
-    }
-
-    /// A buffer large enough that writing does not move it, which would leave copies of the phrase in freed memory.
-    fn buffer(&self) -> Zeroizing<Vec<u8>> {
-        let addresses: usize = self.accounts.iter().map(|a| a.addresses.len() + 2).sum();
-        let records = addresses
-            + self.imports.len()
-            + self.labels.len()
-            + self.outgoing.len()
-            + self.kept_back.len();
-        let secrets = self.imports.iter().filter_map(|i| i.secret.as_ref());
-        // A character of a label is at most six of JSON.
-        let labels = self.labels.values().map(|label| 6 * label.len());
-        let noted = self
-            .outgoing
-            .iter()
-            .map(|o| o.tx.len() + 6 * (o.comment.len() + o.to.len()) + ADDRESS_BYTES);
-        let texts: usize = self
-            .imports
-            .iter()
-            .map(|import| import.descriptor.len() + ADDRESS_BYTES)
-            .chain(secrets.map(String::len))
-            .chain(labels)
-            .chain(noted)
-            .sum();
-        Zeroizing::new(Vec::with_capacity(2048 + texts + records * ADDRESS_BYTES))
     }
 
     /// Unix time in seconds of the wallet's making.
@@ -375,8 +231,10 @@ impl WalletFile {
             ))
         })?;
         // What is rendered has the right checksum: to compute it once more is left to a file that is refused.
-        if file.render().as_slice() != bytes {
-            let what = match file.checksum == file.compute_checksum() {
+        if !file.renders_as(bytes) {
+            let mut summed = file.clone();
+            summed.put_checksum();
+            let what = match file.checksum == summed.checksum {
                 true => "it was changed by another program",
                 false => "its checksum does not fit",
             };
@@ -429,6 +287,13 @@ impl WalletFile {
         Ok(file)
     }
 
+    /// The account of a coin type, if it was begun.
+    pub(super) fn account(&self, coin_type: u32) -> Option<&Account> {
+        self.accounts
+            .iter()
+            .find(|account| account.coin_type == coin_type)
+    }
+
     /// Position and next index of the imported descriptor that makes the addresses of a branch, if one does.
     pub(super) fn next_import(&self, coin_type: u32, branch: Branch) -> Option<(usize, u32)> {
         let mut imports = self.imports.iter().enumerate();
@@ -464,6 +329,20 @@ impl WalletFile {
 }
 
 const ALWAYS_JSON: &str = "a struct of texts and numbers always has a JSON form";
+
+/// Gives what is written to a function, and keeps nothing.
+struct Pieces<F>(F);
+
+impl<F: FnMut(&[u8])> Write for Pieces<F> {
+    fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
+        self.0(piece);
+        Ok(piece.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// Looks at format and version alone, so that a newer file is named as such and not as damaged.
 fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {

@@ -162,6 +162,7 @@ impl AccountPublic {
 }
 
 /// The extended public key of one branch of one account.
+#[derive(Debug, Clone)]
 pub(super) struct BranchPublic(XPub);
 
 impl BranchPublic {

@@ -2,10 +2,10 @@
 
 use crate::primitives::PubkeyHash;
 
+use super::account::Account;
 use super::addresses::Extent;
 use super::descriptor::{Descriptor, KeyOrigin};
 use super::error::WalletError;
-use super::file::Account;
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
 use super::owned::OwnedAddress;
 use super::places::Place;
@@ -96,7 +96,7 @@ impl Wallet {
             what: "a descriptor cannot be read".to_owned(),
         };
         let mut listed = Vec::new();
-        let account = self.file.accounts.iter().find(|a| a.coin_type == coin_type);
+        let account = self.file.account(coin_type);
         for branch in Branch::ALL.into_iter().filter(|_| account.is_some()) {
             let account = account.ok_or_else(unreadable)?;
             let descriptor = match unlocked {
@@ -262,8 +262,9 @@ impl Wallet {
             let hashes = (record.first..end)
                 .filter_map(|index| Some((index, self.places.of_import(import, index)?)));
             // One that is the phrase's, too, is listed there.
-            let own = hashes
-                .filter(|(_, hash)| matches!(self.places.get(hash), Some(Place::Import { .. })));
+            let own = hashes.filter(|(_, hash)| {
+                matches!(self.place_on(coin_type, hash), Some(Place::Import { .. }))
+            });
             listed.extend(own.map(|(index, hash)| OwnedAddress::imported(hash, record, index)));
         }
         listed

@@ -1,19 +1,17 @@
 //! New addresses of the phrase: they cost a line of the log, and the wallet's file, which holds all of them, takes in many at a time.
 //!
 //! Only their indexes are in the log; the addresses follow from the wallet's own keys, so that nobody can slip one in. What a
-//! lost log had is found again as far as it was paid: see [`Wallet::ahead`].
+//! lost log had is found again as far as it was paid: see [`Wallet::discover`].
 
 use crate::primitives::{PubkeyHash, unix_now};
 
+use super::account::{AddressRecord, gap_limit};
 use super::disk::WriteLock;
 use super::error::WalletError;
-use super::hd::{Branch, GAP_LIMIT, INDEX_END};
+use super::hd::{Branch, INDEX_END};
 use super::log::Issued;
 use super::places::Place;
 use super::store::Wallet;
-
-/// How many the log alone knows at most: so many are looked for beyond the last one known, and so none is lost with the log.
-const MOST_IN_LOG: usize = GAP_LIMIT as usize;
 
 impl Wallet {
     /// Hands out a new address to be paid to on networks of this coin type. It is on disk when this returns.
@@ -37,13 +35,24 @@ impl Wallet {
             let lock = WriteLock::acquire(&self.path)?;
             // Others write to the log, too.
             self.refresh()?;
-            if self.log.issued().len() < MOST_IN_LOG
+            if self.has_room_in_log(coin_type, branch)
                 && let Some(hash) = self.issue(&lock, coin_type, branch)?
             {
                 return Ok(hash);
             }
         }
         self.next_address(coin_type, branch)
+    }
+
+    /// Whether the log alone may know one more: no more than are looked for beyond those of the file, so none is lost with it.
+    fn has_room_in_log(&self, coin_type: u32, branch: Branch) -> bool {
+        let Some(account) = self.file.account(coin_type) else {
+            return false;
+        };
+        let issued = self.log.issued().iter();
+        let in_log = issued.filter(|it| (it.coin_type, it.branch) == (coin_type, branch));
+        let in_log = u32::try_from(in_log.count()).unwrap_or(u32::MAX);
+        in_log < gap_limit(branch, account.next(branch).saturating_sub(in_log))
     }
 
     /// The addresses for change that were handed out, the newest first; none where they come from an imported descriptor, which
@@ -83,9 +92,7 @@ impl Wallet {
         self.log.issue(lock, issued)?;
         self.take_in_issued();
         let last = self.file.accounts[position].addresses.last();
-        let is_new = |record: &&super::file::AddressRecord| {
-            record.branch() == branch && record.index == index
-        };
+        let is_new = |record: &&AddressRecord| record.branch() == branch && record.index == index;
         Ok(last.filter(is_new).map(|record| record.hash))
     }
 
@@ -98,7 +105,8 @@ impl Wallet {
                 continue;
             };
             // Those before it were handed out, too, even if an older file is back that lacks them.
-            if issued.index.saturating_sub(known.next(issued.branch)) > GAP_LIMIT {
+            let next = known.next(issued.branch);
+            if issued.index.saturating_sub(next) > gap_limit(issued.branch, next) {
                 continue;
             }
             while known.next(issued.branch) <= issued.index {
@@ -114,10 +122,8 @@ impl Wallet {
 
     /// Drops from the log's list what the file has, which was just read or written.
     pub(super) fn forget_issued(&mut self) {
-        let accounts = &self.file.accounts;
         self.log.retain_issued(|issued| {
-            let mut accounts = accounts.iter();
-            let known = accounts.find(|account| account.coin_type == issued.coin_type);
+            let known = self.file.account(issued.coin_type);
             // One of an account that is not there yet: the file was read before another process changed it.
             known.is_none_or(|account| account.next(issued.branch) <= issued.index)
         });

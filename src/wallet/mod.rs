@@ -10,7 +10,7 @@
 //! | `addresses`, `issued`, `owned`, `places` | addresses: in use, handed out, shown, found in the file |
 //! | `imports`, `descriptor` | keys and addresses as text, for import and export |
 //! | `notes` | labels, payments that were sent, coins that are kept back |
-//! | `file`, `records`, `disk`, `seal` | the file: its format, reading and writing it, encryption |
+//! | `file`, `account`, `records`, `disk`, `seal` | the file: its format, reading and writing it, encryption |
 //! | `log`, `sent` | the payments that were sent: in a file beside it, and in memory |
 //! | `hd`, `phrase` | keys from a phrase |
 //! | `naming` | where wallets are in a data folder |
@@ -19,6 +19,7 @@
 //! | `psbt` | transactions that are signed step by step |
 //! | `error` | what can go wrong |
 
+mod account;
 mod addresses;
 mod book;
 mod descriptor;

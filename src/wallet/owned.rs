@@ -2,7 +2,7 @@
 
 use crate::primitives::PubkeyHash;
 
-use super::file::AddressRecord;
+use super::account::AddressRecord;
 use super::hd::{self, Branch};
 use super::records::ImportRecord;
 

@@ -19,6 +19,8 @@ pub(super) enum Place {
 #[derive(Debug, Default)]
 pub(super) struct Places {
     by_hash: HashMap<PubkeyHash, Place>,
+    /// The other places of the few that have several, the earliest first: a key may be imported for each coin type.
+    others: HashMap<PubkeyHash, Vec<Place>>,
     /// The hashes of each import with the index of the first. Deriving one takes some 50 µs, so they are kept.
     derived: Vec<Derived>,
 }
@@ -34,8 +36,12 @@ impl Places {
     /// Of a file, with what is known of an earlier state of it.
     pub(super) fn of(file: &WalletFile, before: Self) -> Self {
         let mut known = before.derived;
-        let mut by_hash = HashMap::new();
-        let mut derived = Vec::with_capacity(file.imports.len());
+        // In the old table: a large wallet's has megabytes.
+        let mut places = Self {
+            by_hash: before.by_hash,
+            ..Self::default()
+        };
+        places.by_hash.clear();
         for (import, record) in file.imports.iter().enumerate() {
             let at = known
                 .iter()
@@ -55,34 +61,46 @@ impl Places {
             }
             let end = usize::try_from(record.end - record.first).unwrap_or(usize::MAX);
             for (index, hash) in (record.first..).zip(all.hashes.iter().take(end)) {
-                by_hash.insert(*hash, Place::Import { import, index });
+                places.insert(*hash, Place::Import { import, index });
             }
-            derived.push(all);
+            places.derived.push(all);
         }
         // Last, so that an address of the phrase that was imported, too, is the phrase's.
         for (account, known) in file.accounts.iter().enumerate() {
             for (address, record) in known.addresses.iter().enumerate() {
-                by_hash.insert(record.hash, Place::Phrase { account, address });
+                places.insert(record.hash, Place::Phrase { account, address });
             }
         }
-        Self { by_hash, derived }
+        places
     }
 
     pub(super) fn get(&self, hash: &PubkeyHash) -> Option<Place> {
         self.by_hash.get(hash).copied()
     }
 
-    /// Adds an address that was put at the end of its account.
-    pub(super) fn insert(&mut self, hash: PubkeyHash, place: Place) {
-        self.by_hash.insert(hash, place);
+    /// All places of an address, first that of [`get`](Self::get).
+    pub(super) fn all(&self, hash: &PubkeyHash) -> impl Iterator<Item = Place> {
+        let others = self.others.get(hash).into_iter().flatten().rev();
+        self.get(hash).into_iter().chain(others.copied())
     }
 
+    /// Adds a place of an address, which goes before those that it has.
+    pub(super) fn insert(&mut self, hash: PubkeyHash, place: Place) {
+        if let Some(before) = self.by_hash.insert(hash, place) {
+            self.others.entry(hash).or_default().push(before);
+        }
+    }
+
+    /// How many places there are.
     pub(super) fn len(&self) -> usize {
-        self.by_hash.len()
+        self.by_hash.len() + self.others.values().map(Vec::len).sum::<usize>()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &Place)> {
-        self.by_hash.iter()
+        let others = self.others.iter();
+        let others =
+            others.flat_map(|(hash, places)| places.iter().map(move |place| (hash, place)));
+        self.by_hash.iter().chain(others)
     }
 
     /// The hash at an index of an import.

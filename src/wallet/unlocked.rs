@@ -8,9 +8,10 @@ use zeroize::Zeroizing;
 use crate::keys::SecretKey;
 use crate::primitives::{PubkeyHash, sha256};
 
+use super::account::AddressRecord;
 use super::descriptor::Descriptor;
 use super::error::WalletError;
-use super::file::{AddressRecord, WalletFile};
+use super::file::WalletFile;
 use super::hd::{self, AccountKey};
 use super::phrase::Entropy;
 use super::records::ImportRecord;

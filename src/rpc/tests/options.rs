@@ -92,6 +92,22 @@ fn named_coins_are_used_alone() {
     assert_eq!(node.refusal("", "fundrawtransaction", alone), -4);
 }
 
+/// After some 400,000 payments their change had filled the wallet's file, and no more could be made.
+#[test]
+fn payments_go_on_where_change_has_all_addresses_that_it_may_take() {
+    let node = Node::new();
+    node.rich("", 1);
+    let most = crate::rpc::payments::MOST_CHANGE_ADDRESSES;
+    for number in 0..most + 5 {
+        node.ask("", "sendtoaddress", json!([STRANGER, 0.01]));
+        if number % 20 == 0 {
+            node.call("generatetoaddress", json!([1, STRANGER]));
+        }
+    }
+    let listed = node.ask("", "listdescriptors", json!([]));
+    assert_eq!(listed["descriptors"][1]["next"], most);
+}
+
 #[test]
 fn a_wallet_that_watches_prepares_what_another_signs() {
     let node = Node::new();

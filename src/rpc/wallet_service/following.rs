@@ -9,7 +9,7 @@ use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, stored};
-use crate::wallet::{Book, Extent, Outgoing, Wallet, coinbase_confirmations};
+use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 
 use super::reading;
 use super::sent::{note_outgoing, send_again};
@@ -108,7 +108,7 @@ impl Following {
                 false
             }
         };
-        let has_more = ahead.iter().any(&mut is_used);
+        let has_more = wallet.has_more_to_discover(coin_type, &mut is_used)?;
         if has_more {
             wallet.discover(coin_type, &mut is_used)?;
         }
@@ -253,25 +253,30 @@ impl Following {
         let Some(imported) = wallet.imported_since(coin_type, &self.extent) else {
             return Ok(false);
         };
-        let ahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
-        for hash in ahead.difference(&self.ahead).chain(&imported) {
+        // What was handed out must have been watched. Nothing was where the wallet had no keys of this network yet: those of a
+        // phrase that was restored may have been paid long ago.
+        let (reach, ahead) = match self.ahead.is_empty() {
+            true => (0, wallet.ahead(coin_type)),
+            false => (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent)),
+        };
+        let was_seen =
+            |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
+        if !was_seen(extent.external, self.extent.external)
+            || !was_seen(extent.change, self.extent.change)
+        {
+            return Ok(false);
+        }
+        for hash in ahead.iter().chain(&imported) {
             let is_used = stored(context.reader().has_history(hash))?;
             let waiting = context.mempool.address_delta_blocking(*hash);
             if is_used || !waiting.txids.is_empty() {
                 return Ok(false);
             }
         }
-        // What was handed out must have been watched, or lie between what was. Nothing was where the wallet had no keys of this
-        // network yet: those of a phrase that was restored may have been paid long ago.
-        let reach = match self.ahead.is_empty() {
-            true => 0,
-            false => crate::wallet::GAP_LIMIT,
-        };
-        let was_seen = extent.external <= self.extent.external.saturating_add(reach)
-            && extent.change <= self.extent.change.saturating_add(reach);
-        self.ahead = ahead;
+        self.ahead.retain(|hash| !wallet.watches(coin_type, hash));
+        self.ahead.extend(ahead);
         self.extent = extent;
-        Ok(was_seen)
+        Ok(true)
     }
 
     /// Takes in what has happened.
@@ -383,7 +388,7 @@ fn owns(
 ) -> bool {
     let is_own = wallet.watches(coin_type, hash);
     let is_ahead = !is_own && ahead.contains(hash);
-    if is_ahead || (is_own && wallet.is_unissued(hash)) {
+    if is_ahead || (is_own && wallet.is_unissued(coin_type, hash)) {
         paid.borrow_mut().insert(*hash);
     }
     is_own || is_ahead

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::primitives::{OutPoint, PubkeyHash, unix_now};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::RpcError;
-use crate::wallet::{Book, Wallet, WalletError};
+use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
 
 use super::following::Following;
 use super::not_loaded;
@@ -61,6 +61,15 @@ pub(in crate::rpc) struct OpenWallet<'a> {
     pub(in crate::rpc) kept_back: &'a mut BTreeSet<OutPoint>,
     /// When the secrets leave the memory, in seconds since 1970; 0 if they have.
     pub(in crate::rpc) unlocked_until: u64,
+    /// That of the node's network.
+    coin_type: u32,
+}
+
+impl OpenWallet<'_> {
+    /// What the wallet knows about an address of its own on this network.
+    pub(in crate::rpc) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
+        self.wallet.address(self.coin_type, hash)
+    }
 }
 
 impl LoadedWallet {
@@ -302,6 +311,7 @@ impl State {
             book: &mut following.book,
             kept_back,
             unlocked_until,
+            coin_type: context.spec().coin_type,
         })
     }
 

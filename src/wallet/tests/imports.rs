@@ -81,6 +81,23 @@ fn w03_two_handles_hand_out_different_imported_addresses() {
     assert_eq!(made, ranged(true).hashes(0, 6));
 }
 
+/// An address had one place in the file: with the second import its coins vanished from the first network.
+#[test]
+fn a_key_is_the_wallets_on_each_network_that_it_was_imported_on() {
+    let (_folder, mut wallet) = plain();
+    let (key, descriptor) = single();
+    let hash = key.public_key().pubkey_hash();
+    for coin_type in [0, 1] {
+        let imports = [import(descriptor.clone(), false)];
+        wallet.import(coin_type, &imports).expect("import");
+    }
+    for (coin_type, is_own) in [(0, true), (1, true), (2, false)] {
+        assert_eq!(wallet.watches(coin_type, &hash), is_own);
+        assert_eq!(wallet.watched(coin_type).any(|one| one == hash), is_own);
+        assert_eq!(wallet.address(coin_type, &hash).is_some(), is_own);
+    }
+}
+
 #[test]
 fn imported_keys_sign_and_are_sealed_in_the_file() {
     for (_folder, mut wallet) in [plain(), encrypted()] {
@@ -234,11 +251,14 @@ fn w07_payments_ahead_of_the_last_address_are_taken_up() {
         !copy.take_up(COIN_TYPE, &[made[30]]).expect("written"),
         "beyond the gap"
     );
+    let before = copy.extent(COIN_TYPE);
+    assert!(copy.take_up(COIN_TYPE, &[made[5]]).expect("written"));
+    assert_eq!(copy.ahead_since(COIN_TYPE, &before), made[21..=25]);
     assert!(copy.take_up(COIN_TYPE, &[made[20]]).expect("written"));
     assert_eq!(copy.extent(COIN_TYPE).external, 21);
     assert!(copy.ahead(COIN_TYPE).contains(&made[40]));
     assert_eq!(
-        copy.address(&made[7]).map(|one| one.branch),
+        copy.address(COIN_TYPE, &made[7]).map(|one| one.branch),
         Some(Branch::External)
     );
 }

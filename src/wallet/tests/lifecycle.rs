@@ -60,7 +60,7 @@ fn addresses_come_in_the_order_of_their_making_with_their_paths() {
     );
     assert!(list.iter().all(|a| a.created > 1_600_000_000));
     assert_eq!(
-        wallet.address(&change).map(|a| a.branch),
+        wallet.address(COIN_TYPE, &change).map(|a| a.branch),
         Some(Branch::Change)
     );
 }

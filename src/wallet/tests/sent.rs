@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::records::OutgoingRecord;
 use super::super::testing::transaction;
-use super::super::{Outgoing, Wallet, WalletError};
+use super::super::{Branch, Outgoing, Wallet, WalletError};
 use super::{COIN_TYPE, encrypted, plain};
 use crate::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
@@ -110,7 +110,7 @@ fn w03_an_address_costs_a_line_and_none_comes_twice() {
         let mut made = vec![one.new_change_address(COIN_TYPE).expect("unlocked")];
         let keys = fs::read(one.path()).expect("readable");
         let mut other = Wallet::open(one.path()).expect("open");
-        for _ in 0..5 {
+        for _ in 0..10 {
             made.push(one.new_change_address(COIN_TYPE).expect("writable"));
             made.push(other.new_change_address(COIN_TYPE).expect("writable"));
             made.push(one.new_address(COIN_TYPE).expect("writable"));
@@ -141,11 +141,50 @@ fn w03_an_address_costs_a_line_and_none_comes_twice() {
         fs::write(one.path(), file).expect("writable");
         // All but what came after is in the file now.
         fs::remove_file(log_of(&one)).expect("it was there");
-        assert_eq!(listed(one.path()), made[..22]);
+        assert_eq!(listed(one.path()), made[..42]);
         made.sort_unstable();
         made.dedup();
-        assert_eq!(made.len(), 23);
+        assert_eq!(made.len(), 43);
     }
+}
+
+/// Each twenty-first payment wrote the whole file, however large: after a day of payments that was most of their cost.
+#[test]
+fn w03_a_large_file_takes_in_change_more_seldom_and_none_is_lost_with_the_log() {
+    let (_folder, mut wallet) = plain();
+    wallet.begin_account(COIN_TYPE).expect("unlocked");
+    let grown = wallet.modify(|file, _| {
+        (0..3_200).try_for_each(|_| file.accounts[0].add(Branch::Change, 1).map(drop))
+    });
+    grown.expect("writable");
+    let path = wallet.path().to_owned();
+    let keys = fs::read(&path).expect("readable");
+    let mut in_log = Vec::new();
+    for _ in 0..100 {
+        let new = wallet.new_change_address(COIN_TYPE).expect("writable");
+        if fs::read(&path).expect("readable") != keys {
+            break;
+        }
+        in_log.push(new);
+    }
+    assert_eq!(in_log.len(), 50);
+
+    fs::write(&path, keys).expect("writable");
+    assert!(Wallet::open(&path).expect("open").owns(&in_log[49]));
+    fs::remove_file(log_of(&wallet)).expect("it was there");
+    let mut alone = Wallet::open(&path).expect("open");
+    let is_paid = |hash: &PubkeyHash| *hash == in_log[49];
+    assert!(
+        alone
+            .has_more_to_discover(COIN_TYPE, is_paid)
+            .expect("derived")
+    );
+    assert_eq!(alone.discover(COIN_TYPE, is_paid).expect("writable"), 50);
+    assert!(
+        !alone
+            .has_more_to_discover(COIN_TYPE, is_paid)
+            .expect("derived")
+    );
 }
 
 #[test]

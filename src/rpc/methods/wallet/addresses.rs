@@ -217,8 +217,7 @@ fn getaddressinfo(call: &Call<'_>) -> Answer {
         .args
         .required_address("address", spec.address_version)?;
     call.wallet()?.keys(|wallet| {
-        let owned = wallet.address(&hash);
-        let owned = owned.filter(|owned| owned.coin_type == spec.coin_type);
+        let owned = wallet.address(spec.coin_type, &hash);
         let mut fields = Map::new();
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
         put("address", json!(call.context.address(hash)));
@@ -360,7 +359,7 @@ fn listaddressgroupings(call: &Call<'_>) -> Answer {
     call.wallet()?.with(call.context, |open| {
         let mut groups = Groups::default();
         let is_change = |hash: &PubkeyHash| {
-            let owned = open.wallet.address(hash);
+            let owned = open.address(hash);
             owned.is_some_and(|owned| owned.is_change())
         };
         for tx in open.book.history() {

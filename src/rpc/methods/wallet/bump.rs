@@ -185,7 +185,7 @@ fn order_again(
     rate: FeeRate,
 ) -> Result<Order, RpcError> {
     let is_change = |hash: &PubkeyHash| {
-        let owned = open.wallet.address(hash);
+        let owned = open.address(hash);
         owned.is_some_and(|owned| owned.is_change()) && open.wallet.label(hash).is_none()
     };
     let change = match options.integer::<i64>("original_change_index")? {

@@ -119,14 +119,14 @@ impl<'a, 'w> View<'a, 'w> {
 
     fn label_of(&self, payee: &Payee) -> Option<&str> {
         let wallet = &self.open.wallet;
-        let owned = wallet.address(&payee.hash);
+        let owned = self.open.address(&payee.hash);
         let is_listed = owned.is_some_and(|owned| !owned.is_change());
         wallet.label(&payee.hash).or(is_listed.then_some(""))
     }
 
     /// Whether an output is change: the wallet paid, and got it back on an address that nobody was told.
     fn is_change(&self, tx: &WalletTx, payee: &Payee) -> bool {
-        !tx.debits.is_empty() && self.label_of(payee).is_none()
+        tx.is_outgoing() && self.label_of(payee).is_none()
     }
 
     /// The entries of a transaction: sent outputs first, as Bitcoin Core lists them.
@@ -137,7 +137,7 @@ impl<'a, 'w> View<'a, 'w> {
             .iter()
             .filter(|credit| self.include_change || !self.is_change(tx, credit))
             .collect();
-        if !tx.debits.is_empty() && self.label.is_none() {
+        if tx.is_outgoing() && self.label.is_none() {
             let mut sent: Vec<&Payee> = tx.payees.iter().chain(shown.iter().copied()).collect();
             sent.sort_by_key(|payee| payee.vout);
             for payee in sent {

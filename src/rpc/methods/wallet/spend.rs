@@ -148,7 +148,7 @@ fn sendall(call: &Call<'_>) -> Answer {
         check_not_locked(open)?;
         let mut coins = match &points {
             Some(points) => payments::chosen_coins(open, points)?,
-            None => payments::spendable(open, allowed, false, None),
+            None => payments::spendable(open, open.book.unspent_with(allowed, None), false),
         };
         if options.boolean("send_max").unwrap_or(false) {
             coins = wallet::worth_spending(coins, rate)?;

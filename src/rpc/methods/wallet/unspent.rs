@@ -132,7 +132,7 @@ impl Found {
     }
 
     fn take_address(&mut self, open: &OpenWallet<'_>, hash: PubkeyHash) -> usize {
-        let owned = open.wallet.address(&hash);
+        let owned = open.address(&hash);
         let is_listed = owned.is_some_and(|owned| !owned.is_change());
         let label = open.wallet.label(&hash).or(is_listed.then_some(""));
         let source = open.wallet.source_of(&hash);
