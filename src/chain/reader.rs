@@ -391,6 +391,11 @@ impl ChainReader {
         }
     }
 
+    /// Bytes of memory in the database's buffers and cache. Does not touch the disk.
+    pub fn database_memory(&self) -> u64 {
+        self.store().memory()
+    }
+
     /// The stats of the stored coins.
     ///
     /// # Errors

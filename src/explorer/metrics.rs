@@ -40,6 +40,11 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         "Seconds since the time in the header of the tip.",
         age,
     );
+    page.gauge(
+        "quarry_database_memory_bytes",
+        "Memory in the database's write buffers and block cache.",
+        reader.database_memory(),
+    );
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
     let counters = &site.counters;
     page.counter(

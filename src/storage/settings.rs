@@ -73,7 +73,7 @@ pub(super) fn column_options(name: &str) -> Options {
 }
 
 /// One cache for all columns of all open databases of the process.
-fn shared_cache() -> Cache {
+pub(super) fn shared_cache() -> Cache {
     static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
     CACHE
         .get_or_init(|| {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    FlushOptions, IteratorMode, WriteOptions,
+    FlushOptions, IteratorMode, WriteOptions, properties,
 };
 
 use super::batch::Batch;
@@ -17,7 +17,7 @@ use super::error::StorageError;
 use super::keys::{self, column, meta};
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
 use super::seal;
-use super::settings::{column_options, database_options};
+use super::settings::{column_options, database_options, shared_cache};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash,
     Transaction, Txid,
@@ -356,6 +356,17 @@ impl Store {
     /// Grows with every write: where it is the same before and after several readings, these are of one state.
     pub fn sequence(&self) -> u64 {
         self.db.latest_sequence_number()
+    }
+
+    /// Bytes of memory in its buffers for writes and in the process's cache of what was read. Both have limits.
+    pub fn memory(&self) -> u64 {
+        let buffers = column::ALL.into_iter().filter_map(|name| {
+            let bytes = self
+                .db
+                .property_int_value_cf(self.column(name), properties::SIZE_ALL_MEM_TABLES);
+            bytes.ok().flatten()
+        });
+        buffers.sum::<u64>() + shared_cache().get_usage() as u64
     }
 
     /// The rows of a column, their checksums compared and taken off.
