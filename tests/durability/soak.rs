@@ -1,9 +1,9 @@
 //! A node that works for a long time (row S4): reorgs, peers that come and go, payments, questions. Its memory, open files and
-//! threads are recorded each second; they must not grow.
+//! threads are recorded after each round; they must not grow.
 //!
 //! The short form runs its rounds without a pause, some hundred blocks and reorgs and a dozen peers in twelve seconds, and judges
 //! files, threads, tasks and the most memory. `make soak HOURS=…` runs long, writes the record to a file, and judges how memory
-//! grows.
+//! grows. `make soak ROUNDS=…` does the same for the rounds of so many hours without their pauses: 1,800 are an hour.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -21,25 +21,84 @@ use crate::support::{Folder, PATIENCE, SOMEBODY, mine, setting, tip};
 
 /// Seconds in the short form; `QUARRY_TEST_SOAK_SECONDS` asks for more.
 const SECONDS: u64 = 12;
-/// A new round of blocks and reorgs each so many seconds, where there is time for it; `QUARRY_TEST_SOAK_ROUND` says otherwise.
+/// A new round of blocks and reorgs each so many seconds, where there is time for it.
 const ROUND: u64 = 2;
 /// Rounds of a run that is shorter than this follow one another at once.
 const UNHURRIED: u64 = 600;
-/// A peer lives so many rounds.
+/// A peer lives so many rounds, and until it was seen to be connected.
 const ROUNDS_OF_A_PEER: u64 = 5;
-/// Seconds from which on the slope of the memory is judged: before that the database's buffers (64 MiB) and cache (64 MiB) may be
-/// filling.
+/// Without pauses a question waits so many times as long as its answer took: the list of all forks would take all cores.
+const REST: u32 = 50;
+/// Seconds from which on the slope of the memory is judged: before that the heap is finding its size.
 const LONG: u64 = 4 * 3_600;
-/// Megabytes an hour that memory may grow by then; the growing chain takes a part.
+/// Megabytes an hour that memory may grow by then, for the headers of 9,000 blocks and 10,800 transactions of the wallet. The
+/// database's part is left out and has a limit instead: its cache takes about a day to fill.
 const MOST_GROWTH: f64 = 10.0;
-/// What it may be at most in the first hours: what a node takes at its start (48 MiB), and those buffers and that cache twice.
+/// That limit: its buffers (64 MiB) twice, since full ones are written while new ones fill, and its cache (64 MiB).
+const MOST_DATABASE_KIB: u64 = (2 * 64 + 64) << 10;
+/// Sorted files that the database keeps open at most. It gets nine more about every 90 minutes, until it merges them.
+const MOST_TABLES: usize = 256;
+/// What memory may be at most in the first hours: what a node takes at its start (48 MiB), and those buffers and that cache twice.
 const MOST_KIB: u64 = (48 + 2 * (64 + 64)) << 10;
+
+/// How long a run is.
+#[derive(Debug, Clone, Copy)]
+enum Length {
+    Seconds(u64),
+    /// Without a pause; each counts as [`ROUND`] seconds.
+    Rounds(u64),
+}
+
+impl Length {
+    fn asked_for() -> Self {
+        match setting("QUARRY_TEST_SOAK_ROUNDS", 0) {
+            0 => Self::Seconds(setting("QUARRY_TEST_SOAK_SECONDS", SECONDS)),
+            rounds => Self::Rounds(rounds),
+        }
+    }
+
+    const fn seconds(self) -> u64 {
+        match self {
+            Self::Seconds(seconds) => seconds,
+            Self::Rounds(rounds) => rounds * ROUND,
+        }
+    }
+
+    /// How much of it is over.
+    fn done(self, start: Instant, rounds: u64) -> Duration {
+        match self {
+            Self::Seconds(_) => start.elapsed(),
+            Self::Rounds(_) => Duration::from_secs(rounds * ROUND),
+        }
+    }
+
+    /// What a round takes at least.
+    const fn pause(self) -> Duration {
+        match self {
+            Self::Seconds(UNHURRIED..) => Duration::from_secs(ROUND),
+            Self::Seconds(_) | Self::Rounds(_) => Duration::ZERO,
+        }
+    }
+
+    /// See [`REST`].
+    const fn rest(self) -> u32 {
+        match self {
+            Self::Seconds(_) => 0,
+            Self::Rounds(_) => REST,
+        }
+    }
+}
 
 /// What was seen at a moment.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     seconds: f64,
     resident_kib: u64,
+    /// Of it, the database's buffers and cache, by `/metrics`.
+    database_kib: u64,
+    /// Open sorted files of the database.
+    tables: usize,
+    /// All other open files and sockets.
     files: usize,
     threads: usize,
     /// Tasks of the async runtime, by `/metrics`.
@@ -48,21 +107,20 @@ struct Sample {
 
 #[test]
 fn s04_working_for_long_it_does_not_grow() {
-    let seconds = setting("QUARRY_TEST_SOAK_SECONDS", SECONDS);
+    let length = Length::asked_for();
     let folder = Folder::copy_of(&wallet_template().folder.path);
     let mut node = folder.up(&[]);
     let mut work = node.client();
     let file = NodeFile::read(&folder.network()).expect("node.json");
     let file = file.expect("the node runs");
     let (address, explorer) = (file.p2p[0].clone(), file.explorer.expect("it is served"));
-    let usual = if seconds < UNHURRIED { 0 } else { ROUND };
-    let pause = Duration::from_secs(setting("QUARRY_TEST_SOAK_ROUND", usual));
     let stop = Arc::new(AtomicBool::new(false));
     let asked = Arc::new(AtomicU64::new(0));
     let askers: Vec<_> = (0..2)
         .map(|_| {
             ask(
                 Client::find(&folder.network()).expect("it runs"),
+                length.rest(),
                 &stop,
                 &asked,
             )
@@ -73,30 +131,41 @@ fn s04_working_for_long_it_does_not_grow() {
     if let Some(record) = &mut record {
         writeln!(
             record,
-            "seconds,resident_kib,files,threads,tasks,height,questions"
+            "seconds,resident_kib,database_kib,tables,files,threads,tasks,height,questions"
         )
         .expect("written");
     }
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
-    let mut peer = None;
-    while start.elapsed() < Duration::from_secs(seconds) {
+    let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, None, start);
+    while length.done(start, rounds).as_secs() < length.seconds() {
         let begun = Instant::now();
-        if rounds % ROUNDS_OF_A_PEER == 0 {
-            drop(peer.take());
+        if rounds >= stays_until {
+            let newest = newest_peer(&work);
+            if newest > last_seen {
+                (peer, last_seen) = (None, newest);
+                peers += 1;
+            } else {
+                assert!(came.elapsed() < PATIENCE, "a peer cannot connect");
+            }
+        }
+        if peer.is_none() {
             let guest = Folder::new();
-            peer = Some((guest.up(&["--peer", &address]), guest));
-            peers += 1;
+            // It fetches the chain as fast as it can, and would take half the machine.
+            peer = Some((guest.up_behind(&["nice"], &["--peer", &address]), guest));
+            (stays_until, came) = (rounds + ROUNDS_OF_A_PEER, begun);
         }
         round(&mut work);
         rounds += 1;
-        sleep(pause.saturating_sub(begun.elapsed()));
+        sleep(length.pause().saturating_sub(begun.elapsed()));
         assert!(node.has_ended().is_none(), "{}", node.said());
-        let sample = look(node.pid(), explorer, start);
+        let sample = look(node.pid(), explorer, length.done(start, rounds));
         samples.push(sample);
         if let Some(record) = &mut record {
             let Sample {
                 seconds,
                 resident_kib,
+                database_kib,
+                tables,
                 files,
                 threads,
                 tasks,
@@ -104,7 +173,7 @@ fn s04_working_for_long_it_does_not_grow() {
             let (height, asked) = (tip(&work).height, asked.load(Ordering::Relaxed));
             writeln!(
                 record,
-                "{seconds:.0},{resident_kib},{files},{threads},{tasks},{height},{asked}"
+                "{seconds:.0},{resident_kib},{database_kib},{tables},{files},{threads},{tasks},{height},{asked}"
             )
             .expect("written");
         }
@@ -118,19 +187,30 @@ fn s04_working_for_long_it_does_not_grow() {
     drop(peer);
     node.stop();
     assert_eq!(folder.assert_sound("after the soak"), known);
-    judge(&samples, seconds);
     eprintln!(
         "soak: {rounds} rounds with a reorg each, {peers} peers, {} questions, height {}",
         asked.load(Ordering::Relaxed),
         known.height
     );
+    judge(&samples, length.seconds());
+}
+
+/// The number of the connected peer that came last.
+fn newest_peer(client: &Client) -> Option<u64> {
+    let peers = client
+        .call("getpeerinfo", json!([]))
+        .expect("the node answers");
+    let peers = peers.as_array().expect("a list").iter();
+    peers
+        .map(|peer| peer["id"].as_u64().expect("a number"))
+        .max()
 }
 
 /// Payments, three blocks, a reorg of two of them.
 fn round(client: &mut Client) {
     for _ in 0..3 {
-        // There may be nothing to pay with.
-        let _ = client.call("sendtoaddress", json!([SOMEBODY, "0.001"]));
+        let paid = client.call("sendtoaddress", json!([SOMEBODY, "0.001"]));
+        paid.expect("the wallet has coins");
     }
     let address = &wallet_template().address;
     let mined: Vec<_> = (0..2)
@@ -148,7 +228,12 @@ fn round(client: &mut Client) {
 }
 
 /// Asks this and that, some hundred questions a second, until told to stop.
-fn ask(client: Client, stop: &Arc<AtomicBool>, asked: &Arc<AtomicU64>) -> JoinHandle<()> {
+fn ask(
+    client: Client,
+    rest: u32,
+    stop: &Arc<AtomicBool>,
+    asked: &Arc<AtomicU64>,
+) -> JoinHandle<()> {
     let (stop, asked) = (Arc::clone(stop), Arc::clone(asked));
     std::thread::spawn(move || {
         let questions = [
@@ -160,10 +245,16 @@ fn ask(client: Client, stop: &Arc<AtomicBool>, asked: &Arc<AtomicU64>) -> JoinHa
             ("getblockhash", json!([100])),
             ("getblockhash", json!([-1])),
         ];
+        let mut questions = questions.map(|question| (question, Instant::now()));
         while !stop.load(Ordering::Relaxed) {
-            for (method, params) in &questions {
+            for ((method, params), due) in &mut questions {
+                let begun = Instant::now();
+                if begun < *due {
+                    continue;
+                }
                 // An error is an answer too.
                 let _: Result<Value, _> = client.call(method, params.clone());
+                *due = begun + begun.elapsed() * rest;
                 asked.fetch_add(1, Ordering::Relaxed);
             }
             sleep(Duration::from_millis(50));
@@ -171,30 +262,41 @@ fn ask(client: Client, stop: &Arc<AtomicBool>, asked: &Arc<AtomicU64>) -> JoinHa
     })
 }
 
-/// The number of tasks that the node's `/metrics` tells.
-fn tasks(explorer: SocketAddr) -> usize {
+/// Numbers that the node's `/metrics` tells.
+fn metrics<const N: usize>(explorer: SocketAddr, names: [&str; N]) -> [usize; N] {
     let request = ureq::get(format!("http://{explorer}/metrics"));
     // Whatever proxy the environment names.
     let request = request.config().proxy(None).timeout_global(Some(PATIENCE));
     let mut answer = request.build().call().expect("the explorer answers");
     let answer = answer.body_mut().read_to_string().expect("text");
-    let mut lines = answer.lines();
-    let found = lines.find_map(|line| line.strip_prefix("quarry_runtime_tasks "));
-    let found = found.unwrap_or_else(|| panic!("no such metric: {answer}"));
-    found.trim().parse().expect("a number")
+    names.map(|name| {
+        let found = answer.lines().find_map(|line| line.strip_prefix(name));
+        let found = found.unwrap_or_else(|| panic!("no {name}: {answer}"));
+        found.trim().parse().expect("a number")
+    })
 }
 
-fn look(pid: u32, explorer: SocketAddr, start: Instant) -> Sample {
-    let count = |name: &str| fs::read_dir(format!("/proc/{pid}/{name}")).map_or(0, Iterator::count);
+fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
+    let list = |name: &str| fs::read_dir(format!("/proc/{pid}/{name}")).expect("the kernel tells");
+    // One may be closed meanwhile.
+    let open = list("fd").filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+    let (tables, files): (Vec<_>, Vec<_>) =
+        open.partition(|path| path.extension().is_some_and(|ending| ending == "sst"));
+    let [tasks, database] = metrics(
+        explorer,
+        ["quarry_runtime_tasks", "quarry_database_memory_bytes"],
+    );
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let resident = resident.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
     Sample {
-        seconds: start.elapsed().as_secs_f64(),
+        seconds: done.as_secs_f64(),
         resident_kib: resident.expect("the kernel tells"),
-        files: count("fd"),
-        threads: count("task"),
-        tasks: tasks(explorer),
+        database_kib: (database >> 10) as u64,
+        tables: tables.len(),
+        files: files.len(),
+        threads: list("task").count(),
+        tasks,
     }
 }
 
@@ -206,16 +308,21 @@ fn judge(samples: &[Sample], seconds: u64) {
     let files = (most(first, |it| it.files), most(second, |it| it.files));
     let threads = (most(first, |it| it.threads), most(second, |it| it.threads));
     let tasks = (most(first, |it| it.tasks), most(second, |it| it.tasks));
-    let slope = slope(second);
+    let whole = slope(second, |it| it.resident_kib);
+    let slope = slope(second, |it| it.resident_kib.saturating_sub(it.database_kib));
     eprintln!(
-        "soak: {} samples; most files {files:?}, most threads {threads:?}, most tasks {tasks:?} in the halves; memory {} to {} KiB, in the second half {slope:+.1} MB an hour",
+        "soak: {} samples; most files {files:?}, most threads {threads:?}, most tasks {tasks:?} in the halves; memory {} to {} KiB, in the second half {whole:+.1} MB an hour, {slope:+.1} without the database's",
         samples.len(),
         samples.first().map_or(0, |it| it.resident_kib),
         samples.last().map_or(0, |it| it.resident_kib),
     );
-    // A peer more or less, and the files of the database, are no leak.
+    for sample in samples {
+        let is_bounded = sample.tables <= MOST_TABLES && sample.database_kib <= MOST_DATABASE_KIB;
+        assert!(is_bounded, "the database outgrows its limits: {sample:?}");
+    }
+    // A peer more or less, and files that are being written, are no leak.
     assert!(
-        files.1 <= files.0.map(|count| count + 40),
+        files.1 <= files.0.map(|count| count + 16),
         "open files grow"
     );
     assert!(
@@ -235,11 +342,11 @@ fn judge(samples: &[Sample], seconds: u64) {
 }
 
 /// The slope of the memory by least squares, in megabytes an hour.
-fn slope(samples: &[Sample]) -> f64 {
+fn slope(samples: &[Sample], kib: fn(&Sample) -> u64) -> f64 {
     let points: Vec<_> = samples
         .iter()
         .map(|it| {
-            let kib = u32::try_from(it.resident_kib).expect("below 4 TiB");
+            let kib = u32::try_from(kib(it)).expect("below 4 TiB");
             (it.seconds / 3_600.0, f64::from(kib) * 1_024.0 / 1e6)
         })
         .collect();
