@@ -3,13 +3,14 @@
 use serde_json::{Value, json};
 
 use super::access::Access;
+use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::node::OfflineChain;
-use crate::primitives::{Amount, Transaction, Txid};
+use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
-use crate::wallet::{Ledger, LedgerContext, coinbase_confirmations};
+use crate::wallet::{Ledger, LedgerContext, WalletError, coinbase_confirmations};
 
 /// What an address owns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -98,7 +99,7 @@ impl Funds {
     }
 
     /// Whether the address was ever paid, even if nothing of it is left.
-    pub(super) fn were_ever(access: &Access, address: &Address) -> CliResult<bool> {
+    fn were_ever(access: &Access, address: &Address) -> CliResult<bool> {
         match access {
             Access::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
             Access::Online(client) => {
@@ -112,6 +113,22 @@ impl Funds {
             }
         }
     }
+}
+
+/// Lets a wallet search for its addresses, and tells it which were ever paid.
+pub(super) fn search_used<T>(
+    context: &Context,
+    access: &Access,
+    search: impl FnOnce(&mut dyn FnMut(&PubkeyHash) -> bool) -> Result<T, WalletError>,
+) -> CliResult<T> {
+    let mut failure = None;
+    let found = search(&mut |hash| {
+        Funds::were_ever(access, &context.address_of(*hash)).unwrap_or_else(|error| {
+            failure.get_or_insert(error);
+            false
+        })
+    });
+    failure.map_or(found.or_fail(), Err)
 }
 
 fn ask(client: &Client, address: &Address) -> CliResult<Value> {

@@ -15,6 +15,7 @@ use crate::network::NetworkHandle;
 use crate::primitives::PubkeyHash;
 
 use super::active::ActiveCalls;
+use super::error::{RpcError, stored};
 use super::wallet_service::WalletService;
 
 /// Long polls at a time: each holds a connection and a thread, of which others must be left.
@@ -85,6 +86,13 @@ impl RpcContext {
     /// The network's rules.
     pub(super) fn spec(&self) -> &ChainSpec {
         self.chain.reader().spec()
+    }
+
+    /// Whether an address was ever paid, in the chain or by what waits. Blocks. The mempool is asked first: what is mined in
+    /// between is not missed.
+    pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, RpcError> {
+        let waiting = self.mempool.address_delta_blocking(*hash);
+        Ok(!waiting.txids.is_empty() || stored(self.reader().has_history(hash))?)
     }
 
     /// The text of an address on this network.

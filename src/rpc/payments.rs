@@ -248,8 +248,7 @@ pub(super) fn change_address(
     let coin_type = context.spec().coin_type;
     let (mut unpaid, mut first) = (0, None);
     for hash in open.wallet.newest_change(coin_type) {
-        let waiting = context.mempool.address_delta_blocking(hash);
-        if !waiting.txids.is_empty() || stored(context.reader().has_history(&hash))? {
+        if context.is_used(&hash)? {
             break;
         }
         (unpaid, first) = (unpaid + 1, Some(hash));

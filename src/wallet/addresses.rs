@@ -163,21 +163,23 @@ impl Wallet {
         })
     }
 
-    /// Whether [`discover`](Self::discover) would add some to a coin type that was begun. Writes nothing.
+    /// The used addresses that [`discover`](Self::discover) would add to a coin type that was begun. Writes nothing.
     ///
     /// # Errors
     /// [`WalletError::Derivation`].
-    pub fn has_more_to_discover(
+    pub fn undiscovered(
         &self,
         coin_type: u32,
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
-    ) -> Result<bool, WalletError> {
-        let Some(account) = self.file.account(coin_type) else {
-            return Ok(false);
-        };
-        Branch::ALL.into_iter().try_fold(false, |found, branch| {
-            Ok(found || used_beyond(account, branch, &mut is_used)? > account.next(branch))
-        })
+    ) -> Result<Vec<PubkeyHash>, WalletError> {
+        let mut found = Vec::new();
+        let mut note = |hash: &PubkeyHash| is_used(hash).then(|| found.push(*hash)).is_some();
+        if let Some(account) = self.file.account(coin_type) {
+            for branch in Branch::ALL {
+                used_beyond(account, branch, &mut note)?;
+            }
+        }
+        Ok(found)
     }
 
     /// The addresses of a coin type that were handed out, those for change included: those of the phrase in the order of their

@@ -377,6 +377,19 @@ fn a_wallet_is_restored_from_its_phrase() {
         .fails(1, &["already"]);
 }
 
+/// What the newest addresses had was left out without a word, until a node ran.
+#[test]
+fn a_wallet_without_its_log_has_the_same_balance() {
+    let (folder, a, b) = Folder::with_network();
+    folder
+        .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
+        .ok();
+    let whole = folder.run(&["get-balance"]).ok();
+    std::fs::remove_file(folder.file("wallet.json.sent")).expect("it is ours");
+    assert_eq!(folder.run(&["list-addresses"]).ok(), a);
+    assert_eq!(folder.run(&["get-balance"]).ok(), whole);
+}
+
 #[test]
 fn a_wallet_is_restored_before_there_is_a_chain() {
     let folder = Folder::new();

@@ -8,7 +8,7 @@ use super::super::access::{Access, Missing};
 use super::super::args::BalanceArgs;
 use super::super::context::Context;
 use super::super::error::CliResult;
-use super::super::funds::Funds;
+use super::super::funds::{Funds, search_used};
 use super::super::output::coins;
 use super::super::wallet_access;
 use crate::keys::Address;
@@ -23,15 +23,20 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
         Some(text) => Some(context.address("--address", text)?),
         None => None,
     };
-    let owners = match address {
-        Some(address) => HashSet::from([address.pubkey_hash()]),
-        None => {
-            let wallet = wallet_access::open(context)?;
-            let owned = wallet.addresses(context.spec.coin_type);
-            owned.into_iter().map(|owned| owned.hash).collect()
-        }
-    };
+    let wallet = address
+        .is_none()
+        .then(|| wallet_access::open(context))
+        .transpose()?;
     let access = Access::find(context, Missing::Refuse)?;
+    let mut owners: HashSet<_> = address.iter().map(|it| it.pubkey_hash()).collect();
+    if let Some(wallet) = wallet {
+        let coin_type = context.spec.coin_type;
+        owners.extend(wallet.addresses(coin_type).iter().map(|owned| owned.hash));
+        // Those of a log that was lost, or that another copy of the wallet handed out.
+        owners.extend(search_used(context, &access, |is_used| {
+            wallet.undiscovered(coin_type, is_used)
+        })?);
+    }
     let mut tries = 0;
     let funds = loop {
         let tip = access.tip()?;

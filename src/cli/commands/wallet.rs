@@ -6,7 +6,7 @@ use super::super::access::{Access, Missing};
 use super::super::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
-use super::super::funds::Funds;
+use super::super::funds::search_used;
 use super::super::passphrase::{self, Secret};
 use super::super::wallet_access;
 use crate::wallet::Wallet;
@@ -134,22 +134,10 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
 /// Searches the chain for addresses of the wallet that were used.
 fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     let access = Access::find(context, Missing::Refuse)?;
-    let mut failure = None;
-    let found = wallet
-        .discover(context.spec.coin_type, |hash| {
-            match Funds::were_ever(&access, &context.address_of(*hash)) {
-                Ok(used) => used,
-                Err(error) => {
-                    failure.get_or_insert(error);
-                    false
-                }
-            }
-        })
-        .or_fail()?;
-    match failure {
-        None => access.close().map(|()| found),
-        Some(error) => Err(error),
-    }
+    let found = search_used(context, &access, |is_used| {
+        wallet.discover(context.spec.coin_type, is_used)
+    })?;
+    access.close().map(|()| found)
 }
 
 /// `wallet phrase` and `wallet passphrase`.

@@ -264,6 +264,34 @@ fn w07_the_phrase_finds_change_however_many_payments_were_not_sent() {
     assert_eq!(balance(""), "149.00000000");
 }
 
+/// The search for addresses that a lost log had asked the chain alone, and change that waited stayed unseen.
+#[test]
+fn w07_change_that_waits_is_found_without_the_log() {
+    let node = Node::new();
+    node.rich("", 1);
+    let folder = node.folder.path().join("wallets");
+    let mut large = Wallet::create(folder.join("large.json"), None).expect("a writable folder");
+    // No address to be paid to was used, and 2,000 for change were: the log has room for 31.
+    let mut asked = 0;
+    let found = large.discover(1, |_| {
+        asked += 1;
+        (21..=2_020).contains(&asked)
+    });
+    assert_eq!(found.expect("a writable folder"), 2_000);
+    let new: Vec<_> = (0..30)
+        .map(|_| large.new_change_address(1).expect("noted"))
+        .collect();
+    std::fs::remove_file(folder.join("large.json.sent")).expect("it was there");
+    node.ask(
+        "",
+        "sendtoaddress",
+        json!([node.context.address(new[29]), 1]),
+    );
+    node.call("loadwallet", json!(["large"]));
+    let sums = node.ask("large", "getbalances", json!([]));
+    assert_eq!(sums["mine"]["untrusted_pending"].to_string(), "1.00000000");
+}
+
 /// A wallet that is restored from its phrase has no keys of a network before an address is asked for. The first one was not
 /// looked up.
 #[test]

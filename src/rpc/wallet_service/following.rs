@@ -97,20 +97,21 @@ impl Following {
         wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<Option<Self>, RpcError> {
-        let (reader, spec) = (context.reader(), context.spec());
+        let spec = context.spec();
         let coin_type = spec.coin_type;
         let ahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
         let mut failure = None;
-        let mut is_used = |hash: &PubkeyHash| match stored(reader.has_history(hash)) {
+        let mut is_used = |hash: &PubkeyHash| match context.is_used(hash) {
             Ok(used) => used,
             Err(error) => {
                 failure.get_or_insert(error);
                 false
             }
         };
-        let has_more = wallet.has_more_to_discover(coin_type, &mut is_used)?;
+        let more = BTreeSet::from_iter(wallet.undiscovered(coin_type, &mut is_used)?);
+        let has_more = !more.is_empty();
         if has_more {
-            wallet.discover(coin_type, &mut is_used)?;
+            wallet.discover(coin_type, |hash| more.contains(hash))?;
         }
         // All at once: a look at the blocks finds no more than a gap of them, and there may be thousands.
         wallet.discover_imported(coin_type, &mut is_used)?;
@@ -267,9 +268,7 @@ impl Following {
             return Ok(false);
         }
         for hash in ahead.iter().chain(&imported) {
-            let is_used = stored(context.reader().has_history(hash))?;
-            let waiting = context.mempool.address_delta_blocking(*hash);
-            if is_used || !waiting.txids.is_empty() {
+            if context.is_used(hash)? {
                 return Ok(false);
             }
         }

@@ -174,17 +174,10 @@ fn w03_a_large_file_takes_in_change_more_seldom_and_none_is_lost_with_the_log() 
     fs::remove_file(log_of(&wallet)).expect("it was there");
     let mut alone = Wallet::open(&path).expect("open");
     let is_paid = |hash: &PubkeyHash| *hash == in_log[49];
-    assert!(
-        alone
-            .has_more_to_discover(COIN_TYPE, is_paid)
-            .expect("derived")
-    );
+    let missing = |wallet: &Wallet| wallet.undiscovered(COIN_TYPE, is_paid).expect("derived");
+    assert_eq!(missing(&alone), [in_log[49]]);
     assert_eq!(alone.discover(COIN_TYPE, is_paid).expect("writable"), 50);
-    assert!(
-        !alone
-            .has_more_to_discover(COIN_TYPE, is_paid)
-            .expect("derived")
-    );
+    assert!(missing(&alone).is_empty());
 }
 
 #[test]
