@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use quarry::primitives::unix_now;
 use quarry::rpc::{Client, NodeFile};
 use serde_json::{Value, json};
 
@@ -137,6 +138,7 @@ fn s04_working_for_long_it_does_not_grow() {
     }
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
     let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, None, start);
+    let began = unix_now();
     while length.done(start, rounds).as_secs() < length.seconds() {
         let begun = Instant::now();
         if rounds >= stays_until {
@@ -153,6 +155,12 @@ fn s04_working_for_long_it_does_not_grow() {
             // It fetches the chain as fast as it can, and would take half the machine.
             peer = Some((guest.up_behind(&["nice"], &["--peer", &address]), guest));
             (stays_until, came) = (rounds + ROUNDS_OF_A_PEER, begun);
+        }
+        if let Length::Rounds(all) = length {
+            // The chain's clock goes through those hours: by the true one it takes six blocks a second at most.
+            let time = began - (all - rounds) * ROUND;
+            work.call("setmocktime", json!([time]))
+                .expect("the node answers");
         }
         round(&mut work);
         rounds += 1;
