@@ -56,11 +56,7 @@ pub fn run(data: &[u8]) {
     NODE.with_borrow_mut(|slot| {
         let node = match slot.take() {
             Some(node) if node.reader().header_count() < MOST_KNOWN => node,
-            Some(full) => {
-                full.close();
-                Node::new(spec())
-            }
-            None => Node::new(spec()),
+            Some(_) | None => Node::new(spec()),
         };
         let mut tree = Tree::new();
         // Nothing to tell where the bytes end: they then read as zeros.

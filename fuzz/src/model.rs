@@ -520,11 +520,7 @@ impl Bench {
             // Taken out while it runs, so that no state survives a panic.
             let mut bench = match slot.take() {
                 Some(bench) if bench.node.reader().header_count() < MOST_HEADERS => bench,
-                Some(full) => {
-                    full.node.close();
-                    Self::new()
-                }
-                None => Self::new(),
+                Some(_) | None => Self::new(),
             };
             let mut model = bench.base.clone();
             input(&mut bench.node, &mut model);

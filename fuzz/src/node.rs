@@ -64,7 +64,7 @@ impl Node {
 
     fn stop(&mut self) {
         if let Some((handle, writer)) = self.running.take() {
-            handle.stop_blocking();
+            // It ends with its last handle. A command would need locals of this thread, which at its end may be gone.
             drop(handle);
             writer.join().expect("the chain ends without an error");
         }
@@ -74,11 +74,6 @@ impl Node {
     pub fn restart(&mut self) {
         self.stop();
         self.start();
-    }
-
-    /// Ends the engine and removes its folder. Dropping it at the end of a thread leaves it to end by itself.
-    pub fn close(mut self) {
-        self.stop();
     }
 
     /// The engine.
@@ -93,6 +88,16 @@ impl Node {
     /// What it knows.
     pub fn reader(&self) -> &ChainReader {
         self.handle().reader()
+    }
+}
+
+impl Drop for Node {
+    /// Waits for the engine: a database that still closes while the process exits finds RocksDB's globals destroyed, and aborts.
+    fn drop(&mut self) {
+        // A second panic would abort, and hide what the first one says.
+        if !std::thread::panicking() {
+            self.stop();
+        }
     }
 }
 
