@@ -110,6 +110,12 @@ pub(super) fn with_commas(parts: impl IntoIterator<Item = String>) -> String {
     text
 }
 
+/// A text between two others, made in its own memory: a copy of a long answer would double what it takes.
+pub(super) fn enclosed(before: &str, mut text: String, after: &str) -> String {
+    text.insert_str(0, before);
+    text + after
+}
+
 /// One method: all there is to say about it. Dispatch, `help`, the OpenRPC document and `docs/rpc.md` are made from this row.
 pub(super) struct Method {
     /// As it is called.

@@ -20,7 +20,7 @@ use super::answer_room::{self, AnswerRoom, Share};
 use super::arguments::Arguments;
 use super::context::RpcContext;
 use super::error::{RpcError, code, shown};
-use super::method::{Answer, Call, Method};
+use super::method::{Answer, Call, Method, enclosed};
 use super::methods;
 use super::repeated::refuse_repeated_names;
 
@@ -351,15 +351,8 @@ fn respond(
     Some(match (version, result) {
         (Version::One, result) => version_one(&id, result),
         (Version::Two, Ok(output)) => {
-            let result = output.into_text();
-            [
-                r#"{"jsonrpc":"2.0","result":"#,
-                &result,
-                r#","id":"#,
-                &id.to_string(),
-                "}",
-            ]
-            .concat()
+            let end = format!(r#","id":{id}}}"#);
+            enclosed(r#"{"jsonrpc":"2.0","result":"#, output.into_text(), &end)
         }
         (Version::Two, Err(error)) => {
             json!({ "jsonrpc": "2.0", "error": error.to_json(), "id": id }).to_string()
@@ -381,17 +374,8 @@ fn version_one(id: &Value, result: Result<Output, RpcError>) -> String {
         Ok(result) => (result.into_text(), Value::Null),
         Err(error) => ("null".to_owned(), error.to_json()),
     };
-    let (error, id) = (error.to_string(), id.to_string());
-    [
-        r#"{"result":"#,
-        &result,
-        r#","error":"#,
-        &error,
-        r#","id":"#,
-        &id,
-        "}",
-    ]
-    .concat()
+    let end = format!(r#","error":{error},"id":{id}}}"#);
+    enclosed(r#"{"result":"#, result, &end)
 }
 
 /// Bitcoin Core, `JSONErrorReply`.

@@ -11,7 +11,7 @@ use crate::network::sync::SyncState;
 use crate::rpc::describe::{self, difficulty};
 use crate::rpc::error::RpcError;
 use crate::rpc::method::{
-    Answer, Call, Kind, Method, SAMPLE_BLOCK, optional, required, with_commas,
+    Answer, Call, Kind, Method, SAMPLE_BLOCK, enclosed, optional, required, with_commas,
 };
 use crate::rpc::one_state::at_one_tip;
 
@@ -186,7 +186,7 @@ fn getchaintips(call: &Call<'_>) -> Answer {
         let status = status_name(tip.status);
         format!(r#"{{"height":{height},"hash":"{hash}","branchlen":{length},"status":"{status}"}}"#)
     }));
-    call.answer_with_text(format!("[{shown}]"))
+    call.answer_with_text(enclosed("[", shown, "]"))
 }
 
 const fn status_name(status: TipStatus) -> &'static str {

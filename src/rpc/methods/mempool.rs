@@ -11,7 +11,7 @@ use crate::rpc::amount::{amount, signed_amount};
 use crate::rpc::arguments::Arguments;
 use crate::rpc::describe::WEIGHT;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required, with_commas};
+use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
 
 const VERBOSE: &str = "true for an object of details by id, false for a list of ids";
 const LISTED: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
@@ -230,7 +230,7 @@ fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> Answer {
     }
     let member = |entry: &EntryInfo| format!("\"{}\":{}", entry.txid, describe(entry));
     let members = with_commas(entries.iter().map(member));
-    call.answer_with_text(format!("{{{members}}}"))
+    call.answer_with_text(enclosed("{", members, "}"))
 }
 
 fn getmempoolancestors(call: &Call<'_>) -> Answer {

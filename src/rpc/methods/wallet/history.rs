@@ -9,7 +9,7 @@ use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Transaction, Txi
 use crate::rpc::amount::{amount, signed_amount};
 use crate::rpc::describe::{self, Shown};
 use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required, with_commas};
+use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{Payee, Place, WalletTx};
 
@@ -369,9 +369,8 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
             false => String::new(),
         };
         let last = last.unwrap_or(tip);
-        call.answer_with_text(format!(
-            "{{\"transactions\":[{transactions}]{removed},\"lastblock\":\"{last}\"}}"
-        ))
+        let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
+        call.answer_with_text(enclosed(r#"{"transactions":["#, transactions, &end))
     })
 }
 
