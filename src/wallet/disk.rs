@@ -10,18 +10,21 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, OpenOptions};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use fs4::{FileExt, TryLockError};
+use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use crate::os::files::{self, Readers};
+use crate::os::files::{self, NewFile, Readers};
 
 /// Largest wallet file that is read and written: 64 MiB, some 300,000 addresses. A larger one is refused before it fills memory.
 const MAX_FILE_BYTES: u64 = 64 << 20;
+/// Bytes that are in memory at a time while a file is written or hashed.
+const BUFFER_BYTES: usize = 32 << 10;
 /// How long a writer waits for others. Writing takes milliseconds, on a busy disk tenths of a second, so only a stopped
 /// process holds out longer.
 const LOCK_WAIT: Duration = Duration::from_secs(30);
@@ -62,6 +65,24 @@ impl Stamp {
 pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
     let (file, seen) = open_plain(path, OpenOptions::new().read(true))?;
     read_bounded(&file, seen.len(), path)
+}
+
+/// SHA-256 of the bytes of a file.
+pub(super) type FileHash = [u8; 32];
+
+/// The hash of what [`read`] would return, without the memory for it.
+pub(super) fn hash(path: &Path) -> Result<FileHash, WalletError> {
+    let (file, _) = open_plain(path, OpenOptions::new().read(true))?;
+    let mut file = file.take(MAX_FILE_BYTES + 1);
+    let (mut hasher, mut buffer) = (Sha256::new(), Zeroizing::new([0; BUFFER_BYTES]));
+    loop {
+        match file.read(&mut *buffer) {
+            Ok(0) => return Ok(hasher.finalize().into()),
+            Ok(count) => hasher.update(&buffer[..count]),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(source) => return Err(io_error("read", path, source)),
+        }
+    }
 }
 
 /// Opens a file that is there.
@@ -163,30 +184,68 @@ impl WriteLock {
         }
     }
 
-    /// Makes `bytes` the content of the wallet file, durably. On error the file is the old one, or, if only the last
-    /// sync failed, the new one.
+    /// Makes what `write` writes the content of the wallet file, durably. On error the file is the old one, or, if
+    /// only the last sync failed, the new one.
     ///
     /// # Errors
     /// [`WalletError::TooLarge`] for more than is read again, or why the disk refused.
-    pub(super) fn replace(&self, bytes: &[u8]) -> Result<(), WalletError> {
-        if u64::try_from(bytes.len()).map_or(true, |len| len > MAX_FILE_BYTES) {
+    pub(super) fn replace_with(
+        &self,
+        write: impl FnOnce(&mut Draft) -> io::Result<()>,
+    ) -> Result<FileHash, WalletError> {
+        let refused = |source| io_error("write", &self.path, source);
+        let mut draft = Draft {
+            file: NewFile::create(&self.path, Readers::Owner).map_err(refused)?,
+            buffer: Zeroizing::new(Vec::with_capacity(BUFFER_BYTES)),
+            hasher: Sha256::new(),
+            len: 0,
+        };
+        write(&mut draft).map_err(refused)?;
+        draft.flush().map_err(refused)?;
+        if draft.len > MAX_FILE_BYTES {
             return Err(WalletError::TooLarge {
                 path: self.path.clone(),
                 max_mib: MAX_FILE_BYTES >> 20,
             });
         }
-        write_whole(&self.path, bytes)
+        draft.file.finish().map_err(refused)?;
+        Ok(draft.hasher.finalize().into())
     }
 
     /// The same for the file of that ending beside it, of any size.
     pub(super) fn replace_beside(&self, ending: &str, bytes: &[u8]) -> Result<(), WalletError> {
-        write_whole(&beside(&self.path, ending), bytes)
+        let path = beside(&self.path, ending);
+        files::write_whole(&path, bytes, Readers::Owner)
+            .map_err(|source| io_error("write", &path, source))
     }
 }
 
-fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), WalletError> {
-    files::write_whole(path, bytes, Readers::Owner)
-        .map_err(|source| io_error("write", path, source))
+/// A wallet file that is being written. It has a buffer of its own because that of a `BufWriter` is not wiped.
+pub(super) struct Draft {
+    file: NewFile,
+    buffer: Zeroizing<Vec<u8>>,
+    /// Hash and length are of what has left the buffer.
+    hasher: Sha256,
+    len: u64,
+}
+
+impl Write for Draft {
+    fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
+        if self.buffer.len() == BUFFER_BYTES {
+            self.flush()?;
+        }
+        let count = piece.len().min(BUFFER_BYTES - self.buffer.len());
+        self.buffer.extend_from_slice(&piece[..count]);
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.write_all(&self.buffer)?;
+        self.hasher.update(&*self.buffer);
+        self.len += self.buffer.len() as u64;
+        self.buffer.clear();
+        Ok(())
+    }
 }
 
 /// Makes the folder of a wallet that is about to be created, for its owner alone.
@@ -291,6 +350,12 @@ mod tests {
     use crate::os::files::unfinished;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
+    impl WriteLock {
+        fn replace(&self, bytes: &[u8]) -> Result<FileHash, WalletError> {
+            self.replace_with(|draft| draft.write_all(bytes))
+        }
+    }
+
     fn mode_of(path: &Path) -> u32 {
         fs::metadata(path).expect("metadata").permissions().mode() & 0o7777
     }
@@ -312,6 +377,21 @@ mod tests {
         ));
         assert!(!unfinished(&path).exists());
         assert_eq!(mode_of(&beside(&path, ".lock")), 0o600);
+    }
+
+    #[test]
+    fn what_is_written_in_pieces_is_read_whole_and_has_one_hash() {
+        let folder = tempfile::tempdir().expect("folder");
+        let path = folder.path().join("wallet.json");
+        let lock = WriteLock::acquire(&path).expect("lock");
+        let bytes: Vec<u8> = (0..251).cycle().take(3 * BUFFER_BYTES).collect();
+        for size in [1, 1_000, BUFFER_BYTES, BUFFER_BYTES + 1] {
+            let mut pieces = bytes.chunks(size);
+            let written = lock.replace_with(|draft| pieces.try_for_each(|it| draft.write_all(it)));
+            assert_eq!(*read(&path).expect("read"), bytes);
+            let expected = crate::primitives::sha256(&bytes);
+            assert_eq!([written.ok(), hash(&path).ok()], [Some(expected); 2]);
+        }
     }
 
     /// A crash between writing and renaming leaves a file beside; a link planted there must not be written through.

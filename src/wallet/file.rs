@@ -6,7 +6,7 @@
 //! programs can read it. Version 3 adds coins that are kept back, and is written where there are some.
 //!
 //! # Invariants
-//! A file that [`WalletFile::parse`] returns is byte for byte what [`WalletFile::render`] writes, its checksum fits,
+//! A file that [`WalletFile::parse`] returns is byte for byte what [`WalletFile::save`] writes, its checksum fits,
 //! exactly one of `phrase` and `encryption` is there (neither in a wallet without private keys), and in each account the indices of
 //! a branch count up from 0 without gap to the next index. The checksum finds accidents; intent is found by the seal and by
 //! [`WalletFile::check_accounts`].
@@ -23,6 +23,7 @@ use zeroize::Zeroizing;
 use crate::primitives::{PubkeyHash, sha256};
 
 use super::account::Account;
+use super::disk::{FileHash, WriteLock};
 use super::error::WalletError;
 use super::hd::{AccountKey, Branch};
 use super::records::{ImportRecord, KeptRecord, OutgoingRecord, is_false};
@@ -151,23 +152,23 @@ impl WalletFile {
         self.accounts.len() == other.accounts.len() && ours.map(key).eq(theirs.map(key))
     }
 
-    /// The bytes of the file, checksum included.
-    pub(super) fn render(&self) -> Zeroizing<Vec<u8>> {
-        let whole = self.completed();
-        // All room at once: a buffer that grows leaves copies of the phrase in freed memory.
-        let mut length = 0;
-        whole.write(|piece| length += piece.len());
-        let mut bytes = Zeroizing::new(Vec::with_capacity(length));
-        whole.write(|piece| bytes.extend_from_slice(piece));
+    /// Makes it the file of a lock, with the version and the checksum that belong to what it holds.
+    pub(super) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
+        self.complete();
+        lock.replace_with(|draft| self.write_to(draft))
+    }
+
+    /// The bytes that [`save`](Self::save) writes.
+    #[cfg(test)]
+    pub(super) fn render(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.each_piece(|piece| bytes.extend_from_slice(piece));
         bytes
     }
 
-    /// The same with the version and the checksum that belong to what it holds.
-    fn completed(&self) -> Self {
-        let mut whole = self.clone();
-        whole.version = self.needed_version();
-        whole.put_checksum();
-        whole
+    fn complete(&mut self) {
+        self.version = self.needed_version();
+        self.put_checksum();
     }
 
     fn put_checksum(&mut self) {
@@ -178,17 +179,23 @@ impl WalletFile {
         self.checksum = hex::encode(sha256(&hasher.finalize()));
     }
 
-    /// Hands over its text piece by piece: that of a large wallet has tens of megabytes.
-    fn write(&self, mut take: impl FnMut(&[u8])) {
-        serde_json::to_writer_pretty(Pieces(&mut take), self).expect(ALWAYS_JSON);
-        take(b"\n");
+    /// Writes its text piece by piece: that of a large wallet has tens of megabytes.
+    fn write_to(&self, mut writer: impl Write) -> io::Result<()> {
+        serde_json::to_writer_pretty(&mut writer, self)?;
+        writer.write_all(b"\n")
     }
 
-    /// Whether these are the bytes of [`render`](Self::render).
+    /// Hands over what [`save`](Self::save) would write.
+    fn each_piece(&self, take: impl FnMut(&[u8])) {
+        let mut whole = self.clone();
+        whole.complete();
+        whole.write_to(Pieces(take)).expect(ALWAYS_JSON);
+    }
+
+    /// Whether these are the bytes of [`save`](Self::save).
     fn renders_as(&self, bytes: &[u8]) -> bool {
         let mut rest = Some(bytes);
-        self.completed()
-            .write(|piece| rest = rest.and_then(|rest| rest.strip_prefix(piece)));
+        self.each_piece(|piece| rest = rest.and_then(|rest| rest.strip_prefix(piece)));
         rest.is_some_and(<[u8]>::is_empty)
     }
 

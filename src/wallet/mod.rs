@@ -6,7 +6,7 @@
 //!
 //! | where | what |
 //! |---|---|
-//! | `store`, `unlocked` | the open wallet, and its secrets while it is unlocked |
+//! | `store`, `secret`, `unlocked` | the open wallet, and its secrets while it is unlocked |
 //! | `addresses`, `issued`, `owned`, `places` | addresses: in use, handed out, shown, found in the file |
 //! | `imports`, `descriptor` | keys and addresses as text, for import and export |
 //! | `notes` | labels, payments that were sent, coins that are kept back |
@@ -40,6 +40,7 @@ mod places;
 mod psbt;
 mod records;
 mod seal;
+mod secret;
 mod select;
 mod sent;
 mod store;

@@ -8,18 +8,17 @@ use std::collections::HashSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use zeroize::Zeroizing;
+use crate::primitives::{PubkeyHash, sha256, unix_now};
 
-use crate::primitives::{PubkeyHash, unix_now};
-
-use super::disk::{self, Stamp, WriteLock};
+use super::disk::{self, FileHash, Stamp, WriteLock};
 use super::error::WalletError;
-use super::file::{SecretText, WalletFile};
+use super::file::WalletFile;
 use super::hd;
 use super::log::SentLog;
 use super::phrase::{self, Entropy};
 use super::places::Places;
-use super::seal::{KdfParams, Sealed};
+use super::seal::KdfParams;
+use super::secret::{checked_plain_secret, put_secret};
 use super::unlocked::Unlocked;
 
 /// An open wallet.
@@ -38,9 +37,11 @@ pub struct Wallet {
     key_changes: u64,
     pub(super) unlocked: Option<Unlocked>,
     /// Addresses that an unlocking has checked: the next one need not.
-    checked: HashSet<PubkeyHash>,
+    pub(super) checked: HashSet<PubkeyHash>,
     /// Of the file that was read or written last.
     stamp: Option<Stamp>,
+    /// Of the same file: while that is there, it need not be parsed again.
+    hash: FileHash,
 }
 
 impl fmt::Debug for Wallet {
@@ -123,8 +124,8 @@ impl Wallet {
         let unlocked = Unlocked::new(entropy);
         let mut file = WalletFile::new(unlocked.id()?, unix_now());
         put_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
-        lock.replace(&file.render())?;
-        Self::of_file(path, file, Some(unlocked))
+        let hash = file.save(&lock)?;
+        Self::of_file(path, file, hash, Some(unlocked))
     }
 
     /// Makes a wallet that has no private keys and watches what is imported into it.
@@ -140,8 +141,8 @@ impl Wallet {
         phrase::fill_random(&mut id)?;
         let mut file = WalletFile::new(PubkeyHash::from_bytes(id), unix_now());
         file.watch_only = true;
-        lock.replace(&file.render())?;
-        Self::of_file(path, file, None)
+        let hash = file.save(&lock)?;
+        Self::of_file(path, file, hash, None)
     }
 
     /// Makes a copy of a wallet file the wallet of another place, after the same checks as [`open`](Self::open). Payments are taken
@@ -155,7 +156,7 @@ impl Wallet {
     ) -> Result<Self, WalletError> {
         let path = path.as_ref();
         // With the addresses that its log alone knows.
-        let copied = Self::open(copy)?;
+        let mut copied = Self::open(copy)?;
         disk::make_folder(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
@@ -166,17 +167,19 @@ impl Wallet {
         if !has_payments(&there) && has_payments(&copied.log) {
             copied.log.copy_to(&lock)?;
         }
-        lock.replace(&copied.file.render())?;
-        Self::of_file(path, copied.file, copied.unlocked)
+        let hash = copied.file.save(&lock)?;
+        Self::of_file(path, copied.file, hash, copied.unlocked)
     }
 
     fn of_file(
         path: &Path,
         file: WalletFile,
+        hash: FileHash,
         unlocked: Option<Unlocked>,
     ) -> Result<Self, WalletError> {
         let mut wallet = Self {
             stamp: Stamp::of(path),
+            hash,
             path: path.to_owned(),
             places: Places::of(&file, Places::default()),
             log: SentLog::new(path, file.id),
@@ -199,11 +202,11 @@ impl Wallet {
         let path = path.as_ref();
         // Before reading: a file that comes in between is read again later.
         let stamp = Stamp::of(path);
-        let file = WalletFile::parse(&disk::read(path)?, path)?;
+        let (file, hash) = read(path)?;
         let unlocked = checked_plain_secret(&file, path)?;
         Ok(Self {
             stamp,
-            ..Self::of_file(path, file, unlocked)?
+            ..Self::of_file(path, file, hash, unlocked)?
         })
     }
 
@@ -222,7 +225,7 @@ impl Wallet {
         if self.log.sent().iter().next().is_some() {
             self.log.copy_to(&lock)?;
         }
-        lock.replace(&self.file.render())
+        self.file.save(&lock).map(drop)
     }
 
     /// Takes up what another process changed. A wallet whose passphrase was changed or set elsewhere is locked after.
@@ -246,10 +249,14 @@ impl Wallet {
         Ok(())
     }
 
-    fn reload(&mut self) -> Result<(), WalletError> {
+    /// Takes up the file if a byte of it has changed, whatever its stamp says.
+    pub(super) fn reload(&mut self) -> Result<(), WalletError> {
         let stamp = Stamp::of(&self.path);
-        let file = WalletFile::parse(&disk::read(&self.path)?, &self.path)?;
-        self.adopt(file)?;
+        if self.hash != disk::hash(&self.path)? {
+            let (file, hash) = read(&self.path)?;
+            self.adopt(file)?;
+            self.hash = hash;
+        }
         self.stamp = stamp;
         Ok(())
     }
@@ -287,7 +294,7 @@ impl Wallet {
             self.log.write_anew(&lock)?;
             file.outgoing.clear();
         }
-        lock.replace(&file.render())?;
+        self.hash = file.save(&lock)?;
         self.stamp = Stamp::of(&self.path);
         self.put(file);
         Ok(result)
@@ -317,7 +324,7 @@ impl Wallet {
     }
 }
 
-/// The passphrase and the phrase.
+/// What kind of wallet it is.
 impl Wallet {
     /// Where the wallet is.
     #[must_use]
@@ -373,126 +380,9 @@ impl Wallet {
     pub const fn fingerprint(&self) -> [u8; 4] {
         hd::fingerprint(&self.file.id)
     }
-
-    /// Decrypts the secret into memory, and checks that every address in the file is this wallet's.
-    ///
-    /// # Errors
-    /// [`WalletError::WrongPassphrase`], [`WalletError::NotEncrypted`], [`WalletError::Corrupt`] for foreign keys.
-    pub fn unlock(&mut self, passphrase: &str) -> Result<(), WalletError> {
-        self.reload()?;
-        let sealed = self
-            .file
-            .encryption
-            .as_ref()
-            .ok_or(WalletError::NotEncrypted)?;
-        let bytes = sealed.open(passphrase, &self.file.header())?;
-        let entropy = Entropy::from_bytes(bytes).ok_or_else(|| WalletError::Corrupt {
-            path: self.path.clone(),
-            what: "the secret has no length of BIP39".to_owned(),
-        })?;
-        let mut unlocked = Unlocked::new(entropy);
-        unlocked.check(&self.file, &self.path, |hash| !self.checked.contains(hash))?;
-        let addresses = self.file.accounts.iter().flat_map(|it| &it.addresses);
-        self.checked.extend(addresses.map(|record| record.hash));
-        self.unlocked = Some(unlocked);
-        Ok(())
-    }
-
-    /// Wipes the secret from memory.
-    ///
-    /// # Errors
-    /// [`WalletError::NotEncrypted`]: a wallet without passphrase cannot be locked.
-    pub fn lock(&mut self) -> Result<(), WalletError> {
-        if !self.is_encrypted() {
-            return Err(WalletError::NotEncrypted);
-        }
-        self.unlocked = None;
-        Ok(())
-    }
-
-    /// Encrypts the file under a new passphrase, or stores it in clear. The wallet stays unlocked here; other
-    /// processes find theirs locked. Copies of the old file keep the old protection.
-    ///
-    /// # Errors
-    /// [`WalletError::Locked`], [`WalletError::EmptyPassphrase`], or why the disk refused.
-    pub fn set_passphrase(&mut self, passphrase: Option<&str>) -> Result<(), WalletError> {
-        self.set_passphrase_with(passphrase, KdfParams::DEFAULT)
-    }
-
-    /// [`set_passphrase`](Self::set_passphrase) with a chosen cost.
-    ///
-    /// # Errors
-    /// As `set_passphrase`.
-    pub fn set_passphrase_with(
-        &mut self,
-        passphrase: Option<&str>,
-        kdf: KdfParams,
-    ) -> Result<(), WalletError> {
-        self.modify(|file, unlocked| {
-            if file.watch_only {
-                return Err(WalletError::WatchOnly);
-            }
-            let unlocked = unlocked.ok_or(WalletError::Locked)?;
-            put_secret(file, &unlocked.entropy, passphrase, kdf)
-        })
-    }
-
-    /// The words that restore this wallet anywhere.
-    ///
-    /// # Security
-    /// Whoever reads them owns every coin. Show them; never log or store them.
-    ///
-    /// # Errors
-    /// [`WalletError::Locked`], [`WalletError::WatchOnly`].
-    pub fn recovery_phrase(&self) -> Result<Zeroizing<String>, WalletError> {
-        self.check_private_keys()?;
-        let unlocked = self.unlocked.as_ref().ok_or(WalletError::Locked)?;
-        Ok(unlocked.entropy.phrase())
-    }
 }
 
-impl Wallet {
-    /// Fails for a wallet without private keys.
-    pub(super) const fn check_private_keys(&self) -> Result<(), WalletError> {
-        match self.file.watch_only {
-            true => Err(WalletError::WatchOnly),
-            false => Ok(()),
-        }
-    }
-}
-
-/// Puts the secret into the file, sealed or in clear.
-fn put_secret(
-    file: &mut WalletFile,
-    entropy: &Entropy,
-    passphrase: Option<&str>,
-    kdf: KdfParams,
-) -> Result<(), WalletError> {
-    match passphrase {
-        None => {
-            file.phrase = Some(SecretText(entropy.phrase()));
-            file.encryption = None;
-        }
-        Some(passphrase) => {
-            let sealed = Sealed::seal(entropy.as_bytes(), passphrase, kdf, &file.header())?;
-            file.phrase = None;
-            file.encryption = Some(sealed);
-        }
-    }
-    Ok(())
-}
-
-/// The secret of a file without passphrase. Who can write such a file can put another secret there, so the checksum is
-/// all that guards its addresses until one of them signs.
-fn checked_plain_secret(file: &WalletFile, path: &Path) -> Result<Option<Unlocked>, WalletError> {
-    let Some(phrase) = &file.phrase else {
-        return Ok(None);
-    };
-    let entropy = Entropy::from_phrase(&phrase.0).map_err(|error| WalletError::Corrupt {
-        path: path.to_owned(),
-        what: format!("its recovery phrase: {error}"),
-    })?;
-    let mut unlocked = Unlocked::new(entropy);
-    unlocked.check(file, path, |_| false)?;
-    Ok(Some(unlocked))
+fn read(path: &Path) -> Result<(WalletFile, FileHash), WalletError> {
+    let bytes = disk::read(path)?;
+    Ok((WalletFile::parse(&bytes, path)?, sha256(&bytes)))
 }

@@ -56,6 +56,7 @@ fn a_file_of_the_first_version_opens_and_stays_one_until_it_must_hold_more() {
             .contains("\"version\": 1,")
     );
     wallet.set_label(&[first], "rent").expect("label");
+    assert_eq!(wallet.format_version(), 2);
     assert!(
         fs::read_to_string(&path)
             .expect("read")
