@@ -320,7 +320,7 @@ fn with_what_holds_coins(
         let is_lost = coins
             .iter()
             .zip(&points)
-            .any(|(coin, point)| coin.is_none() && open.book.transaction(&point.txid).is_none());
+            .any(|(coin, point)| coin.is_none() && open.book.place(&point.txid).is_none());
         is_lost && coins.iter().any(Option::is_some)
     };
     if error.code == code::WALLET_INSUFFICIENT_FUNDS
@@ -395,6 +395,6 @@ pub(super) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
 
 /// Whether the wallet's payment waits in the mempool.
 pub(super) fn is_waiting(open: &OpenWallet<'_>, txid: &Txid) -> bool {
-    let place = open.book.transaction(txid).map(|tx| tx.place);
+    let place = open.book.place(txid);
     place == Some(Place::Mempool)
 }

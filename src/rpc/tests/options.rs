@@ -11,10 +11,8 @@ const OTHER: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 fn coins(node: &Node, wallet: &str) -> Vec<Value> {
     let listed = node.ask(wallet, "listunspent", json!([]));
     let listed = listed.as_array().expect("a list");
-    let mut coins: Vec<&Value> = listed.iter().collect();
-    coins.sort_by_key(|coin| std::cmp::Reverse(coin["confirmations"].as_u64()));
-    let point = |coin: &&Value| json!({ "txid": coin["txid"], "vout": coin["vout"] });
-    coins.iter().map(point).collect()
+    let point = |coin: &Value| json!({ "txid": coin["txid"], "vout": coin["vout"] });
+    listed.iter().map(point).collect()
 }
 
 fn inputs(node: &Node, psbt: &Value) -> usize {

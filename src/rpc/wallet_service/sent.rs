@@ -25,8 +25,8 @@ pub(in crate::rpc) fn note_outgoing(
 }
 
 fn is_settled(book: &Book, sent: &Outgoing, now: u64) -> bool {
-    let known = book.transaction(&sent.txid);
-    let is_buried = known.is_some_and(|tx| book.confirmations(tx).abs() >= BURIED);
+    let place = book.place(&sent.txid);
+    let is_buried = place.is_some_and(|place| book.confirmations(place).abs() >= BURIED);
     let is_over = sent.abandoned && now.saturating_sub(sent.time) > ABANDONED_FOR;
     let has_notes = !sent.comment.is_empty() || !sent.to.is_empty();
     (is_buried || is_over) && !has_notes

@@ -10,7 +10,7 @@ impl Book {
     /// those whose coins were spent again since: the last word counts, and one of a higher fee would take its place.
     #[must_use]
     pub fn sent_in_vain(&self) -> Vec<Txid> {
-        let lost = self.outside_chain().filter(|tx| tx.place == Place::Sent);
+        let lost = self.unconfirmed.iter().filter(|tx| tx.place == Place::Sent);
         let lost = lost.filter(|tx| !self.is_outdated(tx));
         lost.map(|tx| tx.txid).collect()
     }
@@ -21,7 +21,7 @@ impl Book {
             .debits
             .iter()
             .flat_map(|(point, _)| self.holders.of(point));
-        let mut holders = holders.filter_map(|txid| self.transactions.get(txid));
+        let mut holders = holders.filter_map(|txid| self.unconfirmed.get(txid));
         holders.any(|other| other.place == Place::Mempool || other.sent_as > tx.sent_as)
     }
 
@@ -34,7 +34,7 @@ impl Book {
         let mut done = HashSet::new();
         while let Some(txid) = open.pop() {
             let is_sent = |tx: &&WalletTx| tx.place == Place::Sent;
-            let Some(known) = self.transactions.get(&txid).filter(is_sent) else {
+            let Some(known) = self.unconfirmed.get(&txid).filter(is_sent) else {
                 continue;
             };
             if done.insert(txid) {
@@ -50,7 +50,7 @@ impl Book {
     pub fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
         let given_up = self.to_give_up(txid);
         for txid in &given_up {
-            if let Some(known) = self.transactions.get_mut(txid) {
+            if let Some(known) = self.unconfirmed.get_mut(txid) {
                 known.is_given_up = true;
             }
             self.set_place(*txid, Place::Abandoned);
@@ -64,7 +64,7 @@ impl Book {
         let points: Vec<OutPoint> = known.debits.iter().map(|(point, _)| *point).collect();
         let mut rivals = self.rivals(&points);
         rivals.retain(|txid| {
-            let rival = self.transactions.get(txid);
+            let rival = self.unconfirmed.get(txid);
             rival.is_some_and(|rival| rival.sent_as < known.sent_as)
         });
         rivals
@@ -80,28 +80,17 @@ impl Book {
     /// Others are left before it.
     pub(super) fn rival_block(&self, tx: &Transaction) -> Option<(BlockHash, u32)> {
         let spent = tx.inputs.iter().map(|input| input.previous_output);
-        let missing = spent.filter(|point| !self.coins.contains(point));
-        let blocks = missing.filter_map(|point| {
-            let parent = self
-                .transactions
-                .get(&point.txid)
-                .map(|parent| parent.place);
-            match parent {
-                Some(Place::Conflicted { with }) => with,
-                Some(_) | None => self.confirmed_spender(&point)?.place.block(),
-            }
+        let blocks = spent.filter_map(|point| match self.place(&point.txid)? {
+            Place::Conflicted { with } => with,
+            Place::Block { .. } => self.place(self.confirmed.spender(&point)?)?.block(),
+            Place::Mempool | Place::Sent | Place::Abandoned => None,
         });
         blocks.min_by_key(|(_, height)| *height)
     }
 
-    /// The transaction of the chain that spends an output to the wallet.
-    pub(super) fn confirmed_spender(&self, point: &OutPoint) -> Option<&WalletTx> {
-        self.transactions.at(*self.spent.get(point)?)
-    }
-
     /// What spends an output to the wallet: in the chain, in the mempool or sent by the wallet.
     pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
-        let confirmed = self.confirmed_spender(point).map(|tx| &tx.txid);
+        let confirmed = self.confirmed.spender(point);
         confirmed.into_iter().chain(self.holders.of(point))
     }
 
@@ -117,10 +106,10 @@ impl Book {
         let mut open = vec![*txid];
         let mut done = HashSet::new();
         while let Some(txid) = open.pop() {
-            let Some(known) = self.transactions.get(&txid).cloned() else {
+            let Some(known) = self.unconfirmed.get(&txid).cloned() else {
                 continue;
             };
-            if known.place.is_confirmed() || !done.insert(txid) {
+            if !done.insert(txid) {
                 continue;
             }
             if known.is_given_up {
@@ -130,7 +119,7 @@ impl Book {
                 open.extend(self.children(&known));
                 self.set_place(txid, Place::Conflicted { with: block });
             } else {
-                self.forget(&known);
+                self.forget(&txid);
             }
         }
     }

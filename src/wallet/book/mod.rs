@@ -4,28 +4,29 @@
 //! from the blocks that touch the wallet's addresses, by the same calls that later follow the chain.
 //!
 //! # Invariants
-//! - `coins` are the outputs to the wallet that are unspent in the chain up to `tip`, whatever waits in the mempool.
+//! - Its coins are the outputs to the wallet that are unspent in the chain up to `tip`, whatever waits in the mempool.
 //! - The book depends on the blocks and waiting transactions alone: fed block by block through any reorganisation, it is
 //!   equal to one made anew at the end (row W6; a property test).
 //! - A transaction that is neither in the chain nor waiting is kept only if this wallet sent it.
 
-mod coins;
+mod confirmed;
 mod conflicts;
-mod history;
 mod holders;
 mod sums;
 mod transaction;
+mod unconfirmed;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use crate::primitives::{
     Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-use coins::Coins;
-use history::History;
+use confirmed::Confirmed;
 use holders::Holders;
-use transaction::{Position, UNCONFIRMED};
+use transaction::UNCONFIRMED;
+use unconfirmed::Unconfirmed;
 
 pub use sums::{BookBalances, ListedCoin};
 pub use transaction::{Payee, Place, WalletTx};
@@ -35,16 +36,12 @@ pub use transaction::{Payee, Place, WalletTx};
 pub struct Book {
     maturity: u32,
     tip: (BlockHash, u32),
-    transactions: History,
-    coins: Coins,
-    /// Which transaction of the chain spends an output to the wallet.
-    spent: HashMap<OutPoint, Position>,
-    /// Which waiting and sent ones do.
+    confirmed: Confirmed,
+    unconfirmed: Unconfirmed,
+    /// Which waiting and sent transactions spend an output to the wallet.
     holders: Holders,
     /// Sum of the coins that nothing holds, in base units.
     free: u64,
-    /// Number of the next unconfirmed transaction.
-    next_seen: u32,
     /// Number of the last payment that the wallet sent.
     last_sent: u32,
 }
@@ -56,12 +53,10 @@ impl Book {
         Self {
             maturity,
             tip: (tip, height),
-            transactions: History::default(),
-            coins: Coins::default(),
-            spent: HashMap::new(),
+            confirmed: Confirmed::default(),
+            unconfirmed: Unconfirmed::default(),
             holders: Holders::default(),
             free: 0,
-            next_seen: 0,
             last_sent: 0,
         }
     }
@@ -89,7 +84,7 @@ impl Book {
                     index,
                     time: block.header.time,
                 };
-                self.confirm(tx, place, (height, index), owns);
+                self.confirm(tx, place, owns);
             }
         }
         self.tip = (hash, height);
@@ -103,36 +98,22 @@ impl Book {
     /// Takes back the last block. Its transactions are neither in the chain nor waiting then, until they are
     /// [`seen`](Self::seen) again.
     pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
-        let count = u32::try_from(block.transactions.len()).unwrap_or(u32::MAX);
-        for (index, tx) in (0..count).zip(&block.transactions).rev() {
-            let is_here =
-                |tx: &&WalletTx| matches!(&tx.place, Place::Block { hash: at, .. } if at == hash);
-            if let Some(known) = self
-                .transactions
-                .at((height, index))
-                .filter(is_here)
-                .cloned()
-            {
-                self.unconfirm(tx, known);
-            }
+        while let Some(known) = self.confirmed.pop(hash) {
+            self.unconfirm(known);
         }
         self.tip = (block.header.prev_block, height.saturating_sub(1));
         let no_more = Place::Conflicted {
             with: Some((*hash, height)),
         };
         let free_again: Vec<Txid> = self
-            .outside_chain()
+            .unconfirmed
+            .iter()
             .filter(|tx| tx.place == no_more)
             .map(|tx| tx.txid)
             .collect();
         for txid in free_again {
             self.set_place(txid, Place::Sent);
         }
-    }
-
-    /// Transactions that are not in the chain, in the order they were seen.
-    fn outside_chain(&self) -> impl Iterator<Item = &WalletTx> {
-        self.transactions.range((UNCONFIRMED, 0)..)
     }
 
     /// Takes in a transaction that waits in the mempool, at a time in seconds since 1970.
@@ -156,7 +137,7 @@ impl Book {
         abandoned: bool,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        if self.transactions.get(&txid).is_none() {
+        if self.place(&txid).is_none() {
             let place = match (abandoned, self.rival_block(tx)) {
                 (true, _) => Place::Abandoned,
                 (false, with @ Some(_)) => Place::Conflicted { with },
@@ -164,29 +145,33 @@ impl Book {
             };
             self.take_unconfirmed(tx, txid, time, place, owns);
         }
-        if let Some(known) = self.transactions.get_mut(&txid) {
+        if let Some(mut known) = self.transaction(&txid).map(Cow::into_owned) {
             if !known.is_own {
                 self.last_sent = self.last_sent.saturating_add(1);
                 known.make_own(tx, self.last_sent);
             }
             known.is_given_up = abandoned;
             known.seen = known.seen.min(time);
+            match known.place.is_confirmed() {
+                true => self.confirmed.amend(known),
+                false => self.unconfirmed.insert(known),
+            }
         }
     }
 
     /// A transaction left the mempool. What the wallet sent keeps its coins reserved, unless it was given up: somebody else had
     /// sent it again.
     pub fn left(&mut self, txid: &Txid) {
-        let Some(known) = self.transactions.get(txid) else {
+        let Some(known) = self.unconfirmed.get(txid) else {
             return;
         };
         if known.place != Place::Mempool {
             return;
         }
-        let known = known.clone();
-        match known.is_own {
-            true => self.set_place(*txid, known.place_outside()),
-            false => self.forget(&known),
+        if known.is_own {
+            self.set_place(*txid, known.place_outside());
+        } else {
+            self.forget(txid);
         }
     }
 
@@ -211,7 +196,9 @@ impl Book {
 
     /// Whether a transaction pays the wallet or spends its coins.
     fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
-        let spends = |point: &OutPoint| self.coins.contains(point) || self.output(point).is_some();
+        let spends = |point: &OutPoint| {
+            self.confirmed.coin(point).is_some() || self.unconfirmed_output(point).is_some()
+        };
         let mut hashes = tx
             .outputs
             .iter()
@@ -221,93 +208,65 @@ impl Book {
     }
 
     /// An output to the wallet of a transaction that is not in the chain.
-    fn output(&self, point: &OutPoint) -> Option<Coin> {
-        let tx = self.transactions.get(&point.txid)?;
+    fn unconfirmed_output(&self, point: &OutPoint) -> Option<Coin> {
+        let tx = self.unconfirmed.get(&point.txid)?;
         let credit = tx.credits.iter().find(|credit| credit.vout == point.vout)?;
-        let coin = Coin {
+        Some(Coin {
             value: credit.value,
             pubkey_hash: credit.hash,
             height: UNCONFIRMED,
             is_coinbase: false,
-        };
-        (!tx.place.is_confirmed()).then_some(coin)
+        })
     }
 
-    /// A coin of the wallet that the chain has spent: what conflicts with that holds it once the block of its spender is left.
-    fn spent_coin(&self, point: &OutPoint) -> Option<Coin> {
-        let mut debits = self.confirmed_spender(point)?.debits.iter();
-        debits
-            .find(|(spent, _)| spent == point)
-            .map(|(_, coin)| *coin)
+    /// An output to the wallet, wherever its transaction is, and spent or not.
+    #[must_use]
+    pub fn output(&self, point: &OutPoint) -> Option<Coin> {
+        let confirmed = self.confirmed.output(point);
+        confirmed.or_else(|| self.unconfirmed_output(point))
     }
 
-    fn confirm(
-        &mut self,
-        tx: &Transaction,
-        place: Place,
-        position: Position,
-        owns: &dyn Fn(&PubkeyHash) -> bool,
-    ) {
-        let (txid, height) = (tx.txid(), position.0);
-        let before = self.transactions.get(&txid).cloned();
-        if let Some(known) = before.as_ref() {
-            if known.place.is_confirmed() {
-                return;
-            }
-            if known.place.holds_coins() {
-                self.release(known);
-            }
+    fn confirm(&mut self, tx: &Transaction, place: Place, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        let txid = tx.txid();
+        if self.confirmed.contains(&txid) {
+            return;
         }
-        let is_coinbase = tx.is_coinbase();
+        let before = self.forget(&txid);
         let points: Vec<OutPoint> = tx.inputs.iter().map(|i| i.previous_output).collect();
         for rival in self.rivals(&points) {
             self.conflict(&rival, place.block());
         }
-        let mut debits = Vec::new();
-        for point in points {
-            if let Some(coin) = self.coins.remove(&point) {
-                self.free -= coin.value.units();
-                self.spent.insert(point, position);
-                debits.push((point, coin));
-            }
-        }
-        let credits: Vec<Payee> = coins_of(tx, txid, height, is_coinbase)
-            .filter(|(_, coin)| owns(&coin.pubkey_hash))
-            .map(|(point, coin)| {
-                self.add_coin(point, coin);
-                Payee::of(&point, &coin)
-            })
-            .collect();
-        let mut known = WalletTx::new(tx, txid, place, credits, debits);
+        let debit = |point| Some((point, self.confirmed.coin(&point)?));
+        let debits = points.into_iter().filter_map(debit).collect();
+        let mut known = WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits);
         if let Some(before) = before {
             known.keep_notes(&before);
         }
-        self.transactions.insert(known, position);
+        let (spent, made) = self.free_units(&known);
+        self.free = self.free - spent + made;
+        self.confirmed.push(known);
     }
 
-    fn unconfirm(&mut self, tx: &Transaction, known: WalletTx) {
-        for credit in &known.credits {
-            let point = known.point(credit);
-            if let Some(coin) = self.coins.remove(&point)
-                && !self.holders.holds(&point)
-            {
-                self.free -= coin.value.units();
-            }
-        }
-        for (point, coin) in &known.debits {
-            self.spent.remove(point);
-            self.add_coin(*point, *coin);
-        }
-        self.transactions.remove(&known.txid);
-        if known.is_own && !tx.is_coinbase() {
+    /// Takes in that a transaction has left the chain.
+    fn unconfirm(&mut self, known: WalletTx) {
+        let (spent, made) = self.free_units(&known);
+        self.free = self.free - made + spent;
+        if known.is_own && !known.is_coinbase {
             let place = known.place_outside();
-            let position = self.next_position();
             let known = WalletTx { place, ..known };
             if place.holds_coins() {
                 self.reserve(&known);
             }
-            self.transactions.insert(known, position);
+            self.unconfirmed.insert(known);
         }
+    }
+
+    /// The sums of those debits and of those credits of a transaction that nothing holds, in base units.
+    fn free_units(&self, tx: &WalletTx) -> (u64, u64) {
+        let is_free = |credit: &&Payee| !self.holders.holds(&tx.point(credit));
+        let made = tx.credits.iter().filter(is_free);
+        let made = made.map(|credit| credit.value.units()).sum();
+        (self.units_of(tx.debits.iter().copied()), made)
     }
 
     fn take_unconfirmed(
@@ -318,12 +277,12 @@ impl Book {
         place: Place,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        let before = self.transactions.get(&txid).cloned();
-        match before.as_ref().map(|known| known.place) {
+        match self.place(&txid) {
             Some(Place::Block { .. } | Place::Mempool) => return,
             None if place == Place::Mempool && !self.touches(tx, owns) => return,
             Some(Place::Sent | Place::Abandoned | Place::Conflicted { .. }) | None => {}
         }
+        let before = self.unconfirmed.get(&txid).cloned();
         // What it spends may have come after it: a book can begin while a branch is the best one that lacks it.
         let known = before.iter().flat_map(|known| &known.debits);
         let known: HashMap<OutPoint, Coin> = known.copied().collect();
@@ -332,8 +291,8 @@ impl Book {
             .iter()
             .filter_map(|input| {
                 let point = input.previous_output;
-                let coin = self.coins.get(&point).or_else(|| self.output(&point));
-                let coin = coin.or_else(|| self.spent_coin(&point));
+                // Also one that the chain has spent: this holds it once the block of its spender is left.
+                let coin = self.output(&point);
                 Some((point, coin.or_else(|| known.get(&point).copied())?))
             })
             .collect();
@@ -347,31 +306,17 @@ impl Book {
             }
             known.keep_notes(before);
         }
-        let position = self.transactions.position(&txid);
-        let position = position.unwrap_or_else(|| self.next_position());
         if place.holds_coins() {
             self.reserve(&known);
         }
-        self.transactions.insert(known, position);
-    }
-
-    fn next_position(&mut self) -> Position {
-        self.next_seen = self.next_seen.saturating_add(1);
-        (UNCONFIRMED, self.next_seen)
-    }
-
-    fn add_coin(&mut self, point: OutPoint, coin: Coin) {
-        if !self.holders.holds(&point) {
-            self.free += coin.value.units();
-        }
-        self.coins.insert(point, coin);
+        self.unconfirmed.insert(known);
     }
 
     /// Its inputs are taken.
     fn reserve(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
             if self.holders.take(*point, known.txid) {
-                let coin = self.coins.get(point);
+                let coin = self.confirmed.coin(point);
                 self.free -= coin.map_or(0, |coin| coin.value.units());
             }
         }
@@ -381,14 +326,14 @@ impl Book {
     fn release(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
             if self.holders.let_go(point, &known.txid) {
-                let coin = self.coins.get(point);
+                let coin = self.confirmed.coin(point);
                 self.free += coin.map_or(0, |coin| coin.value.units());
             }
         }
     }
 
     fn set_place(&mut self, txid: Txid, place: Place) {
-        let Some(known) = self.transactions.get_mut(&txid) else {
+        let Some(known) = self.unconfirmed.get_mut(&txid) else {
             return;
         };
         let (held, holds) = (known.place.holds_coins(), place.holds_coins());
@@ -403,7 +348,7 @@ impl Book {
 
     /// Forgets what waits in the mempool, to be told all of it anew. What the wallet sent stays.
     pub fn forget_waiting(&mut self) {
-        let waiting = self.outside_chain();
+        let waiting = self.unconfirmed.iter();
         let waiting: Vec<Txid> = waiting
             .filter(|tx| tx.place == Place::Mempool)
             .map(|tx| tx.txid)
@@ -414,15 +359,17 @@ impl Book {
         }
     }
 
-    fn forget(&mut self, known: &WalletTx) {
+    /// Takes out a transaction that is not in the chain.
+    fn forget(&mut self, txid: &Txid) -> Option<WalletTx> {
+        let known = self.unconfirmed.remove(txid)?;
         if known.place.holds_coins() {
-            self.release(known);
+            self.release(&known);
         }
-        self.transactions.remove(&known.txid);
+        Some(known)
     }
 }
 
-/// The outputs to the wallet of a transaction that is not in the chain.
+/// The outputs of a transaction that pay the wallet.
 fn credits(tx: &Transaction, txid: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) -> Vec<Payee> {
     coins_of(tx, txid, UNCONFIRMED, false)
         .filter(|(_, coin)| owns(&coin.pubkey_hash))

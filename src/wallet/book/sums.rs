@@ -1,9 +1,10 @@
 //! What the book says: balances, coins, history.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use super::{Book, Payee, Place, UNCONFIRMED, WalletTx};
+use super::{Book, Payee, Place, WalletTx};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 
 /// Sums of a wallet, as Bitcoin Core sorts them (`getbalances`). Each coin is in one of them at most.
@@ -43,7 +44,7 @@ impl Book {
     pub fn balances(&self) -> BookBalances {
         let immature = self.immature_units(0);
         let (mut own, mut pending) = (0_u64, 0_u64);
-        for coin in self.unconfirmed() {
+        for coin in self.waiting_coins() {
             let sum = if coin.is_trusted {
                 &mut own
             } else {
@@ -63,7 +64,7 @@ impl Book {
     #[must_use]
     pub fn spendable(&self, confirmations: u32) -> Amount {
         let above = self.height_below(confirmations);
-        let young = self.coins.at_heights(above..=u32::MAX);
+        let young = self.confirmed.coins_at(above..=u32::MAX);
         let young = self.units_of(young);
         let immature = self.immature_units(confirmations);
         amount(self.free.saturating_sub(young).saturating_sub(immature))
@@ -73,7 +74,7 @@ impl Book {
     fn immature_units(&self, confirmations: u32) -> u64 {
         let first = self.height_below(self.maturity);
         let last = self.height_below(confirmations);
-        let mined = self.coins.mined_at(first..);
+        let mined = self.confirmed.coins_mined_at(first..);
         self.units_of(mined.filter(|(_, coin)| coin.height < last))
     }
 
@@ -83,25 +84,26 @@ impl Book {
     }
 
     /// Sum of those of some coins that nothing waiting spends, in base units.
-    fn units_of(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
+    pub(super) fn units_of(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
         let free = coins.filter(|(point, _)| !self.holders.holds(point));
         free.map(|(_, coin)| coin.value.units()).sum()
     }
 
-    /// Every output to the wallet that nothing in chain or mempool spends: confirmed ones by outpoint, then unconfirmed ones.
+    /// Every output to the wallet that nothing in chain or mempool spends: confirmed ones, the oldest first, then the others.
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.coins.iter()).chain(self.unconfirmed())
+        self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
+            .chain(self.waiting_coins())
     }
 
     /// The same without confirmed ones that are worth nothing, which take no time then.
     pub fn unspent_of_value(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.coins.of_value())
-            .chain(self.unconfirmed())
+        self.listed_all(self.confirmed.coins_of_value())
+            .chain(self.waiting_coins())
     }
 
     /// The unspent ones with so many confirmations, of some addresses alone if these are named. Found by index: takes time by what
-    /// there is at the addresses, or in so many blocks. Confirmed ones come first, by address if these are named; then by
-    /// outpoint, or by height where not all are asked for.
+    /// there is at the addresses, or in so many blocks. Confirmed ones come first, by address if these are named; then in
+    /// the order of the chain.
     pub fn unspent_with<'b>(
         &'b self,
         confirmations: RangeInclusive<u32>,
@@ -115,13 +117,12 @@ impl Book {
                 let mut sorted: Vec<PubkeyHash> = addresses.iter().copied().collect();
                 sorted.sort_unstable();
                 let coins = sorted.into_iter();
-                Box::new(coins.flat_map(move |hash| self.coins.of_address(hash)))
+                Box::new(coins.flat_map(move |hash| self.confirmed.coins_of(hash)))
             }
-            None if lowest == 0 && highest >= self.tip.1 => Box::new(self.coins.iter()),
-            None => Box::new(self.coins.at_heights(lowest..=highest)),
+            None => Box::new(self.confirmed.coins_at(lowest..=highest)),
         };
         let unconfirmed = match confirmations.contains(&0) {
-            true => self.unconfirmed(),
+            true => self.waiting_coins(),
             false => Vec::new(),
         };
         let found = self.listed_all(confirmed).chain(unconfirmed);
@@ -145,10 +146,10 @@ impl Book {
         if self.holders.holds(point) {
             return None;
         }
-        if let Some(coin) = self.coins.get(point) {
+        if let Some(coin) = self.confirmed.coin(point) {
             return Some(self.listed(*point, coin));
         }
-        let made = self.transactions.get(&point.txid);
+        let made = self.unconfirmed.get(&point.txid);
         let waiting = made.filter(|tx| tx.place == Place::Mempool)?;
         let mut credits = waiting.credits.iter();
         let credit = credits.find(|credit| credit.vout == point.vout)?;
@@ -159,9 +160,8 @@ impl Book {
     /// is not known, as after a reorganisation, is not known either.
     #[must_use]
     pub fn is_spent(&self, point: &OutPoint) -> bool {
-        let made = self.transactions.get(&point.txid);
-        let is_confirmed = made.is_some_and(|tx| tx.place.is_confirmed());
-        self.holders.holds(point) || (is_confirmed && !self.coins.contains(point))
+        let is_confirmed = self.confirmed.contains(&point.txid);
+        self.holders.holds(point) || (is_confirmed && self.confirmed.coin(point).is_none())
     }
 
     fn listed(&self, outpoint: OutPoint, coin: Coin) -> ListedCoin {
@@ -175,8 +175,11 @@ impl Book {
     }
 
     /// Unspent outputs to the wallet of transactions in the mempool.
-    fn unconfirmed(&self) -> Vec<ListedCoin> {
-        let waiting = self.outside_chain().filter(|tx| tx.place == Place::Mempool);
+    fn waiting_coins(&self) -> Vec<ListedCoin> {
+        let waiting = self
+            .unconfirmed
+            .iter()
+            .filter(|tx| tx.place == Place::Mempool);
         let mut trust = HashMap::new();
         let mut listed = Vec::new();
         for tx in waiting {
@@ -245,12 +248,11 @@ impl Book {
     fn waiting_parents(&self, tx: &WalletTx) -> Option<Vec<&WalletTx>> {
         let mut parents = Vec::new();
         for (point, _) in &tx.debits {
-            if self.coins.contains(point) {
+            if self.confirmed.contains(&point.txid) {
                 continue;
             }
-            match self.transactions.get(&point.txid) {
+            match self.unconfirmed.get(&point.txid) {
                 Some(parent) if parent.place == Place::Mempool => parents.push(parent),
-                Some(parent) if parent.place.is_confirmed() => {}
                 Some(_) | None => return None,
             }
         }
@@ -264,10 +266,10 @@ impl Book {
         above.map_or(0, |above| above.saturating_add(1))
     }
 
-    /// The confirmations of a transaction: below 0 if a block conflicts with it.
+    /// The confirmations of a transaction at a place: below 0 if a block conflicts with it.
     #[must_use]
-    pub fn confirmations(&self, tx: &WalletTx) -> i64 {
-        match tx.place {
+    pub fn confirmations(&self, place: Place) -> i64 {
+        match place {
             Place::Block { height, .. } => i64::from(self.confirmations_at(height)),
             Place::Conflicted {
                 with: Some((_, height)),
@@ -282,47 +284,57 @@ impl Book {
         self.confirmations_at(height) < self.maturity
     }
 
-    /// A transaction of the wallet.
+    /// A transaction of the wallet. Takes time by its inputs and outputs, which [`place`](Self::place) does not.
     #[must_use]
-    pub fn transaction(&self, txid: &Txid) -> Option<&WalletTx> {
-        self.transactions.get(txid)
+    pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
+        let unconfirmed = self.unconfirmed.get(txid).map(Cow::Borrowed);
+        unconfirmed.or_else(|| self.confirmed.get(txid).map(Cow::Owned))
+    }
+
+    /// Where a transaction of the wallet is.
+    #[must_use]
+    pub fn place(&self, txid: &Txid) -> Option<Place> {
+        let unconfirmed = self.unconfirmed.get(txid).map(|tx| tx.place);
+        unconfirmed.or_else(|| self.confirmed.place(txid))
     }
 
     /// How many transactions there are.
     #[must_use]
     pub fn transaction_count(&self) -> usize {
-        self.transactions.len()
+        self.confirmed.len() + self.unconfirmed.len()
     }
 
     /// All transactions, the oldest first: those in the chain by their place, then the others in the order they were seen.
-    pub fn history(&self) -> impl DoubleEndedIterator<Item = &WalletTx> {
-        self.transactions.range(..)
+    pub fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+        self.history_since(0)
     }
 
     /// The same as people look for it, the newest first: what waits comes before the chain's, and what is nowhere any more stands
     /// where its time is among those.
-    pub fn newest_first(&self) -> impl Iterator<Item = &WalletTx> {
+    pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let (waiting, mut nowhere): (Vec<_>, Vec<_>) = self
-            .outside_chain()
+            .unconfirmed
+            .iter()
             .partition(|tx| tx.place == Place::Mempool);
         nowhere.sort_by_key(|tx| tx.seen);
-        let mut confirmed = self.transactions.range(..(UNCONFIRMED, 0)).rev().peekable();
+        let mut confirmed = self.confirmed.since(0).rev().peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
                 Place::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });
             match nowhere.last().map(|tx| tx.seen) > next {
-                true => nowhere.pop(),
-                false => confirmed.next(),
+                true => nowhere.pop().map(Cow::Borrowed),
+                false => confirmed.next().map(Cow::Owned),
             }
         });
-        waiting.into_iter().rev().chain(merged)
+        waiting.into_iter().rev().map(Cow::Borrowed).chain(merged)
     }
 
-    /// Those of them that are not in the chain or in a block above a height.
-    pub fn history_above(&self, height: u32) -> impl DoubleEndedIterator<Item = &WalletTx> {
-        self.transactions.range((height.saturating_add(1), 0)..)
+    /// The [`history`](Self::history) without the blocks below a height.
+    pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
+        let confirmed = self.confirmed.since(height).map(Cow::Owned);
+        confirmed.chain(self.unconfirmed.iter().map(Cow::Borrowed))
     }
 }
 

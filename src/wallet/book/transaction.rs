@@ -4,10 +4,6 @@ use crate::primitives::{
     Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-/// Where a transaction stands in the order of the history: in the chain by height and place, else after all of those in the
-/// order in which it was seen.
-pub(super) type Position = (u32, u32);
-
 /// The height that stands for "not in the chain".
 pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
@@ -93,7 +89,7 @@ pub struct WalletTx {
     pub is_coinbase: bool,
     /// Whether this wallet sent it, as its file says.
     pub is_own: bool,
-    /// Its number among those that it sent. The position tells nothing of that: after a start what waits is seen first.
+    /// Its number among those that it sent. The order of the history tells nothing of that: after a start what waits is seen first.
     pub(super) sent_as: u32,
     /// Whether the wallet gave it up. It may be in the chain or the mempool all the same: others have it, too.
     pub(super) is_given_up: bool,
@@ -150,9 +146,9 @@ impl WalletTx {
             is_own: false,
             sent_as: 0,
             is_given_up: false,
-            // Copies: a list that shrinks where it is leaves a hole beside it, for as long as the wallet is loaded.
-            credits: credits.as_slice().into(),
-            debits: debits.as_slice().into(),
+            credits: credits.into(),
+            debits: debits.into(),
+            // A copy: a list that shrinks where it is leaves a hole beside it, for as long as the wallet is loaded.
             payees: payees.as_slice().into(),
             fee,
         }

@@ -128,7 +128,7 @@ fn replacement(
     txid: &Txid,
 ) -> Result<(Amount, PreparedPayment), RpcError> {
     let wallet_error = |message: &str| RpcError::new(code::WALLET_ERROR, message);
-    let tx = open.book.transaction(txid).cloned();
+    let tx = open.book.transaction(txid).map(|tx| tx.into_owned());
     let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
     if !payments::is_waiting(open, txid) {
         return Err(wallet_error(
@@ -266,8 +266,8 @@ fn bumpfeebychild(call: &Call<'_>) -> Answer {
         let entry = entry.ok_or_else(|| {
             RpcError::not_found("no transaction of the wallet of this id waits in the mempool")
         })?;
-        let known = open.book.transaction(&txid).into_iter();
-        let coins = known.flat_map(|tx| {
+        let known = open.book.transaction(&txid);
+        let coins = known.iter().flat_map(|tx| {
             let points = tx.credits.iter().map(|credit| tx.point(credit));
             points.filter_map(|point| open.book.coin(&point))
         });

@@ -120,9 +120,10 @@ fn lockunspent(call: &Call<'_>) -> Answer {
         };
         let wrong = RpcError::invalid_parameter;
         for point in &points {
-            let known = open.book.transaction(&point.txid);
-            let known = known.ok_or_else(|| wrong("Invalid parameter, unknown transaction"))?;
-            if !known.credits.iter().any(|credit| credit.vout == point.vout) {
+            if open.book.place(&point.txid).is_none() {
+                return Err(wrong("Invalid parameter, unknown transaction"));
+            }
+            if open.book.output(point).is_none() {
                 return Err(wrong("Invalid parameter, vout index out of bounds"));
             }
             if open.book.coin(point).is_none() {

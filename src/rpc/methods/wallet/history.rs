@@ -1,5 +1,6 @@
 //! The wallet's transactions.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
@@ -162,7 +163,7 @@ impl<'a, 'w> View<'a, 'w> {
             _ => "receive",
         };
         // What cannot come any more is no money received (Bitcoin Core, `ListTransactions`).
-        let can_come = self.open.book.confirmations(tx) >= 0;
+        let can_come = self.open.book.confirmations(tx.place) >= 0;
         for payee in shown.into_iter().filter(|_| can_come) {
             if self
                 .label
@@ -200,7 +201,10 @@ impl<'a, 'w> View<'a, 'w> {
     /// What all entries of a transaction share.
     fn put_common(&self, fields: &mut Map<String, Value>, tx: &WalletTx) {
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        put("confirmations", json!(self.open.book.confirmations(tx)));
+        put(
+            "confirmations",
+            json!(self.open.book.confirmations(tx.place)),
+        );
         if tx.is_coinbase {
             put("generated", json!(true));
         }
@@ -223,10 +227,7 @@ impl<'a, 'w> View<'a, 'w> {
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
         let rivals = self.rivals(tx);
-        let waits = |txid: &&Txid| {
-            let rival = self.open.book.transaction(txid);
-            rival.is_some_and(|rival| rival.place == Place::Mempool)
-        };
+        let waits = |txid: &&Txid| self.open.book.place(txid) == Some(Place::Mempool);
         let waiting: Vec<&Txid> = rivals.iter().filter(waits).collect();
         put("mempoolconflicts", json!(waiting));
         put("walletconflicts", json!(rivals));
@@ -255,10 +256,7 @@ impl<'a, 'w> View<'a, 'w> {
 
     /// Other transactions of the wallet that spend what this one spends, whoever made them: also a copy of the wallet elsewhere.
     fn rivals(&self, tx: &WalletTx) -> Vec<Txid> {
-        let is_known = |txid: &Txid| {
-            let known = self.open.book.transaction(txid);
-            known.is_some_and(|known| known.txid != tx.txid)
-        };
+        let is_known = |txid: &Txid| *txid != tx.txid && self.open.book.place(txid).is_some();
         let points = tx.debits.iter().map(|(point, _)| point);
         let spenders = points.flat_map(|point| {
             let sent = self.open.wallet.outgoing_spenders(&self.chain, point);
@@ -291,7 +289,7 @@ fn listtransactions(call: &Call<'_>) -> Answer {
             if newest.len() >= wanted {
                 break;
             }
-            let entries = view.entries(tx, true).into_iter().rev();
+            let entries = view.entries(&tx, true).into_iter().rev();
             newest.extend(entries.map(Value::Object));
         }
         newest.truncate(wanted);
@@ -333,15 +331,11 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
             left_behind.push(hash);
             at = Some(info.header.prev_block);
         }
-        let newer: Vec<&WalletTx> = match fork {
-            Some(height) => {
-                let newer = open.book.history_above(height);
-                // What a block below has ruled out was told before.
-                newer.filter(|tx| !is_ruled_out(tx, height)).collect()
-            }
-            None => open.book.history().collect(),
-        };
-        let entries = newer.into_iter().flat_map(|tx| view.entries(tx, true));
+        let first = fork.map_or(0, |height| height.saturating_add(1));
+        let newer = open.book.history_since(first);
+        // What a block below has ruled out was told before.
+        let newer = newer.filter(|tx| fork.is_none_or(|height| !is_ruled_out(tx, height)));
+        let entries = newer.flat_map(|tx| view.entries(&tx, true));
         let transactions = with_commas(entries.map(|entry| Value::Object(entry).to_string()));
         let coin_type = call.context.spec().coin_type;
         let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
@@ -354,7 +348,7 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
             for tx in &block.transactions {
                 let txid = tx.txid();
                 // What came back into the chain or the mempool, or what the wallet sent; the rest is nowhere any more.
-                let known = open.book.transaction(&txid).cloned();
+                let known = open.book.transaction(&txid).map(Cow::into_owned);
                 let shown = known.or_else(|| open.book.lost(tx, txid, time, &owns));
                 let entries = shown.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
@@ -395,8 +389,8 @@ fn gettransaction(call: &Call<'_>) -> Answer {
         if tx.fee.is_some() {
             fields.insert("fee".into(), signed_amount(-fee));
         }
-        view.put_common(&mut fields, tx);
-        let details = view.entries(tx, false).into_iter().map(Value::Object);
+        view.put_common(&mut fields, &tx);
+        let details = view.entries(&tx, false).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
         if let Some(whole) = transaction(call, open, &txid)? {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
@@ -440,7 +434,7 @@ fn abandontransaction(call: &Call<'_>) -> Answer {
     let txid = call.args.required_txid("txid")?;
     let chain = call.context.spec().chain_id();
     call.wallet()?.with(call.context, |open| {
-        if open.book.transaction(&txid).is_none() {
+        if open.book.place(&txid).is_none() {
             return Err(RpcError::not_found("Invalid or non-wallet transaction id"));
         }
         let given_up = open.book.to_give_up(&txid);

@@ -98,15 +98,15 @@ fn received(
     let immature = call.args.boolean("include_immature_coinbase");
     let immature = immature.unwrap_or(false);
     let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
-    let counts = |tx: &&WalletTx| match tx.place {
+    let counts = |tx: &WalletTx| match tx.place {
         Place::Block { height, .. } => {
             immature || !tx.is_coinbase || !open.book.is_too_young(height)
         }
         Place::Mempool => true,
         Place::Sent | Place::Abandoned | Place::Conflicted { .. } => false,
     };
-    for tx in open.book.history().filter(counts) {
-        let confirmations = open.book.confirmations(tx);
+    for tx in open.book.history().filter(|tx| counts(tx)) {
+        let confirmations = open.book.confirmations(tx.place);
         if confirmations < least {
             continue;
         }

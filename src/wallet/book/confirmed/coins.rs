@@ -1,0 +1,88 @@
+//! The wallet's coins of the chain, found by outpoint, by address and by height. Every list is in the order of the chain.
+
+use std::collections::BTreeSet;
+use std::ops::{RangeFrom, RangeInclusive};
+
+use itertools::Itertools;
+
+use super::{Confirmed, CreditRow, number};
+use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash};
+
+/// The numbers of the credits that are unspent.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Coins {
+    /// Those that can pay something.
+    of_value: BTreeSet<u32>,
+    /// The others: ever more rewards once the subsidy has ended, on regtest after 4,950 blocks.
+    worthless: BTreeSet<u32>,
+    by_address: BTreeSet<(PubkeyHash, u32)>,
+    /// Those that were mined: the youngest may not be spent yet.
+    mined: BTreeSet<u32>,
+}
+
+impl Coins {
+    pub(super) fn insert(&mut self, credit: u32, coin: &Coin) {
+        self.by_value(coin).insert(credit);
+        self.by_address.insert((coin.pubkey_hash, credit));
+        if coin.is_coinbase {
+            self.mined.insert(credit);
+        }
+    }
+
+    pub(super) fn remove(&mut self, credit: u32, coin: &Coin) {
+        self.by_value(coin).remove(&credit);
+        self.by_address.remove(&(coin.pubkey_hash, credit));
+        self.mined.remove(&credit);
+    }
+
+    fn by_value(&mut self, coin: &Coin) -> &mut BTreeSet<u32> {
+        match coin.value > Amount::ZERO {
+            true => &mut self.of_value,
+            false => &mut self.worthless,
+        }
+    }
+}
+
+impl Confirmed {
+    /// An output to the wallet that the chain has not spent.
+    pub fn coin(&self, point: &OutPoint) -> Option<Coin> {
+        let credit = self.find(point)?;
+        let is_unspent = self.credits[credit as usize].spender.is_none();
+        is_unspent.then(|| self.credit(credit).1)
+    }
+
+    /// The coins of these heights.
+    pub fn coins_at(&self, heights: RangeInclusive<u32>) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let first = self.credits_below(*heights.start());
+        let of_value = self.coins.of_value.range(first..);
+        let all = of_value.merge(self.coins.worthless.range(first..));
+        all.map(|credit| self.credit(*credit))
+            .take_while(move |(_, coin)| coin.height <= *heights.end())
+    }
+
+    /// The coins that are worth something.
+    pub fn coins_of_value(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let credits = self.coins.of_value.iter();
+        credits.map(|credit| self.credit(*credit))
+    }
+
+    /// The coins of an address.
+    pub fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let credits = self.coins.by_address.range((hash, 0)..=(hash, u32::MAX));
+        credits.map(|(_, credit)| self.credit(*credit))
+    }
+
+    /// The coins that were mined at these heights.
+    pub fn coins_mined_at(
+        &self,
+        heights: RangeFrom<u32>,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let credits = self.coins.mined.range(self.credits_below(heights.start)..);
+        credits.map(|credit| self.credit(*credit))
+    }
+
+    fn credits_below(&self, height: u32) -> u32 {
+        let is_below = |credit: &CreditRow| self.height_of(self.row(credit.tx).1) < height;
+        number(self.credits.partition_point(is_below))
+    }
+}

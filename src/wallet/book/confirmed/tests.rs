@@ -1,0 +1,122 @@
+//! The tables against a plain list of the same transactions.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::primitives::PubkeyHash;
+
+/// The coins that some transactions leave, in their order.
+fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {
+    let mut coins = Vec::new();
+    for tx in list {
+        coins.retain(|coin| !tx.debits.contains(coin));
+        for credit in &tx.credits {
+            let coin = Coin {
+                value: credit.value,
+                pubkey_hash: credit.hash,
+                height: block_of(tx).1,
+                is_coinbase: tx.is_coinbase,
+            };
+            coins.push((tx.point(credit), coin));
+        }
+    }
+    coins
+}
+
+fn block_of(tx: &WalletTx) -> (BlockHash, u32) {
+    tx.place.block().expect("confirmed")
+}
+
+/// One more after these, in the same block or a later one; bits choose its inputs, its outputs and all else.
+fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
+    let has = |bits: u8, bit: u8| bits >> bit & 1 == 1;
+    let id = u8::try_from(list.len()).expect("few");
+    let height = list.last().map_or(0, |tx| block_of(tx).1) + u32::from(bits % 3);
+    let output = |vout: u8| Payee {
+        vout: vout.into(),
+        hash: PubkeyHash::from_bytes([(id + vout) % 3; 20]),
+        value: Amount::from_units(((id + vout) % 5).into()).expect("small"),
+    };
+    let outputs = |own| {
+        (0..4)
+            .filter(move |vout| has(pays, *vout) == own)
+            .map(output)
+    };
+    let debits = (0..3).zip(unspent(list).into_iter().rev());
+    let debits = debits.filter(|(bit, _)| has(spends, *bit));
+    WalletTx {
+        txid: Txid::from_bytes([id; 32]),
+        place: Place::Block {
+            hash: BlockHash::from_bytes([u8::try_from(height).expect("low"); 32]),
+            height,
+            index: id.into(),
+            time: 1_000 + height,
+        },
+        seen: spends.into(),
+        is_coinbase: has(bits, 4),
+        is_own: has(bits, 5),
+        sent_as: pays.into(),
+        is_given_up: has(bits, 6),
+        credits: outputs(true).collect(),
+        debits: debits.map(|(_, debit)| debit).collect(),
+        payees: outputs(false).collect(),
+        fee: has(bits, 7).then_some(output(0).value),
+    }
+}
+
+fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
+    let newer = list.iter().filter(|tx| block_of(tx).1 >= low);
+    itertools::assert_equal(tables.since(low), newer.cloned());
+    for tx in list {
+        assert_eq!(tables.get(&tx.txid).as_ref(), Some(tx));
+        for (point, coin) in &tx.debits {
+            assert_eq!(tables.spender(point), Some(&tx.txid));
+            assert_eq!(
+                [tables.coin(point), tables.output(point)],
+                [None, Some(*coin)]
+            );
+        }
+        for payee in &tx.payees {
+            assert_eq!(tables.output(&tx.point(payee)), None);
+        }
+    }
+    let all = unspent(list);
+    for (point, coin) in &all {
+        assert_eq!(
+            (tables.coin(point), tables.spender(point)),
+            (Some(*coin), None)
+        );
+    }
+    let such = |takes: &dyn Fn(&Coin) -> bool| -> Vec<(OutPoint, Coin)> {
+        all.iter().filter(|it| takes(&it.1)).copied().collect()
+    };
+    for hash in (0..4).map(|number| PubkeyHash::from_bytes([number; 20])) {
+        itertools::assert_equal(tables.coins_of(hash), such(&|it| it.pubkey_hash == hash));
+    }
+    let within = such(&|coin| (low..=high).contains(&coin.height));
+    itertools::assert_equal(tables.coins_at(low..=high), within);
+    let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
+    itertools::assert_equal(tables.coins_mined_at(low..), mined);
+    itertools::assert_equal(tables.coins_of_value(), such(&|it| it.value > Amount::ZERO));
+}
+
+proptest! {
+    /// Whatever is added and taken back, each index finds what a look at every transaction finds, and nothing is left behind.
+    #[test]
+    fn the_indexes_agree(steps in prop::collection::vec((0..3, any::<[u8; 3]>(), 0_u32..12, 0_u32..24), 0..60)) {
+        let (mut tables, mut list, mut earlier) = (Confirmed::default(), Vec::new(), Vec::new());
+        for (step, dice, low, high) in steps {
+            if step > 0 {
+                let tx = next(&list, dice);
+                earlier.push(tables.clone());
+                tables.push(tx.clone());
+                list.push(tx);
+            } else if let Some((tx, before)) = list.pop().zip(earlier.pop()) {
+                prop_assert_eq!(tables.pop(&block_of(&tx).0), Some(tx));
+                prop_assert_eq!(&tables, &before);
+            }
+            prop_assert_eq!(tables.pop(&BlockHash::from_bytes([0xff; 32])), None);
+            compare(&tables, &list, low, high);
+        }
+    }
+}
