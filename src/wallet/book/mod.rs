@@ -240,7 +240,7 @@ impl Book {
         let debits = points.into_iter().filter_map(debit).collect();
         let mut known = WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits);
         if let Some(before) = before {
-            known.keep_notes(&before);
+            known.keep_notes(tx, &before);
         }
         let (spent, made) = self.free_units(&known);
         self.free = self.free - spent + made;
@@ -304,7 +304,7 @@ impl Book {
             if before.place.holds_coins() {
                 self.release(before);
             }
-            known.keep_notes(before);
+            known.keep_notes(tx, before);
         }
         if place.holds_coins() {
             self.reserve(&known);

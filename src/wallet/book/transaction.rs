@@ -169,10 +169,11 @@ impl WalletTx {
     }
 
     /// Takes over what does not follow from the transaction itself.
-    pub(super) fn keep_notes(&mut self, before: &Self) {
+    pub(super) fn keep_notes(&mut self, tx: &Transaction, before: &Self) {
         self.seen = self.seen.min(before.seen);
-        self.is_own = before.is_own;
-        self.sent_as = before.sent_as;
+        if before.is_own {
+            self.make_own(tx, before.sent_as);
+        }
         self.is_given_up = before.is_given_up;
     }
 

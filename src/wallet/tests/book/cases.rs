@@ -322,6 +322,24 @@ fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
     }
 }
 
+/// Once it was mined, it paid nobody until the next start.
+#[test]
+fn w06_a_payment_of_foreign_coins_keeps_its_payees() {
+    let mut world = World::new();
+    world.mine(9, 0, false);
+    let coin = first_output(&world.blocks[0].transactions[0]);
+    let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
+    world.send(&payment);
+    world.mine(9, u64::MAX, false);
+    let known = world
+        .book
+        .transaction(&payment.txid())
+        .expect("it was sent");
+    assert!(known.place.is_confirmed());
+    assert_eq!(known.payees.len(), 1);
+    assert_eq!(said(&world.book), said(&world.rescan()));
+}
+
 /// The last block is left for two that hold nothing, while nothing waits.
 fn leave_for_empty_blocks(world: &mut World) {
     world.leave(1);
