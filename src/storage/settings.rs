@@ -38,6 +38,8 @@ pub(super) fn database_options() -> Options {
     options.set_atomic_flush(true);
     options.set_max_open_files(max_open_files());
     options.set_keep_log_file_num(KEEP_LOG_FILES);
+    // Its statistics would be added to that log every ten minutes, for as long as the node runs.
+    options.set_stats_dump_period_sec(0);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_db_write_buffer_size(ALL_WRITE_BUFFERS_BYTES);
     options
