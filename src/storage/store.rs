@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    FlushOptions, IteratorMode, WriteOptions, properties,
+    FlushOptions, IterateBounds, IteratorMode, ReadOptions, WriteOptions, properties,
 };
 
 use super::batch::Batch;
@@ -375,7 +375,19 @@ impl Store {
         column: &'static str,
         start: IteratorMode<'_>,
     ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s> {
-        let rows = self.db.iterator_cf(self.column(column), start);
+        self.rows_within(column, .., start)
+    }
+
+    /// The same within some keys. RocksDB must know them, or it steps over all deleted rows beyond to find the next.
+    fn rows_within<'s, B: IterateBounds>(
+        &'s self,
+        column: &'static str,
+        keys: B,
+        start: IteratorMode<'_>,
+    ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s, B> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(keys);
+        let rows = self.db.iterator_cf_opt(self.column(column), options, start);
         rows.map(move |row| {
             let (key, row) = row?;
             let value = seal::open_owned(column, &key, row.into_vec())?;

@@ -1,6 +1,6 @@
 //! What is stored by address: its coins and its history.
 
-use rocksdb::{Direction, IteratorMode};
+use rocksdb::{Direction, IteratorMode, PrefixRange};
 
 use super::{Row, Store};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Txid};
@@ -94,12 +94,7 @@ impl Store {
         hash: &PubkeyHash,
         start: IteratorMode<'_>,
     ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s> {
-        let hash = *hash;
-        self.rows(column, start).take_while(move |row| {
-            // An error is told, not taken for the end.
-            row.as_ref()
-                .map_or(true, |(key, _)| key.starts_with(hash.as_bytes()))
-        })
+        self.rows_within(column, PrefixRange(hash.to_bytes()), start)
     }
 }
 
