@@ -28,27 +28,26 @@ mod up;
 mod wallet_access;
 
 use std::ffi::OsString;
-use std::process::ExitCode;
 
 use args::Args;
 use output::Output;
 
 /// Runs the program with its arguments, the program's name first: parse, run, exit status (0 done, 1 failed, 2 called wrongly).
-pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let args = match Args::read(arguments) {
         Ok(args) => args,
         Err(error) => {
             // Help goes to standard output with status 0, mistakes to standard error with status 2.
             let _ = error.print();
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(error::USAGE));
+            return u8::try_from(error.exit_code()).unwrap_or(error::USAGE);
         }
     };
     let out = Output::new(args.global.json);
     match commands::run(args) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(error) => {
             out.error(&error);
-            ExitCode::from(error.exit_status())
+            error.exit_status()
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
     Folder, Process, Random, SOMEBODY, copy_folder, has_program, is_root, mine, setting, skipped,
-    text_of, tip, watch_for,
+    system, text_of, tip, watch_for,
 };
 use crate::work::{Job, Work};
 
@@ -82,6 +82,25 @@ fn s01_a_signal_before_there_is_anything_leaves_nothing_broken() {
         assert_eq!(tip(&node.client()).height, 0);
         node.stop();
     }
+}
+
+/// A node does not wait for ever for a thread that opens or closes the database. Such a one aborts the process if RocksDB's
+/// globals are destroyed under it, so no global is: here one whose end aborts for certain.
+#[test]
+fn s01_it_ends_without_destroying_globals() {
+    const LIBRARY: &str = "#include <stdlib.h>
+        __attribute__((destructor)) static void end(void) { abort(); }";
+    let place = tempfile::tempdir().expect("a temporary folder");
+    let [source, library] =
+        ["end.c", "end.so"].map(|name| place.path().join(name).display().to_string());
+    fs::write(&source, LIBRARY).expect("written");
+    system("cc", &["-shared", "-fPIC", "-o", &library, &source]);
+    let folder = Folder::new();
+    let mut node = folder.up_behind(&["env", &format!("LD_PRELOAD={library}")], &[]);
+    assert_eq!(tip(&node.client()).height, 0);
+    let loaded = fs::read_to_string(format!("/proc/{}/maps", node.pid()));
+    assert!(loaded.expect("the kernel tells").contains("end.so"));
+    node.stop();
 }
 
 #[test]
