@@ -7,11 +7,10 @@
 //!
 //! # Invariants
 //! - A line is the beginning of a hash, a space, and an [`Entry`] as JSON. The hash is of the wallet's id and the entry, so lines
-//!   that are
-//!   damaged or of another wallet do not fit and are passed over.
+//!   that are damaged or of another wallet do not fit and are passed over.
 //! - Lines are added under the wallet's lock and synced. What a crash left of the last one is ended by the next writer, and fits
 //!   nothing.
-//! - What needs no more care leaves when the log has doubled: it is then written anew, whole or not at all.
+//! - What needs no more care leaves with the first payment after the log has doubled: it is then written anew, whole or not at all.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
@@ -76,6 +75,8 @@ pub(super) struct SentLog {
     read: u64,
     /// The size from which on it is written anew.
     compact_from: u64,
+    /// Whether it was written anew for an address, when nobody could say which payments are settled: the next payment asks.
+    owes_pruning: bool,
     /// Lines that were passed over.
     damaged: u64,
     known: Known,
@@ -98,6 +99,7 @@ impl SentLog {
             file: None,
             read: 0,
             compact_from: LEAST_TO_COMPACT,
+            owes_pruning: false,
             damaged: 0,
             known: Known::default(),
         }
@@ -127,6 +129,7 @@ impl SentLog {
     pub(super) fn issue(&mut self, lock: &WriteLock, issued: Issued) -> Result<(), WalletError> {
         if self.read >= self.compact_from {
             self.write_anew(lock)?;
+            self.owes_pruning = true;
         }
         self.append(lock, vec![Entry::Issued(issued)])
     }
@@ -216,7 +219,7 @@ impl SentLog {
         sent: &[Outgoing],
         is_settled: impl Fn(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
-        if self.read >= self.compact_from {
+        if self.owes_pruning || self.read >= self.compact_from {
             let settled = |(of, sent): &&(ChainId, Outgoing)| *of == chain && is_settled(sent);
             let settled = self.known.sent.iter().filter(settled);
             let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
@@ -224,6 +227,7 @@ impl SentLog {
                 self.known.sent.remove(&chain, txid);
             }
             self.write_anew(lock)?;
+            self.owes_pruning = false;
         }
         let record = |sent| Entry::Sent(OutgoingRecord::of(chain, sent));
         self.append(lock, sent.iter().map(record).collect())

@@ -42,6 +42,9 @@ const MOST_TABLES: usize = 256;
 /// What memory may be at most in the first hours: what a node takes at its start (48 MiB), and those buffers and that cache twice.
 const MOST_KIB: u64 = (48 + 2 * (64 + 64)) << 10;
 
+/// What the wallet's log of payments may be at the end: twice the size at which the buried ones leave it.
+const MOST_LOG_BYTES: u64 = 2 << 20;
+
 /// How long a run is.
 #[derive(Debug, Clone, Copy)]
 enum Length {
@@ -201,6 +204,9 @@ fn s04_working_for_long_it_does_not_grow() {
         known.height
     );
     judge(&samples, length.seconds());
+    let log = fs::metadata(folder.path.join("wallet.json.sent"));
+    let log = log.expect("payments were made").len();
+    assert!(log < MOST_LOG_BYTES, "the log of payments has {log} bytes");
 }
 
 /// The number of the connected peer that came last.

@@ -103,6 +103,22 @@ fn the_file_with_the_keys_does_not_grow_by_them() {
     assert_eq!(ids(&wallet), [sent(1).txid], "another process sees it, too");
 }
 
+/// The address for change comes before its payment. It found the log long, wrote it anew with all that was settled, and let it
+/// double again: a wallet kept nearly every payment that it ever made, on the disk and in memory.
+#[test]
+fn s04_settled_payments_leave_although_each_takes_an_address() {
+    let (_folder, mut wallet) = plain();
+    for number in 0..20 {
+        wallet.new_change_address(COIN_TYPE).expect("writable");
+        let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
+        let payment = Outgoing::new(transaction(&[OutPoint::NULL], to, number), 9);
+        let noted = wallet.note_outgoing(CHAIN, &[payment], |_| true);
+        noted.expect("the folder is writable");
+        assert!(ids(&wallet).len() <= 7, "seven fill a mebibyte");
+        assert!(fs::metadata(log_of(&wallet)).expect("there").len() < 1_300_000);
+    }
+}
+
 /// The file with the keys takes in new addresses many at a time.
 #[test]
 fn w03_an_address_costs_a_line_and_none_comes_twice() {
