@@ -330,6 +330,7 @@ fn w06_a_payment_of_foreign_coins_keeps_its_payees() {
     let coin = first_output(&world.blocks[0].transactions[0]);
     let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
     world.send(&payment);
+    world.pool.push(payment.clone());
     world.mine(9, u64::MAX, false);
     let known = world
         .book
