@@ -24,6 +24,8 @@ pub(super) struct Following {
     events: EventReader,
     /// Events since the last end of a change of the chain: a change is taken in as a whole or not at all.
     unfinished: Vec<Arc<Event>>,
+    /// Whether blocks were read since the events were last taken in: the book may have ended below what its waiting payments spend.
+    was_read: bool,
     /// How far the wallet's addresses went when `ahead` was made.
     extent: Extent,
     /// Addresses that will be the wallet's next, and are watched already.
@@ -125,6 +127,7 @@ impl Following {
             book: Book::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
             events: context.chain.subscribe(),
             unfinished: Vec::new(),
+            was_read: false,
             extent: wallet.extent(coin_type),
             ahead,
             found: Vec::new(),
@@ -176,7 +179,7 @@ impl Following {
         if !reading::read(context, touching, &mut self.book, &owns)? {
             return Ok(false);
         }
-        self.book.forget_waiting();
+        self.was_read = true;
         // First what waits: the wallet's own payments may depend on it.
         self.take_in_waiting(context, wallet, paid);
         self.take_in_sent(context, wallet);
@@ -229,7 +232,7 @@ impl Following {
         }
     }
 
-    /// Everything in the mempool that touches the wallet.
+    /// Everything in the mempool that touches the wallet, in place of what was known of it.
     fn take_in_waiting(
         &mut self,
         context: &RpcContext,
@@ -237,6 +240,7 @@ impl Following {
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) {
         let coin_type = context.spec().coin_type;
+        self.book.forget_waiting();
         for (txid, tx, time) in context.mempool.transactions_blocking() {
             let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.ahead, paid, hash);
             self.book.seen(&tx, txid, time, &owns);
@@ -285,7 +289,8 @@ impl Following {
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> State {
-        let mut reorganised = false;
+        let (mut reorganised, mut is_in_step) = (false, true);
+        let before = self.book.tip();
         while let Some(event) = self.events.try_next() {
             let Ok((_, event)) = event else {
                 return State::Lost;
@@ -310,14 +315,17 @@ impl Following {
                 // A book that was read before the change was told is ahead of it.
                 let tip = self.book.tip();
                 let is_ahead = tip.1 >= new_tip.1 && context.reader().hash_at(tip.1) == Some(tip.0);
-                if tip != new_tip && !is_ahead {
-                    return State::Lost;
-                }
+                // One that was read while the chain went back fits only a later change.
+                is_in_step = tip == new_tip || is_ahead;
+                reorganised |= !is_in_step;
             }
         }
-        if reorganised {
+        if !is_in_step {
+            return State::Lost;
+        }
+        let was_behind = std::mem::take(&mut self.was_read) && self.book.tip() != before;
+        if reorganised || was_behind {
             // The mempool has taken in the change when it answers.
-            self.book.forget_waiting();
             self.take_in_waiting(context, wallet, paid);
         }
         State::UpToDate
@@ -391,4 +399,50 @@ fn owns(
         paid.borrow_mut().insert(*hash);
     }
     is_own || is_ahead
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::rpc::tests::Node;
+
+    /// The node's wallet, with a book that has just been read.
+    fn just_read(node: &Node) -> (Wallet, Following) {
+        let mut wallet = Wallet::open(node.folder.path().join("wallet.json")).expect("it is there");
+        let made = Following::begin(&node.context, &mut wallet, &RefCell::default());
+        let made = made.expect("the disk answers");
+        (wallet, made.expect("the chain stands still"))
+    }
+
+    /// The mempool is asked after the blocks are read, and the chain goes on meanwhile. The spent coin counted as free.
+    #[test]
+    fn w06_what_waits_holds_a_coin_that_came_while_blocks_were_read() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        let (wallet, mut following) = just_read(&node);
+        node.call("generatetoaddress", json!([101, address]));
+        let txid = node.call("sendtoaddress", json!([address, 1]));
+        let txid: Txid = txid.as_str().expect("text").parse().expect("an id");
+        let paid = RefCell::default();
+        following.take_in_waiting(&node.context, &wallet, &paid);
+        let state = following.take_in(&node.context, &wallet, &paid);
+        assert_eq!(state, State::UpToDate);
+        let known = following.book.transaction(&txid).expect("it waits");
+        assert_eq!(known.debits.len(), 1);
+    }
+
+    #[test]
+    fn w06_a_book_that_was_read_up_to_a_fork_goes_on_by_the_events() {
+        let node = Node::new();
+        let blocks = node.chain.extend(2);
+        let (wallet, mut following) = just_read(&node);
+        following.book.set_tip(blocks[0].hash(), 1);
+        node.chain.extend(1);
+        node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
+        let state = following.take_in(&node.context, &wallet, &RefCell::default());
+        assert_eq!(state, State::UpToDate);
+        assert_eq!(following.book.tip(), (blocks[0].hash(), 1));
+    }
 }
