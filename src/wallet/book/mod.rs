@@ -12,6 +12,7 @@
 mod confirmed;
 mod conflicts;
 mod holders;
+mod orphans;
 mod sums;
 mod transaction;
 mod unconfirmed;
@@ -25,6 +26,7 @@ use crate::primitives::{
 
 use confirmed::Confirmed;
 use holders::Holders;
+use orphans::Orphans;
 use transaction::UNCONFIRMED;
 use unconfirmed::Unconfirmed;
 
@@ -38,6 +40,7 @@ pub struct Book {
     tip: (BlockHash, u32),
     confirmed: Confirmed,
     unconfirmed: Unconfirmed,
+    orphans: Orphans,
     /// Which waiting and sent transactions spend an output to the wallet.
     holders: Holders,
     /// Sum of the coins that nothing holds, in base units.
@@ -55,6 +58,7 @@ impl Book {
             tip: (tip, height),
             confirmed: Confirmed::default(),
             unconfirmed: Unconfirmed::default(),
+            orphans: Orphans::default(),
             holders: Holders::default(),
             free: 0,
             last_sent: 0,
@@ -144,6 +148,9 @@ impl Book {
                 (false, None) => Place::Sent,
             };
             self.take_unconfirmed(tx, txid, time, place, owns);
+            let parents = tx.inputs.iter().map(|input| input.previous_output.txid);
+            let missing = parents.filter(|id| self.place(id).is_none()).collect();
+            self.orphans.insert(tx, txid, missing);
         }
         if let Some(mut known) = self.transaction(&txid).map(Cow::into_owned) {
             if !known.is_own {
@@ -245,6 +252,17 @@ impl Book {
         let (spent, made) = self.free_units(&known);
         self.free = self.free - spent + made;
         self.confirmed.push(known);
+        self.orphans.remove(tx, txid);
+        self.complete_children(txid, owns);
+    }
+
+    /// Lets the payments that came before their parent hold its outputs.
+    fn complete_children(&mut self, parent: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        while let Some((txid, tx)) = self.orphans.pop_child(parent) {
+            if let Some(&WalletTx { seen, place, .. }) = self.unconfirmed.get(&txid) {
+                self.put_unconfirmed(&tx, txid, seen, place, owns);
+            }
+        }
     }
 
     /// Takes in that a transaction has left the chain.
@@ -282,6 +300,19 @@ impl Book {
             None if place == Place::Mempool && !self.touches(tx, owns) => return,
             Some(Place::Sent | Place::Abandoned | Place::Conflicted { .. }) | None => {}
         }
+        self.put_unconfirmed(tx, txid, time, place, owns);
+        self.complete_children(txid, owns);
+    }
+
+    /// Notes a transaction outside the chain, in place of what was known of it.
+    fn put_unconfirmed(
+        &mut self,
+        tx: &Transaction,
+        txid: Txid,
+        time: u64,
+        place: Place,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
         let before = self.unconfirmed.get(&txid).cloned();
         // What it spends may have come after it: a book can begin while a branch is the best one that lacks it.
         let known = before.iter().flat_map(|known| &known.debits);

@@ -322,6 +322,23 @@ fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
     }
 }
 
+/// The coin counted as free, and the next payment spent it again.
+#[test]
+fn w06_a_payment_holds_a_coin_that_was_away_when_the_book_was_made() {
+    let (mut world, coin) = world_with_a_coin();
+    let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
+    world.send(&payment);
+    let (blocks, before) = (world.blocks.clone(), world.rescan());
+    world.leave(blocks.len());
+    world.settle();
+    let mut book = world.rescan();
+    for (height, block) in (1..).zip(&blocks) {
+        book.connect(block.hash(), height, block, &owns);
+    }
+    assert_eq!(Vec::from_iter(book.spenders(&coin)), [&payment.txid()]);
+    assert_eq!(said(&book), said(&before));
+}
+
 /// Once it was mined, it paid nobody until the next start.
 #[test]
 fn w06_a_payment_of_foreign_coins_keeps_its_payees() {
