@@ -134,16 +134,19 @@ folder_of_late_name() {
             readlink "$QUARRY_DATADIR"'
 }
 
-# The payment to each address is confirmed, as every node sees it. One that is gone, because it spent the reward of a
-# block that lost, is made again.
+# Each payment is confirmed, as every node sees it, and its receiver's wallet has got it. The address's balance would not
+# tell: the receiver may have paid with just that coin. One that is gone, because it spent the reward of a block that lost,
+# is made again.
 payments_confirmed() {
-    local i address
+    local i next witness confirmed='"confirmations": *[1-9]'
     for ((i = 1; i <= nodes; i++)); do
         node "$i" rpc getrawtransaction "${payments[i]}" > /dev/null || pay "$i"
-        for address in "${addresses[@]}"; do
-            # Twice as much where one that was made again came after all.
-            [[ $(node "$i" get-balance --address "$address") == "Balance of '$address': "[1-9]* ]] || return 1
+        for ((witness = 1; witness <= nodes; witness++)); do
+            [[ $(node "$witness" rpc getrawtransaction "${payments[i]}" 1) =~ $confirmed ]] || return 1
         done
+        next=$((i % nodes + 1))
+        # Twice as much where one that was made again came after all.
+        [[ $(node "$next" rpc getreceivedbyaddress "${addresses[next]}") == [1-9]* ]] || return 1
     done
 }
 
