@@ -151,6 +151,14 @@ impl Search<'_> {
     /// Whether a later transaction of the active chain spends a coin, or may do so as far as was searched. Every one that does is
     /// in the history of the coin's address.
     fn may_be_spent(&mut self, outpoint: &OutPoint, coin: &Coin) -> Result<bool, StorageError> {
+        // One batch takes a coin out of both columns. This look-up tells where the history is too long to be read: a miner's.
+        if self
+            .store
+            .address_coin(&coin.pubkey_hash, outpoint)?
+            .is_some()
+        {
+            return Ok(false);
+        }
         let rows = self
             .store
             .history_since(&coin.pubkey_hash, coin.height, self.rows)?;

@@ -50,6 +50,35 @@ fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     assert!(chain.failure().contains("never spent it"));
 }
 
+/// The search for what spent a lost coin gave up in the long history of its address, and the honest block was condemned.
+#[test]
+fn d07_a_lost_coin_of_a_busy_address_never_makes_an_honest_block_invalid() {
+    let (mut chain, blocks) = busy_chain();
+    // For each of them their block is read: more than is read for one bad block.
+    let mut change = coinbase_coin(&blocks[3]);
+    let payments = (0..800).map(|_| {
+        let tx = pay(1, &[change], &[(1, COIN)]);
+        change.txid = tx.txid();
+        tx
+    });
+    let busy = chain.block_on(tip(&chain), payments.collect(), 0);
+    chain.submit(&busy).unwrap();
+    let coin = coinbase_coin(&blocks[4]);
+    let honest = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
+    let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
+    // What a run keeps in memory is not asked of the disk.
+    chain.restart();
+    chain.reader().store().delete_raw("coins", &key);
+    let refused = chain.submit(&honest);
+    assert!(
+        matches!(refused, Err(SubmitError::Storage(_))),
+        "{refused:?}"
+    );
+    let known = chain.reader().header_info(&honest.hash());
+    assert!(known.is_none_or(|known| !known.is_invalid));
+    assert!(chain.failure().contains("never spent it"));
+}
+
 /// Nor one that spends a coin which a block gives back when it leaves the chain.
 #[test]
 fn d07_wrong_undo_data_never_makes_an_honest_block_invalid() {
