@@ -48,7 +48,7 @@ pub(super) enum Blocks {
 pub struct Reindexed {
     /// The coins at the new tip.
     pub stats: CoinStats,
-    /// The height that the source's index ended at, if it could be read.
+    /// The height that the source's index or its coins ended at, if it could be read.
     pub old_height: Option<u32>,
     /// Blocks that are stored now.
     pub blocks: u64,

@@ -59,6 +59,14 @@ impl Known {
             Some((height, known.header.prev_block))
         };
         let mut wanted = active.clone();
+        // The record of the coins names the tip too, and from its body the way leads down. What a repair puts together may have
+        // one of any age.
+        if blocks == Blocks::All
+            && let Ok(Some(stats)) = source.coin_stats()
+        {
+            old_height = old_height.max(Some(stats.height));
+            wanted.push((stats.height, stats.tip));
+        }
         if blocks == Blocks::Found {
             source.scan_bodies(&mut |height, hash| wanted.push((height, hash)));
         }

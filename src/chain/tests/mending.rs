@@ -257,6 +257,25 @@ fn d06_damaged_headers_and_bodies_cost_only_what_builds_on_them() {
     assert_eq!((done.stats.height, done.damaged, done.above_gap), (6, 1, 3));
 }
 
+/// Headers and heights were lost from some block on, and every body was whole. A reindex took over what lay below, or nothing, and
+/// called that complete: the old database was removed, and with it the blocks.
+#[test]
+fn d07_the_record_of_the_coins_leads_to_blocks_that_have_lost_header_and_height() {
+    for first_lost in [1, 8] {
+        let (chain, blocks) = busy_chain();
+        let expected = active_state(&chain);
+        let store = chain.reader().store();
+        for (height, block) in (1_u32..).zip(&blocks).skip(first_lost - 1) {
+            store.delete_raw("headers", block.hash().as_bytes());
+            store.delete_raw("heights", &height.to_be_bytes());
+        }
+        let (dir, done) = rebuilt(&chain, 1);
+        assert_eq!((done.old_height, done.stats.height), (Some(10), 10));
+        assert!(done.is_complete(), "{done:?}");
+        assert!(state_in(dir.path()) == expected, "from {first_lost} on");
+    }
+}
+
 /// A block that was marked invalid is judged anew.
 #[test]
 fn d07_a_wrong_mark_does_not_survive_a_reindex() {
