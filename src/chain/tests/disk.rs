@@ -73,6 +73,27 @@ fn d01_a_database_without_a_block_is_no_damage() {
     assert!(found.contradiction.is_some(), "{found:?}");
 }
 
+/// A node that had lost a coin stopped and sent its user to the doctor, who found no problem.
+#[test]
+fn d07_a_lost_row_is_found_by_counting() {
+    let chain = TestChain::new();
+    chain.extend(5);
+    let (spec, store) = (chain.reader().spec(), chain.reader().store());
+    let contradiction = || {
+        let found = inspect(chain.dir.path(), spec, true, &mut |_| {}).unwrap();
+        found.expect("there are blocks").contradiction
+    };
+    assert_eq!(contradiction(), None);
+    for (column, key, row) in store.dump() {
+        if matches!(column, "coins" | "address_coins" | "heights" | "undo") {
+            store.delete_raw(column, &key);
+            assert!(contradiction().is_some(), "{column}/{}", hex::encode(&key));
+            store.put_raw(column, &key, &row);
+        }
+    }
+    assert_eq!(contradiction(), None);
+}
+
 /// Each session that writes leaves small files behind; they are merged, so that a thousand sessions do not leave thousands.
 #[test]
 fn many_short_sessions_leave_few_files() {
