@@ -122,3 +122,32 @@ fn d07_a_bent_body_never_makes_its_header_invalid() {
     let (_dir, done) = rebuilt(&chain, 1);
     assert_eq!((done.damaged, done.invalid, done.stats.height), (1, 0, 9));
 }
+
+/// The same where the chain goes over to its branch, so that the rules meet it: its signature does not fit any more.
+/// ```text
+/// 0 ── … ── a9 ── a10
+///            └── b10 (bent on the disk) ── b11
+/// ```
+#[test]
+fn d07_a_bent_body_that_fails_when_it_is_connected_is_not_condemned() {
+    let (chain, blocks) = busy_chain();
+    let payment = pay(1, &[coinbase_coin(&blocks[4])], &[(3, 50 * COIN)]);
+    let honest = chain.block_on(blocks[8].hash(), vec![payment], 1);
+    chain.submit(&honest).unwrap();
+    let mut bent = honest.clone();
+    bent.transactions[1].outputs[0].value = Amount::from_units(1).unwrap().into();
+    let store = chain.reader().store();
+    let mut batch = store.batch();
+    batch.put_body(&honest.hash(), 10, &bent.to_bytes());
+    let written = store.commit(batch, crate::storage::Durability::Buffered);
+    written.unwrap();
+    let heavier = chain.block_on(honest.hash(), Vec::new(), 1);
+    let refused = chain.submit(&heavier);
+    assert!(
+        matches!(refused, Err(SubmitError::Storage(_))),
+        "{refused:?}"
+    );
+    let known = chain.reader().header_info(&honest.hash()).unwrap();
+    assert!(!known.is_invalid);
+    assert!(chain.failure().contains("its header commits to"));
+}
