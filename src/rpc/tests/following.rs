@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use super::Node;
 use crate::chain::testing::{coinbase_coin, key, pay};
 use crate::chain::{ChainEvent, Event};
+use crate::keys::sign_input;
 use crate::os::files::unfinished;
-use crate::primitives::{COIN, Encode};
+use crate::primitives::{COIN, Encode, OutPoint};
 use crate::rpc::follow_wallets;
 use crate::wallet::Wallet;
 
@@ -66,6 +67,40 @@ fn a_payment_names_what_spent_its_coins_wherever_that_was_made() {
         let shown = node.ask("", "gettransaction", json!([txid]));
         assert_eq!(shown["walletconflicts"], json!([rival]));
     }
+}
+
+/// The other payer spent his coin otherwise, in a block that does not touch the wallet. Ours stayed reserved for ever.
+#[test]
+fn w06_a_joint_payment_frees_its_coin_when_the_other_is_spent() {
+    let node = Node::new();
+    node.ask("", "importprivkey", json!([key(5).to_wif(0xef).as_str()]));
+    let blocks = node.chain.extend(2);
+    let funding = pay(1, &[coinbase_coin(&blocks[0])], &[(5, 49 * COIN)]);
+    let ours = OutPoint {
+        txid: funding.txid(),
+        vout: 0,
+    };
+    let funded = node.chain.block_on(blocks[1].hash(), vec![funding], 0);
+    node.chain.submit(&funded).expect("a valid block");
+    let theirs = coinbase_coin(&blocks[1]);
+    let mut joint = pay(5, &[ours, theirs], &[(2, 98 * COIN)]);
+    sign_input(&mut joint, 1, &key(1));
+    let raw = hex::encode(joint.to_bytes());
+    let txid = node.call("sendrawtransaction", json!([raw, 0]));
+    let balance = || node.ask("", "getbalance", json!([])).to_string();
+    assert_eq!(balance(), "0.00000000");
+
+    let rival = pay(1, &[theirs], &[(3, 49 * COIN)]);
+    let block = node.chain.block_on(funded.hash(), vec![rival], 0);
+    node.chain.submit(&block).expect("a valid block");
+    assert_eq!(node.call("getrawmempool", json!([])), json!([]));
+    node.context.wallet.follow(&node.context, true);
+    assert_eq!(balance(), "49.00000000");
+    node.ask("", "rescanblockchain", json!([]));
+    let shown = node.ask("", "gettransaction", json!([txid]));
+    assert_eq!(shown["confirmations"], json!(-1));
+    node.call("invalidateblock", json!([block.hash().to_string()]));
+    assert_eq!(balance(), "0.00000000", "it can be mined again");
 }
 
 /// A book that is read anew has the time of the block in place of the time at which a payment was seen.

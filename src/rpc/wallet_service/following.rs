@@ -11,6 +11,7 @@ use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, stored};
 use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 
+use super::joint::rule_out_joint;
 use super::reading;
 use super::sent::{note_outgoing, send_again};
 
@@ -194,6 +195,7 @@ impl Following {
             let (txid, time) = (sent.txid, sent.time);
             self.book.sent(&sent.tx, txid, time, sent.abandoned, &owns);
         }
+        rule_out_joint(context, wallet, &mut self.book);
         send_again(context, wallet, &self.book);
     }
 

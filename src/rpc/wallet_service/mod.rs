@@ -15,6 +15,7 @@
 
 mod follower;
 mod following;
+mod joint;
 mod open;
 mod reading;
 mod sent;

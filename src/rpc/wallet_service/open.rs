@@ -19,6 +19,7 @@ use crate::rpc::error::RpcError;
 use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
 
 use super::following::Following;
+use super::joint::rule_out_joint;
 use super::not_loaded;
 use super::sent::send_again;
 use super::shown::{ShownAddress, ShownAddresses};
@@ -145,6 +146,7 @@ impl LoadedWallet {
         }
         state.with(&self.inner.path, context, |open| {
             if sends_again {
+                rule_out_joint(context, open.wallet, open.book);
                 send_again(context, open.wallet, open.book);
             }
             Ok(())

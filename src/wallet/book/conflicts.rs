@@ -58,6 +58,11 @@ impl Book {
         given_up
     }
 
+    /// Takes in that a block up to the book's tip spends a coin of somebody else that a payment of the wallet spends, too.
+    pub fn rule_out(&mut self, txid: &Txid, block: (BlockHash, u32)) {
+        self.conflict(txid, Some(block));
+    }
+
     /// What spends the coins of a transaction and was sent before it, which took its place. Left alone, that would hold the coins,
     /// and be sent again.
     fn sent_before(&self, known: &WalletTx) -> Vec<Txid> {

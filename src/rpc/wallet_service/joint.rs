@@ -1,0 +1,61 @@
+//! Payments that spend coins of others, too. A block that spends such a coin otherwise need not touch the wallet, so no book sees it.
+
+use crate::chain::ChainReader;
+use crate::primitives::{BlockHash, OutPoint, Txid};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, stored};
+use crate::wallet::{Book, Place, Wallet};
+
+/// Tells the book which of the payments that wait nowhere such a block rules out: their coins are free then.
+pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut Book) {
+    let (reader, chain) = (context.reader(), context.spec().chain_id());
+    for sent in wallet.outgoing(&chain) {
+        for input in &sent.tx.inputs {
+            if book.place(&sent.txid) != Some(Place::Sent) {
+                break;
+            }
+            if book.output(&input.previous_output).is_some() {
+                continue;
+            }
+            match rival_block(reader, input.previous_output, sent.txid) {
+                // A block of the book's own chain: the book is told when that is left.
+                Ok(Some((hash, height)))
+                    if reader.ancestor(&book.tip().0, height) == Some(hash) =>
+                {
+                    book.rule_out(&sent.txid, (hash, height));
+                }
+                Ok(_) => {}
+                Err(error) => tracing::debug!(%error, "a coin of a payment cannot be looked up"),
+            }
+        }
+    }
+}
+
+/// The block of the chain in which a transaction other than `payment` spends a coin, and its height.
+fn rival_block(
+    reader: &ChainReader,
+    point: OutPoint,
+    payment: Txid,
+) -> Result<Option<(BlockHash, u32)>, RpcError> {
+    if stored(reader.coins(&[point]))?.iter().any(Option::is_some) {
+        return Ok(None);
+    }
+    let Some(parent) = stored(reader.transaction(&point.txid))? else {
+        return Ok(None);
+    };
+    let output = parent.tx.outputs.get(point.vout as usize);
+    let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
+        return Ok(None);
+    };
+    let history = stored(reader.address_history(&owner, parent.height))?;
+    // The newest first: the coin was there when the payment was sent.
+    for (height, _, txid) in history.into_iter().rev() {
+        let Some(found) = stored(reader.transaction(&txid))? else {
+            continue;
+        };
+        if found.tx.inputs.iter().any(|it| it.previous_output == point) {
+            return Ok((txid != payment).then_some((found.block, height)));
+        }
+    }
+    Ok(None)
+}
