@@ -227,6 +227,7 @@ impl Confirmed {
             is_own: row.is_own,
             sent_as: row.sent_as,
             is_given_up: row.is_given_up,
+            lacks_debits: false,
             credits: credits.map(|credit| credit.output).collect(),
             debits: debits.map(|credit| self.credit(*credit)).collect(),
             payees: row.payees.clone(),

@@ -20,6 +20,7 @@ mod unconfirmed;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
+use crate::keys::parse_script_sig;
 use crate::primitives::{
     Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
@@ -327,8 +328,10 @@ impl Book {
                 Some((point, coin.or_else(|| known.get(&point).copied())?))
             })
             .collect();
+        let has_others = (1..tx.inputs.len()).contains(&debits.len());
         let mut known = WalletTx {
             seen: time,
+            lacks_debits: has_others && own_inputs(tx, owns) > debits.len(),
             ..WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits)
         };
         if let Some(before) = &before {
@@ -398,6 +401,13 @@ impl Book {
         }
         Some(known)
     }
+}
+
+/// How many inputs of a transaction name a key of the wallet.
+fn own_inputs(tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> usize {
+    let inputs = tx.inputs.iter();
+    let signed = inputs.filter_map(|input| parse_script_sig(&input.script_sig).ok());
+    signed.filter(|(_, key)| owns(&key.pubkey_hash())).count()
 }
 
 /// The outputs of a transaction that pay the wallet.

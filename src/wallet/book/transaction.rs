@@ -93,6 +93,8 @@ pub struct WalletTx {
     pub(super) sent_as: u32,
     /// Whether the wallet gave it up. It may be in the chain or the mempool all the same: others have it, too.
     pub(super) is_given_up: bool,
+    /// Whether it spends more of the wallet's coins than its debits: the book was made after a reorganisation took the others.
+    pub(super) lacks_debits: bool,
     /// Outputs to the wallet.
     pub credits: Box<[Payee]>,
     /// The coins of the wallet that it spends.
@@ -146,6 +148,7 @@ impl WalletTx {
             is_own: false,
             sent_as: 0,
             is_given_up: false,
+            lacks_debits: false,
             credits: credits.into(),
             debits: debits.into(),
             // A copy: a list that shrinks where it is leaves a hole beside it, for as long as the wallet is loaded.
@@ -189,7 +192,7 @@ impl WalletTx {
     #[must_use]
     pub fn balance_change(&self) -> i128 {
         let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
-        if self.is_own && self.debits.is_empty() {
+        if self.lacks_debits || (self.is_own && self.debits.is_empty()) {
             return -i128::from(sum(&self.payees));
         }
         let debit: u64 = self.debits.iter().map(|(_, coin)| coin.value.units()).sum();

@@ -57,6 +57,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
         is_own: has(bits, 5),
         sent_as: pays.into(),
         is_given_up: has(bits, 6),
+        lacks_debits: false,
         credits: outputs(true).collect(),
         debits: debits.map(|(_, debit)| debit).collect(),
         payees: outputs(false).collect(),

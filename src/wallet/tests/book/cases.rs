@@ -1,6 +1,7 @@
 //! Cases of the book that are worth their own tests.
 
 use super::*;
+use crate::keys::{SecretKey, sign_input};
 
 /// A coin of the wallet in the chain.
 fn our_coin(world: &World) -> OutPoint {
@@ -319,6 +320,33 @@ fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
         assert!(known.is_outgoing());
         assert_eq!(known.payees.len(), 1);
         assert_eq!(known.balance_change(), -i128::from(10 * COIN));
+    }
+}
+
+/// One of its two coins had gone. After a start the change, less the coin that was left, was told as money received.
+#[test]
+fn w06_a_payment_that_lacks_one_of_its_coins_stays_a_payment() {
+    let (world, coin) = world_with_a_coin();
+    let gone = OutPoint {
+        txid: Txid::from_bytes([7; 32]),
+        vout: 0,
+    };
+    let mut payment = tx(&[coin, gone], &[(8, 10 * COIN), (1, 90 * COIN)], 1);
+    let key = SecretKey::from_bytes(&[7; 32]).expect("in range");
+    for index in 0..2 {
+        sign_input(&mut payment, index, &key);
+    }
+    let (txid, signer) = (payment.txid(), key.public_key().pubkey_hash());
+    // Where the other coin is somebody else's, the wallet does gain by it.
+    for (is_ours, coins) in [(true, -10), (false, 40)] {
+        let is_own = |hash: &PubkeyHash| match *hash == signer {
+            true => is_ours,
+            false => owns(hash),
+        };
+        let mut book = world.rescan();
+        book.sent(&payment, txid, 5, false, &is_own);
+        let known = book.transaction(&txid).expect("it was sent");
+        assert_eq!(known.balance_change(), coins * i128::from(COIN));
     }
 }
 
