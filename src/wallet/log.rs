@@ -217,11 +217,11 @@ impl SentLog {
         lock: &WriteLock,
         chain: ChainId,
         sent: &[Outgoing],
-        is_settled: impl Fn(&Outgoing) -> bool,
+        mut is_settled: impl FnMut(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
         if self.owes_pruning || self.read >= self.compact_from {
             let settled = |(of, sent): &&(ChainId, Outgoing)| *of == chain && is_settled(sent);
-            let settled = self.known.sent.iter().filter(settled);
+            let settled = self.known.sent.iter().rev().filter(settled);
             let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
             for txid in &settled {
                 self.known.sent.remove(&chain, txid);

@@ -77,7 +77,7 @@ impl Wallet {
     }
 
     /// Notes payments before they are sent, or that were sent elsewhere. Now and then it forgets those that `is_settled` says
-    /// need no more care.
+    /// need no more care, which is asked about the newest first.
     ///
     /// # Errors
     /// [`WalletError::TextTooLong`], or why the disk refused.
@@ -85,7 +85,7 @@ impl Wallet {
         &mut self,
         chain: ChainId,
         sent: &[Outgoing],
-        is_settled: impl Fn(&Outgoing) -> bool,
+        is_settled: impl FnMut(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
         for sent in sent {
             check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;

@@ -57,7 +57,7 @@ pub(super) struct Sent {
 
 impl Sent {
     /// All, oldest first.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &(ChainId, Outgoing)> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &(ChainId, Outgoing)> {
         self.payments.values()
     }
 

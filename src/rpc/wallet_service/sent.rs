@@ -1,8 +1,11 @@
 //! What a wallet sent: noted until it needs no more care, and sent again where nobody has it. What the payer wrote beside it stays.
 
+use std::collections::HashSet;
+
 use crate::mempool::TxSource;
+use crate::primitives::Txid;
 use crate::rpc::context::RpcContext;
-use crate::wallet::{Book, Outgoing, Wallet, WalletError};
+use crate::wallet::{Book, Outgoing, Place, Wallet, WalletError};
 
 /// Confirmations after which a payment needs no more care: no reorganisation of this depth is followed without a look anyway.
 const BURIED: i64 = 100;
@@ -21,7 +24,24 @@ pub(in crate::rpc) fn note_outgoing(
 ) -> Result<(), WalletError> {
     let now = context.now();
     let chain = context.spec().chain_id();
-    wallet.note_outgoing(chain, sent, |sent| is_settled(book, sent, now))
+    wallet.note_outgoing(chain, sent, may_leave(book, now))
+}
+
+/// Says of payments, the newest first, which may leave the log. One in conflict stays with those that depend on it: after a start
+/// nothing else tells that these cannot be mined.
+fn may_leave(book: &Book, now: u64) -> impl FnMut(&Outgoing) -> bool {
+    let mut needed: HashSet<Txid> = HashSet::new();
+    move |sent: &Outgoing| {
+        if !matches!(book.place(&sent.txid), Some(Place::Conflicted { .. })) {
+            return is_settled(book, sent, now);
+        }
+        let leaves = is_settled(book, sent, now) && !needed.contains(&sent.txid);
+        if !leaves {
+            let inputs = sent.tx.inputs.iter();
+            needed.extend(inputs.map(|input| input.previous_output.txid));
+        }
+        leaves
+    }
 }
 
 fn is_settled(book: &Book, sent: &Outgoing, now: u64) -> bool {
@@ -52,7 +72,33 @@ pub(super) fn send_again(context: &RpcContext, wallet: &Wallet, book: &Book) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chain::testing::{coinbase_coin, pay};
     use crate::consensus::ChainSpec;
+    use crate::primitives::{Block, OutPoint};
+
+    /// The parent left the log, and its child stayed for its comment. After a start the child was open again, and held coins.
+    #[test]
+    fn a_payment_in_conflict_stays_with_what_depends_on_it() {
+        let genesis = ChainSpec::regtest().genesis_block();
+        let first = |txid| OutPoint { txid, vout: 0 };
+        let funding = pay(1, &[coinbase_coin(&genesis)], &[(1, 3)]);
+        let [parent, rival] = [1, 2].map(|to| pay(1, &[first(funding.txid())], &[(to, 3)]));
+        let child = pay(1, &[first(parent.txid())], &[(2, 3)]);
+        let block = Block {
+            header: genesis.header,
+            transactions: vec![funding, rival],
+        };
+        let mut book = Book::new(genesis.hash(), 0, 1);
+        book.connect(block.hash(), 1, &block, &|_| true);
+        book.set_tip(block.hash(), 100);
+        let [parent, mut child] = [parent, child].map(|tx| Outgoing::new(tx, 1));
+        for sent in [&parent, &child] {
+            book.sent(&sent.tx, sent.txid, 1, false, &|_| true);
+        }
+        assert_eq!([&child, &parent].map(may_leave(&book, 1)), [true, true]);
+        child.comment = "withdrawal 7".to_owned();
+        assert_eq!([&child, &parent].map(may_leave(&book, 1)), [false, false]);
+    }
 
     // A program that looks for the number of a withdrawal in the comment, and does not find it, pays twice.
     #[test]
