@@ -17,7 +17,7 @@ use super::{
     NetworkConfig, NetworkError,
     codec::Codec,
     gate::Gate,
-    gossip::{self, GossipBehaviour, MeshSize, Topics},
+    gossip::{self, MeshSize, Placeless, Topics},
     kademlia::Kademlia,
     limits::{
         DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
@@ -59,7 +59,7 @@ pub(super) struct Behaviour {
     /// Addresses of other peers.
     pub(super) addresses: request_response::Behaviour<Codec>,
     /// Blocks and transactions as they appear.
-    pub(super) gossip: GossipBehaviour,
+    pub(super) gossip: Placeless,
 }
 
 impl Behaviour {
@@ -133,7 +133,7 @@ fn behaviour(
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: gossip::build(&Topics::new(chain), mesh)?,
+        gossip: Placeless(gossip::build(&Topics::new(chain), mesh)?),
     })
 }
 

@@ -1,0 +1,170 @@
+//! gossipsub that is not told where its peers are.
+//!
+//! With scores on it keeps an entry for every IP that was ever connected (as of 0.50.1, `PeerScore::peer_ips`), some 400 bytes:
+//! whoever has a /64 of IPv6 and comes from one address after the other would fill the memory. It needs them for P6 alone, which
+//! is off.
+
+use std::{
+    ops::{Deref, DerefMut},
+    task::{Context, Poll},
+};
+
+use libp2p::{
+    Multiaddr, PeerId,
+    core::{ConnectedPoint, Endpoint, transport::PortUse},
+    gossipsub,
+    swarm::{
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+        THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
+    },
+};
+
+use super::GossipBehaviour;
+
+/// See the module's documentation.
+pub(in crate::network) struct Placeless(pub(in crate::network) GossipBehaviour);
+
+impl Deref for Placeless {
+    type Target = GossipBehaviour;
+
+    fn deref(&self) -> &GossipBehaviour {
+        &self.0
+    }
+}
+
+impl DerefMut for Placeless {
+    fn deref_mut(&mut self) -> &mut GossipBehaviour {
+        &mut self.0
+    }
+}
+
+impl NetworkBehaviour for Placeless {
+    type ConnectionHandler = <GossipBehaviour as NetworkBehaviour>::ConnectionHandler;
+    type ToSwarm = gossipsub::Event;
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.0
+            .handle_established_inbound_connection(connection, peer, local, remote)
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port_use: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.0
+            .handle_established_outbound_connection(connection, peer, address, role, port_use)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        match event {
+            FromSwarm::ConnectionEstablished(new) => {
+                let mut endpoint = new.endpoint.clone();
+                match &mut endpoint {
+                    ConnectedPoint::Dialer { address, .. } => *address = Multiaddr::empty(),
+                    ConnectedPoint::Listener { send_back_addr, .. } => {
+                        *send_back_addr = Multiaddr::empty();
+                    }
+                }
+                let new = ConnectionEstablished {
+                    endpoint: &endpoint,
+                    ..new
+                };
+                self.0.on_swarm_event(FromSwarm::ConnectionEstablished(new));
+            }
+            // It tells of nothing but another address.
+            FromSwarm::AddressChange(_) => {}
+            other => self.0.on_swarm_event(other),
+        }
+    }
+
+    fn on_connection_handler_event(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        event: THandlerOutEvent<Self>,
+    ) {
+        self.0.on_connection_handler_event(peer, connection, event);
+    }
+
+    fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        self.0.poll(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use libp2p::gossipsub::{
+        ConfigBuilder, MaxCountSubscriptionFilter, MessageAuthenticity, PeerScoreParams,
+        PeerScoreThresholds, ValidationMode, WhitelistSubscriptionFilter,
+    };
+
+    use super::*;
+
+    /// With the library's own scores, which hold it against peers if more than ten have one IP.
+    fn minding_addresses() -> GossipBehaviour {
+        let config = ConfigBuilder::default()
+            .validation_mode(ValidationMode::Anonymous)
+            .build()
+            .unwrap();
+        let filter = MaxCountSubscriptionFilter {
+            filter: WhitelistSubscriptionFilter(HashSet::new()),
+            max_subscribed_topics: 4,
+            max_subscriptions_per_request: 16,
+        };
+        let privacy = MessageAuthenticity::Anonymous;
+        let mut gossip =
+            GossipBehaviour::new_with_subscription_filter(privacy, config, filter).unwrap();
+        gossip
+            .with_peer_score(PeerScoreParams::default(), PeerScoreThresholds::default())
+            .unwrap();
+        gossip
+    }
+
+    /// Twelve peers call from one IP; returns one of them.
+    fn crowd(gossip: &mut impl NetworkBehaviour) -> PeerId {
+        let endpoint = ConnectedPoint::Listener {
+            local_addr: Multiaddr::empty(),
+            send_back_addr: "/ip6/2001:db8::1/tcp/1".parse().unwrap(),
+        };
+        let peers: Vec<_> = (0..12).map(|_| PeerId::random()).collect();
+        for (number, peer) in peers.iter().enumerate() {
+            gossip.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                peer_id: *peer,
+                connection_id: ConnectionId::new_unchecked(number),
+                endpoint: &endpoint,
+                failed_addresses: &[],
+                other_established: 0,
+            }));
+        }
+        peers[0]
+    }
+
+    /// Every IP that had ever called stayed in memory. Whether the library has an IP shows in its scores alone.
+    #[tokio::test]
+    async fn trap14_gossip_learns_no_addresses() {
+        let mut bare = minding_addresses();
+        let peer = crowd(&mut bare);
+        assert!(
+            bare.peer_score(&peer).unwrap() < 0.0,
+            "this is how it shows"
+        );
+        let mut placeless = Placeless(minding_addresses());
+        let peer = crowd(&mut placeless);
+        assert_eq!(placeless.peer_score(&peer), Some(0.0));
+    }
+}
