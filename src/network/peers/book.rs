@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     addresses::{AddressTable, FilePeers, Located},
     bans::{BanEntry, BanTarget, Bans},
+    table::PeerTable,
 };
 
 /// Outbound peers dialled first after a restart, so that a restart is no chance to surround us.
@@ -87,6 +88,16 @@ impl AddressBook {
         // Stable: the others stay in their order.
         peers.sort_by_key(|(peer, _)| !self.anchors.contains(&peer.to_string()));
         peers
+    }
+
+    /// Those that we dialled and are still connected to count as reached at `unix`: a link may last longer than the book
+    /// remembers a dial.
+    pub(in crate::network) fn renew(&mut self, connected: &PeerTable, unix: u64) {
+        for (id, peer) in connected.iter() {
+            for link in peer.connections.iter().filter(|link| !link.inbound) {
+                self.table_mut().reached(*id, &link.address, unix);
+            }
+        }
     }
 
     /// Remembers the first of these outbound peers.
@@ -172,7 +183,8 @@ fn read(path: &Path) -> io::Result<Option<File>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libp2p::Multiaddr;
+    use crate::network::peers::Connection;
+    use libp2p::{Multiaddr, swarm::ConnectionId};
 
     fn address(last: u8) -> Multiaddr {
         format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()
@@ -230,6 +242,33 @@ mod tests {
         let again = AddressBook::load(&path);
         assert_eq!(again.table().len(), known);
         assert_eq!(again.reached(), book.reached());
+    }
+
+    /// A peer that had been connected for eight days was "not reached for a week": two minutes without a line, in which it was
+    /// dialled ten times, took it out of the book.
+    #[test]
+    fn who_stays_connected_stays_reached() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut book = AddressBook::load(&dir.path().join("peers.json"));
+        let mut connected = PeerTable::default();
+        let (chosen, caller) = (PeerId::random(), PeerId::random());
+        for (last, peer, inbound) in [(1_u8, chosen, false), (2, caller, true)] {
+            let link = Connection {
+                id: ConnectionId::new_unchecked(usize::from(last)),
+                address: address(last),
+                inbound,
+                since: 0,
+                again: false,
+            };
+            connected.connect(peer, link, false);
+        }
+        book.table_mut().reached(chosen, &address(1), 100);
+        let later = 8 * 86_400;
+        book.renew(&connected, later);
+        for attempt in 1..=10 {
+            book.table_mut().failed(&chosen, later + 10 * attempt);
+        }
+        assert_eq!(book.reached(), [(chosen, vec![address(1)])]);
     }
 
     #[test]

@@ -151,6 +151,7 @@ impl Service {
     }
 
     fn save_book(&mut self) {
+        self.book.renew(&self.peers, unix_now());
         self.book.table_mut().expire(unix_now());
         // Those that are kept are dialled anyway.
         let chosen = |peer: &Peer| !peer.inbound() && !peer.reserved && peer.status.is_some();
