@@ -12,7 +12,7 @@ use std::{
     convert::Infallible,
     net::IpAddr,
     task::{Context, Poll},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use libp2p::{
@@ -28,12 +28,11 @@ use super::{
     limits::{MAX_PER_IP, MAX_PER_SUBNET},
     peers::{BanTarget, Places, Subnet, ip_of, is_local},
 };
+use crate::primitives::unix_now;
 use numbers::{Direction, Numbers};
 
 /// Refused peers and subnets remembered, each; the entries that end first make room.
 const MAX_REFUSED: usize = 1_000;
-/// A hundred years: no node runs so long, and a later moment may be none that the clock can tell.
-const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Why a connection was refused.
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +44,11 @@ struct Refused(&'static str);
 pub(super) struct Gate {
     /// Nobody gets through.
     closed: bool,
-    peers: HashMap<PeerId, Instant>,
-    subnets: HashMap<Subnet, Instant>,
+    /// Who is refused, and until when. Unix seconds, as in the book: the steady clock stands still while a computer sleeps.
+    peers: HashMap<PeerId, u64>,
+    subnets: HashMap<Subnet, u64>,
+    /// When [`Self::newly_free`] was last asked.
+    looked: u64,
     inbound: HashMap<ConnectionId, IpAddr>,
     /// Peers banned since the start, by the owners of their addresses.
     bans: HashMap<Subnet, usize>,
@@ -112,7 +114,7 @@ impl Gate {
 
     /// Whether connections with `ip` are refused now.
     pub(super) fn refuses_ip(&self, ip: IpAddr) -> bool {
-        let now = Instant::now();
+        let now = unix_now();
         let mut subnets = self.subnets.iter();
         subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
     }
@@ -132,7 +134,15 @@ impl Gate {
     pub(super) fn refuses(&self, peer: &PeerId) -> bool {
         self.peers
             .get(peer)
-            .is_some_and(|until| *until > Instant::now())
+            .is_some_and(|until| *until > unix_now())
+    }
+
+    /// The peers whose refusal has ended between the last call and `unix`.
+    pub(super) fn newly_free(&mut self, unix: u64) -> Vec<PeerId> {
+        let before = std::mem::replace(&mut self.looked, unix);
+        let all = self.peers.iter();
+        let free = all.filter(|(_, until)| before < **until && **until <= unix);
+        free.map(|(peer, _)| *peer).collect()
     }
 
     fn check_ban(&self, peer: &PeerId) -> Result<(), Refused> {
@@ -195,13 +205,12 @@ fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
     }
 }
 
+/// What has ended stays until it makes room: the clock may be set back.
 fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
-    map: &mut HashMap<K, Instant>,
+    map: &mut HashMap<K, u64>,
     key: K,
     time: Duration,
 ) {
-    let now = Instant::now();
-    map.retain(|_, end| *end > now);
     if map.len() >= MAX_REFUSED
         && !map.contains_key(&key)
         && let Some(first) = map
@@ -211,7 +220,7 @@ fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
     {
         map.remove(&first);
     }
-    map.insert(key, now + time.min(FOREVER));
+    map.insert(key, unix_now().saturating_add(time.as_secs()));
 }
 
 impl NetworkBehaviour for Gate {
@@ -404,6 +413,19 @@ mod tests {
             gate.refuse_peer(PeerId::random(), Duration::from_secs(60));
         }
         assert_eq!(gate.peers.len(), MAX_REFUSED);
+    }
+
+    /// After a laptop had slept through a ban, `listbanned` showed none, and the peer was refused for all of its time.
+    #[test]
+    fn refusals_end_by_the_clock_on_the_wall() {
+        let mut gate = Gate::default();
+        let peer = PeerId::random();
+        gate.refuse_peer(peer, Duration::from_secs(3_600));
+        assert!(gate.newly_free(unix_now()).is_empty());
+        let morning = unix_now() + 8 * 3_600;
+        assert_eq!(gate.newly_free(morning), [peer]);
+        assert!(gate.newly_free(morning + 1).is_empty(), "it is told once");
+        assert!(gate.refuses(&peer), "the clock was set back again");
     }
 
     /// A ban by hand may have no end: the sum overflowed, and the node stopped.

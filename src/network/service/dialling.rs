@@ -40,6 +40,10 @@ impl Service {
         if self.swarm.behaviour().gate.is_closed() {
             return;
         }
+        // The dialler's clock stands still while the computer sleeps.
+        for peer in self.swarm.behaviour_mut().gate.newly_free(unix_now()) {
+            self.dialer.unbar(&peer);
+        }
         let now = self.now();
         let places = Places::new(self.peers.inbound(), self.peers.outbound());
         self.swarm.behaviour_mut().gate.set_places(places);
