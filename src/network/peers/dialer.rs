@@ -247,7 +247,7 @@ impl Dialer {
                     && !target.route.peer().is_some_and(|peer| connected(&peer))
                     && !target.peers.iter().any(&connected)
             })
-            .map(|(id, target)| (target.rank(), target.lost_until <= now, target.next, *id))
+            .map(|(id, target)| (target.rank(now), target.lost_until <= now, target.next, *id))
             .collect();
         order.sort();
         let mut due = Vec::new();

@@ -12,6 +12,8 @@ const SLOW: (u64, u64) = (5_000, 300_000);
 pub(super) const LOST: u64 = 600_000;
 /// Failures after which a peer found by mDNS is no longer urgent (some ten minutes).
 const LOCAL_PATIENCE: u32 = 64;
+/// Failures after which a known peer counts as gone (some five minutes).
+const KNOWN_PATIENCE: u32 = 6;
 
 /// Why we know a target. The first ones win.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,10 +75,22 @@ impl Target {
         doubled.min(limit)
     }
 
+    /// Whether nobody asked for it, and it has not answered for long. It is dialled on, since the fault may be with our line; but
+    /// such targets become more as long as the node runs, so they must not be in the way of others.
+    fn is_gone(&self, now: u64) -> bool {
+        let patience = match self.source {
+            Source::Local => LOCAL_PATIENCE,
+            Source::Known => KNOWN_PATIENCE,
+            Source::Reserved | Source::Once | Source::Bootnode | Source::Heard => return false,
+        };
+        self.failures >= patience && self.lost_until <= now
+    }
+
     /// Its place in line. A neighbour that does not answer lets others go first: whoever is on the local network can make up any
-    /// number of them.
-    pub(super) fn rank(&self) -> Source {
+    /// number of them. Those that are gone take turns with those that were heard of.
+    pub(super) fn rank(&self, now: u64) -> Source {
         match self.source {
+            _ if self.is_gone(now) => Source::Heard,
             Source::Local if self.failures > 0 => Source::Known,
             source => source,
         }

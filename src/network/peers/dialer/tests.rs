@@ -294,6 +294,30 @@ fn in_one_place_the_share_is_all() {
     assert_eq!(dialer.due(0, 0, &[], |_| false).len(), OUTBOUND_TARGET);
 }
 
+/// Peers that were reached once and had left for good were dialled before all that were heard of. Each took the free place until
+/// its dial timed out, and when the last had failed the first was due again.
+#[test]
+fn peers_that_are_gone_leave_a_turn_to_those_heard_of() {
+    let mut dialer = Dialer::default();
+    for last in 1..=100 {
+        dialer.learn(Source::Known, PeerId::random(), address(last), 0);
+    }
+    let dial = |dialer: &mut Dialer, now: u64| -> Vec<Option<PeerId>> {
+        let due = dialer.due(now, OUTBOUND_TARGET - 1, &[], |_| false);
+        for (id, _) in &due {
+            dialer.failed(now + 5_000, *id);
+        }
+        due.iter().map(|(_, route)| route.peer()).collect()
+    };
+    for now in (0..4_000_000).step_by(5_000) {
+        dial(&mut dialer, now);
+    }
+    let heard = PeerId::random();
+    dialer.learn(Source::Heard, heard, address(200), 4_000_000);
+    let mut times = (4_000_000..4_600_000).step_by(5_000);
+    assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(heard))));
+}
+
 #[test]
 fn what_was_heard_is_dialled_once() {
     let mut dialer = Dialer::default();
