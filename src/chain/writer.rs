@@ -5,10 +5,10 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Builder, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{mpsc, watch};
 
 use super::catch_up::CatchUp;
@@ -28,8 +28,6 @@ const QUEUE: usize = 64;
 const PATIENCE: Duration = Duration::from_millis(20);
 /// How long nothing must come until what is written and not synced is synced: a power cut takes no more than this time.
 const SYNC_AFTER: Duration = Duration::from_millis(200);
-/// How long between two looks into the queue meanwhile.
-const PAUSE: Duration = Duration::from_micros(50);
 
 /// How a chain is opened.
 #[derive(Clone)]
@@ -230,16 +228,26 @@ impl From<Option<Command>> for Next {
     }
 }
 
-/// The next command, if it comes soon.
+/// Wakes a thread that is parked.
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+/// The next command, if it comes soon. Outside of a runtime, tokio's queue has no wait with a limit.
 fn next_within(queue: &mut mpsc::Receiver<Command>, patience: Duration) -> Next {
     let start = Instant::now();
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
     loop {
-        match queue.try_recv() {
-            Ok(command) => return Next::Command(command),
-            Err(TryRecvError::Disconnected) => return Next::End,
-            Err(TryRecvError::Empty) if start.elapsed() >= patience => return Next::Nothing,
-            // The queue of an async sender cannot be waited for with a limit.
-            Err(TryRecvError::Empty) => std::thread::sleep(PAUSE),
+        if let Poll::Ready(received) = queue.poll_recv(&mut Context::from_waker(&waker)) {
+            return Next::from(received);
+        }
+        match patience.checked_sub(start.elapsed()) {
+            Some(left) => thread::park_timeout(left),
+            None => return Next::Nothing,
         }
     }
 }
