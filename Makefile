@@ -60,9 +60,10 @@ real-network: ## Put NODES (20) real nodes through faults, with ROUNDS (3) cuts,
 	QUARRY_TEST_NODES=$(or $(NODES),20) QUARRY_TEST_ROUNDS=$(or $(ROUNDS),3) \
 	  cargo test --release --locked --test nodes -- --nocapture --test-threads 1 p17_ p18_
 
-soak: ## Keep a node at work for HOURS (24), or for ROUNDS (1800 an hour) without pauses; what it takes goes to SOAK (soak.csv)
+soak: ## Keep a node at work for HOURS (24) of clocks at SPEED (1), or for ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
 	@deploy/setup tests
-	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 }') \
+	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 / $(or $(SPEED),1) }') \
+	  QUARRY_TEST_SOAK_SPEED=$(or $(SPEED),1) \
 	  QUARRY_TEST_SOAK_ROUNDS=$(or $(ROUNDS),0) QUARRY_TEST_SOAK_CSV=$(abspath $(or $(SOAK),soak.csv)) \
 	  cargo test --release --locked --test durability -- --nocapture s04
 

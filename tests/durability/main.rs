@@ -9,6 +9,7 @@ mod clock;
 mod disk;
 mod disk_full;
 mod failing_disk;
+mod fake_clock;
 mod fixtures;
 mod kills;
 mod kills_wallet;

@@ -1,9 +1,11 @@
-//! A node that works for a long time (row S4): reorgs, peers that come and go, payments, questions. Its memory, open files and
-//! threads are recorded after each round; they must not grow.
+//! A node that works for a long time (row S4): reorgs, peers that come and go, one that stays and must follow, payments, questions.
+//! Its memory, open files and threads are recorded after each round; they must not grow.
 //!
 //! The short form runs its rounds without a pause, some hundred blocks and reorgs and a dozen peers in twelve seconds, and judges
 //! files, threads, tasks and the most memory. `make soak HOURS=…` runs long, writes the record to a file, and judges how memory
 //! grows. `make soak ROUNDS=…` does the same for the rounds of so many hours without their pauses: 1,800 are an hour.
+//! `make soak SPEED=…` does the opposite: the rounds keep their pauses, and the nodes' clocks and timers go through those hours
+//! so many times as fast.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -17,8 +19,9 @@ use quarry::primitives::unix_now;
 use quarry::rpc::{Client, NodeFile};
 use serde_json::{Value, json};
 
+use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::support::{Folder, PATIENCE, SOMEBODY, mine, setting, tip};
+use crate::support::{Folder, PATIENCE, SOMEBODY, Tip, mine, setting, tip};
 
 /// Seconds in the short form; `QUARRY_TEST_SOAK_SECONDS` asks for more.
 const SECONDS: u64 = 12;
@@ -68,6 +71,14 @@ impl Length {
         }
     }
 
+    /// How long it takes at least.
+    const fn least_true_seconds(self) -> u64 {
+        match self {
+            Self::Seconds(seconds) => seconds,
+            Self::Rounds(_) => 0,
+        }
+    }
+
     /// How much of it is over.
     fn done(self, start: Instant, rounds: u64) -> Duration {
         match self {
@@ -112,12 +123,22 @@ struct Sample {
 #[test]
 fn s04_working_for_long_it_does_not_grow() {
     let length = Length::asked_for();
+    let speed = setting("QUARRY_TEST_SOAK_SPEED", 1);
+    let clock = (speed > 1).then(|| FakeClock::fast("fast clocks", speed).expect("it is needed"));
+    let up = |folder: &Folder, wrapper: &[&str], more: &[&str]| match &clock {
+        Some(clock) => clock.up_behind(folder, wrapper, more),
+        None => folder.up_behind(wrapper, more),
+    };
     let folder = Folder::copy_of(&wallet_template().folder.path);
-    let mut node = folder.up(&[]);
+    let mut node = up(&folder, &[], &[]);
     let mut work = node.client();
     let file = NodeFile::read(&folder.network()).expect("node.json");
     let file = file.expect("the node runs");
     let (address, explorer) = (file.p2p[0].clone(), file.explorer.expect("it is served"));
+    let companion_folder = Folder::new();
+    let mut companion = up(&companion_folder, &[], &["--peer", &address]);
+    let follower = companion.client();
+    await_tip(&follower, &tip(&work));
     let stop = Arc::new(AtomicBool::new(false));
     let asked = Arc::new(AtomicU64::new(0));
     let askers: Vec<_> = (0..2)
@@ -140,7 +161,7 @@ fn s04_working_for_long_it_does_not_grow() {
         .expect("written");
     }
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
-    let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, None, start);
+    let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, newest_peer(&work), start);
     let began = unix_now();
     while length.done(start, rounds).as_secs() < length.seconds() {
         let begun = Instant::now();
@@ -156,7 +177,7 @@ fn s04_working_for_long_it_does_not_grow() {
         if peer.is_none() {
             let guest = Folder::new();
             // It fetches the chain as fast as it can, and would take half the machine.
-            peer = Some((guest.up_behind(&["nice"], &["--peer", &address]), guest));
+            peer = Some((up(&guest, &["nice"], &["--peer", &address]), guest));
             (stays_until, came) = (rounds + ROUNDS_OF_A_PEER, begun);
         }
         if let Length::Rounds(all) = length {
@@ -194,12 +215,18 @@ fn s04_working_for_long_it_does_not_grow() {
         asker.join().expect("it ends when told");
     }
     let known = tip(&work);
-    drop(work);
-    drop(peer);
-    node.stop();
+    await_tip(&follower, &known);
+    let uptime: u64 = work.get("uptime", json!([])).expect("the node answers");
+    assert!(uptime >= length.least_true_seconds() * speed, "{uptime} s");
+    drop((work, follower, peer, companion));
+    match clock {
+        // The time that it gives itself to end is that much shorter too, and the disk is no faster.
+        Some(_) => assert!(node.kill(), "it runs until then"),
+        None => node.stop(),
+    }
     assert_eq!(folder.assert_sound("after the soak"), known);
     eprintln!(
-        "soak: {rounds} rounds with a reorg each, {peers} peers, {} questions, height {}",
+        "soak: {rounds} rounds with a reorg each, {peers} peers, {} questions, height {}, {uptime} s by the node's clock",
         asked.load(Ordering::Relaxed),
         known.height
     );
@@ -207,6 +234,16 @@ fn s04_working_for_long_it_does_not_grow() {
     let log = fs::metadata(folder.path.join("wallet.json.sent"));
     let log = log.expect("payments were made").len();
     assert!(log < MOST_LOG_BYTES, "the log of payments has {log} bytes");
+}
+
+/// Waits until the peer that stays has the node's tip.
+fn await_tip(follower: &Client, wanted: &Tip) {
+    let start = Instant::now();
+    while tip(follower) != *wanted {
+        let is_early = start.elapsed() < PATIENCE;
+        assert!(is_early, "{:?} does not become {wanted:?}", tip(follower));
+        sleep(Duration::from_millis(50));
+    }
 }
 
 /// The number of the connected peer that came last.
