@@ -47,8 +47,6 @@ pub(super) struct Gate {
     /// Who is refused, and until when. Unix seconds, as in the book: the steady clock stands still while a computer sleeps.
     peers: HashMap<PeerId, u64>,
     subnets: HashMap<Subnet, u64>,
-    /// When [`Self::newly_free`] was last asked.
-    looked: u64,
     inbound: HashMap<ConnectionId, IpAddr>,
     /// Peers banned since the start, by the owners of their addresses.
     bans: HashMap<Subnet, usize>,
@@ -137,12 +135,12 @@ impl Gate {
             .is_some_and(|until| *until > unix_now())
     }
 
-    /// The peers whose refusal has ended between the last call and `unix`.
-    pub(super) fn newly_free(&mut self, unix: u64) -> Vec<PeerId> {
-        let before = std::mem::replace(&mut self.looked, unix);
-        let all = self.peers.iter();
-        let free = all.filter(|(_, until)| before < **until && **until <= unix);
-        free.map(|(peer, _)| *peer).collect()
+    /// Forgets the refusals that have ended at `unix`, so that a clock that is set back brings none of them back; returns the peers
+    /// among them.
+    pub(super) fn take_ended(&mut self, unix: u64) -> Vec<PeerId> {
+        self.subnets.retain(|_, until| *until > unix);
+        let ended = self.peers.extract_if(|_, until| *until <= unix);
+        ended.map(|(peer, _)| peer).collect()
     }
 
     fn check_ban(&self, peer: &PeerId) -> Result<(), Refused> {
@@ -205,7 +203,6 @@ fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
     }
 }
 
-/// What has ended stays until it makes room: the clock may be set back.
 fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
     map: &mut HashMap<K, u64>,
     key: K,
@@ -421,11 +418,14 @@ mod tests {
         let mut gate = Gate::default();
         let peer = PeerId::random();
         gate.refuse_peer(peer, Duration::from_secs(3_600));
-        assert!(gate.newly_free(unix_now()).is_empty());
+        let ip = IpAddr::from([203, 0, 113, 5]);
+        let subnet = ip.to_string().parse().unwrap();
+        gate.refuse(subnet, Duration::from_secs(3_600));
+        assert!(gate.take_ended(unix_now()).is_empty());
+        assert!(gate.refuses(&peer) && gate.refuses_ip(ip));
         let morning = unix_now() + 8 * 3_600;
-        assert_eq!(gate.newly_free(morning), [peer]);
-        assert!(gate.newly_free(morning + 1).is_empty(), "it is told once");
-        assert!(gate.refuses(&peer), "the clock was set back again");
+        assert_eq!(gate.take_ended(morning), [peer]);
+        assert!(!gate.refuses(&peer) && !gate.refuses_ip(ip));
     }
 
     /// A ban by hand may have no end: the sum overflowed, and the node stopped.

@@ -41,7 +41,7 @@ impl Service {
             return;
         }
         // The dialler's clock stands still while the computer sleeps.
-        for peer in self.swarm.behaviour_mut().gate.newly_free(unix_now()) {
+        for peer in self.swarm.behaviour_mut().gate.take_ended(unix_now()) {
             self.dialer.unbar(&peer);
         }
         let now = self.now();
