@@ -39,7 +39,7 @@ pub async fn follow_wallets(
             sleep(PAUSE).await;
             tokio::select! {
                 _ = events.next() => {}
-                () = sleep(SEND_AGAIN_EVERY) => {}
+                () = sleep(SEND_AGAIN_EVERY.saturating_sub(last_sent.elapsed())) => {}
             }
         };
         tokio::select! {

@@ -1,10 +1,11 @@
 //! Payments that spend coins of others, too. A block that spends such a coin otherwise need not touch the wallet, so no book sees it.
 
-use crate::chain::ChainReader;
-use crate::primitives::{BlockHash, OutPoint, Txid};
+use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, stored};
 use crate::wallet::{Book, Place, Wallet};
+
+use super::reading::check_is_running;
 
 /// Tells the book which of the payments that wait nowhere such a block rules out: their coins are free then.
 pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut Book) {
@@ -17,7 +18,7 @@ pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut B
             if book.output(&input.previous_output).is_some() {
                 continue;
             }
-            match rival_block(reader, input.previous_output, sent.txid) {
+            match rival_block(context, input.previous_output, sent.txid) {
                 // A block of the book's own chain: the book is told when that is left.
                 Ok(Some((hash, height)))
                     if reader.ancestor(&book.tip().0, height) == Some(hash) =>
@@ -33,10 +34,11 @@ pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut B
 
 /// The block of the chain in which a transaction other than `payment` spends a coin, and its height.
 fn rival_block(
-    reader: &ChainReader,
+    context: &RpcContext,
     point: OutPoint,
     payment: Txid,
 ) -> Result<Option<(BlockHash, u32)>, RpcError> {
+    let reader = context.reader();
     if stored(reader.coins(&[point]))?.iter().any(Option::is_some) {
         return Ok(None);
     }
@@ -48,13 +50,19 @@ fn rival_block(
         return Ok(None);
     };
     let history = stored(reader.address_history(&owner, parent.height))?;
-    // The newest first: the coin was there when the payment was sent.
-    for (height, _, txid) in history.into_iter().rev() {
-        let Some(found) = stored(reader.transaction(&txid))? else {
+    // The newest first: the coin was there when the payment was sent. A block is read once, however often it names the address.
+    for rows in history.chunk_by(|one, next| one.0 == next.0).rev() {
+        check_is_running(context)?;
+        let height = rows[0].0;
+        let Some(hash) = reader.hash_at(height) else {
             continue;
         };
-        if found.tx.inputs.iter().any(|it| it.previous_output == point) {
-            return Ok((txid != payment).then_some((found.block, height)));
+        let Some(block) = stored(reader.block(&hash))? else {
+            continue;
+        };
+        let spends = |tx: &&Transaction| tx.inputs.iter().any(|it| it.previous_output == point);
+        if let Some(spender) = block.transactions.iter().find(spends) {
+            return Ok((spender.txid() != payment).then_some((hash, height)));
         }
     }
     Ok(None)

@@ -86,7 +86,7 @@ fn touching_part(
     Ok(has_only_grown.then_some(Touching { heights, end }))
 }
 
-fn check_is_running(context: &RpcContext) -> Result<(), RpcError> {
+pub(super) fn check_is_running(context: &RpcContext) -> Result<(), RpcError> {
     if context.stop.is_cancelled() {
         return Err(RpcError::new(code::WALLET_ERROR, "the node is stopping"));
     }
