@@ -25,11 +25,26 @@ impl Inspection {
     pub fn unreadable(&self) -> impl Iterator<Item = &(&'static str, Scan)> {
         self.columns.iter().filter(|(_, scan)| scan.unreadable > 0)
     }
+
+    /// Columns that were read whole and have another number of rows than the record of the coins asks for: name, found, expected.
+    /// A row that is lost has no checksum to tell of it.
+    pub fn miscounted(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+        self.columns.iter().filter_map(|(column, scan)| {
+            let stats = self.stats?;
+            let expected = match *column {
+                "coins" | "address_coins" => stats.coins,
+                "heights" | "undo" => u64::from(stats.height) + 1,
+                _ => return None,
+            };
+            let is_wrong = scan.unreadable == 0 && scan.rows != expected;
+            is_wrong.then_some((*column, scan.rows, expected))
+        })
+    }
 }
 
 /// Opens the database in `path` for reading and checks that it is of `spec`, that the records of its tip agree, and, with
-/// `read_all`, that headers are linked, every row is what was written, and no coin, height or undo data is lost; `progress` is told
-/// each column. None where there was never a block: whoever makes the database is still at it, or was killed, and opening it goes on.
+/// `read_all`, that headers are linked and every row is what was written; `progress` is told each column. None where there was
+/// never a block: whoever makes the database is still at it, or was killed, and opening it goes on.
 ///
 /// # Errors
 /// Why it cannot be opened: [`StorageError::Database`], a newer or older schema, or another network.
@@ -59,7 +74,6 @@ pub fn inspect(
         true => store.scan_all(progress),
         false => Vec::new(),
     };
-    let contradiction = contradiction.and_then(|stats| check_counts(stats, &columns));
     let (stats, contradiction) = match contradiction {
         Ok(stats) => (Some(stats), None),
         Err(error) => (None, Some(error.to_string())),
@@ -69,28 +83,6 @@ pub fn inspect(
         contradiction,
         columns,
     }))
-}
-
-/// Checks the columns that were read whole, and of which the record of the coins says how many rows they have: a row that is lost
-/// has no checksum to tell of it.
-fn check_counts(
-    stats: CoinStats,
-    columns: &[(&'static str, Scan)],
-) -> Result<CoinStats, ChainError> {
-    for (column, scan) in columns {
-        let expected = match *column {
-            "coins" | "address_coins" => stats.coins,
-            "heights" | "undo" => u64::from(stats.height) + 1,
-            _ => continue,
-        };
-        if scan.unreadable == 0 && scan.rows != expected {
-            return Err(ChainError::Damaged(format!(
-                "the column '{column}' has {} rows, the record of the coins asks for {expected}",
-                scan.rows
-            )));
-        }
-    }
-    Ok(stats)
 }
 
 /// The spec, as TOML, of the network that the database in `path` is of.

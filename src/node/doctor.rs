@@ -398,9 +398,14 @@ fn check_database(
     if let Some(what) = &inspection.contradiction {
         found.problem(what.clone(), unusable, Some(quarry("reindex")));
     }
-    for (column, scan) in inspection.unreadable() {
+    let unreadable = inspection.unreadable().map(|(column, scan)| {
         let error = scan.first_error.as_deref().unwrap_or_default();
-        let what = format!("a part of the column '{column}' cannot be read: {error}");
+        format!("a part of the column '{column}' cannot be read: {error}")
+    });
+    let miscounted = inspection.miscounted().map(|(column, rows, expected)| {
+        format!("the column '{column}' has {rows} rows, and should have {expected}")
+    });
+    for what in unreadable.chain(miscounted) {
         let why = "the node ends when it comes upon it; blocks that are lost are fetched from peers again";
         found.problem(what, why, Some(quarry("reindex")));
     }

@@ -79,19 +79,20 @@ fn d07_a_lost_row_is_found_by_counting() {
     let chain = TestChain::new();
     chain.extend(5);
     let (spec, store) = (chain.reader().spec(), chain.reader().store());
-    let contradiction = || {
+    let is_sound = || {
         let found = inspect(chain.dir.path(), spec, true, &mut |_| {}).unwrap();
-        found.expect("there are blocks").contradiction
+        let found = found.expect("there are blocks");
+        found.contradiction.is_none() && found.miscounted().next().is_none()
     };
-    assert_eq!(contradiction(), None);
+    assert!(is_sound());
     for (column, key, row) in store.dump() {
         if matches!(column, "coins" | "address_coins" | "heights" | "undo") {
             store.delete_raw(column, &key);
-            assert!(contradiction().is_some(), "{column}/{}", hex::encode(&key));
+            assert!(!is_sound(), "{column}/{}", hex::encode(&key));
             store.put_raw(column, &key, &row);
         }
     }
-    assert_eq!(contradiction(), None);
+    assert!(is_sound());
 }
 
 /// Each session that writes leaves small files behind; they are merged, so that a thousand sessions do not leave thousands.
