@@ -1,7 +1,7 @@
 /* Other clocks for a program that stays as it is; loaded before the C library (LD_PRELOAD). See fake_clock.rs.
  *
  * CLOCK_FILE   names a file with the seconds that the time of day is off; it may change at any moment.
- * CLOCK_SPEED  all clocks go so many times as fast, and all waits are that much shorter.
+ * CLOCK_SPEED  all clocks go so many times as fast, and the waits below, which timers are made of, are that much shorter.
  * CLOCK_BEGAN  the second since 1970 at which they began to, so that several processes agree.
  */
 #define _GNU_SOURCE

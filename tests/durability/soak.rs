@@ -5,7 +5,8 @@
 //! files, threads, tasks and the most memory. `make soak HOURS=…` runs long, writes the record to a file, and judges how memory
 //! grows. `make soak ROUNDS=…` does the same for the rounds of so many hours without their pauses: 1,800 are an hour.
 //! `make soak SPEED=…` does the opposite: the rounds keep their pauses, and the nodes' clocks and timers go through those hours
-//! so many times as fast.
+//! so many times as fast. All limits here are of true time: the slope of the memory is judged from four true hours on, and a run
+//! of less than ten true minutes makes no pauses.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -163,7 +164,8 @@ fn s04_working_for_long_it_does_not_grow() {
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
     let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, newest_peer(&work), start);
     let began = unix_now();
-    while length.done(start, rounds).as_secs() < length.seconds() {
+    // Each half is to have a sample, however slow the machine is.
+    while rounds < 2 || length.done(start, rounds).as_secs() < length.seconds() {
         let begun = Instant::now();
         if rounds >= stays_until {
             let newest = newest_peer(&work);
