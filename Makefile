@@ -31,7 +31,8 @@ test: ## Run all tests; ARGS="reorg" passes arguments to `cargo test`
 	cargo test --release --locked $(ARGS)
 	cargo test --release --locked --manifest-path tests/oracle/Cargo.toml $(ARGS)
 	cargo test --release --locked --manifest-path tests/clients/Cargo.toml $(ARGS)
-	cargo test --release --locked --manifest-path fuzz/Cargo.toml $(ARGS)
+	@# A few hundred seeds, once each: optimising for them would take longer than they do.
+	cargo test --release --locked --manifest-path fuzz/Cargo.toml --config profile.release.package.quarry.opt-level=0 $(ARGS)
 	$(if $(ARGS),,fuzz/run 5)
 
 oracle: ## Compare with Bitcoin Core's kernel at length; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
