@@ -36,7 +36,8 @@ pub struct Settings {
     pub log_format: Option<LogFormat>,
 
     /// Who is paid for mined blocks [default: the wallet's first address; the wallet is made if there is none]
-    #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS")]
+    #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS",
+        visible_alias = "address")]
     pub mining_address: Option<String>,
     /// Do not mine [default on regtest, unless --threads or --mining-address is given]
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",

@@ -7,9 +7,12 @@ mod doctor;
 mod held_elsewhere;
 mod mending;
 mod network;
+#[cfg(target_os = "linux")]
+mod pychain;
 mod running;
 #[cfg(target_os = "linux")]
 mod secrets;
+mod shell;
 #[cfg(target_os = "linux")]
 #[path = "../shared/skipped.rs"]
 mod skipped;

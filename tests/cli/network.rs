@@ -67,7 +67,7 @@ impl Network {
 /// ```
 #[test]
 fn a_network_is_cut_and_healed() {
-    let mut network = Network::start(&["--nodes", "4", "--no-mine"]);
+    let mut network = Network::start(&["--num-nodes", "4", "--no-mine"]);
     network.wait_for_peers(4);
     // The folder around the nodes has none of its own.
     for command in ["status", "peers", "mine 1", "--chain dev mine 1"] {

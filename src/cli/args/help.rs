@@ -6,7 +6,7 @@
 use clap::Command;
 
 /// Every command is in one of them.
-const GROUPS: [(&str, &[&str]); 4] = [
+const GROUPS: [(&str, &[&str]); 5] = [
     (
         "First steps",
         &[
@@ -44,6 +44,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
         ],
     ),
     ("Wallet", &["list-addresses", "restore-wallet", "wallet"]),
+    ("Shell", &["completions", "man"]),
 ];
 
 const TEMPLATE: &str = "{about-with-newline}

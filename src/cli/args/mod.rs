@@ -162,6 +162,8 @@ pub(in crate::cli) enum Command {
     #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"])]
     Network(NetworkArgs),
     /// Mine blocks now, through the running node or without one
+    // Without the alias, `m` would also be a prefix of `man`.
+    #[command(alias = "m")]
     Mine(MineArgs),
     /// Ask the running node through its JSON-RPC, as bitcoin-cli does
     Rpc(RpcArgs),
@@ -202,6 +204,19 @@ pub(in crate::cli) enum Command {
     // Its prefix would be that of a misplaced `heal`, too.
     #[command(alias = "hea")]
     Health,
+    /// Print a shell completion script
+    #[command(after_help = "Example:\n  source <(quarry completions bash)")]
+    Completions {
+        /// The shell to generate the script for
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages to a directory
+    #[command(after_help = "Example:\n  quarry man ~/.local/share/man/man1")]
+    Man {
+        /// Output directory; it is created if necessary
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -233,9 +248,18 @@ pub(in crate::cli) struct InitArgs {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct PrintArgs {
-    /// Print whole blocks, as JSON, instead of their hashes
-    #[arg(long)]
-    pub(in crate::cli) full: bool,
+    /// Print whole blocks as JSON instead of their hashes; `--full y` uses pychain's field names,
+    /// and `--full n` prints hashes
+    #[arg(long, value_name = "y|n", value_parser = yes_or_no)]
+    pub(in crate::cli) full: Option<Option<bool>>,
+}
+
+fn yes_or_no(text: &str) -> Result<bool, &'static str> {
+    match text.to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(true),
+        "n" | "no" => Ok(false),
+        _ => Err("expected y or n"),
+    }
 }
 
 #[derive(Debug, clap::Args)]

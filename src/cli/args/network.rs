@@ -14,7 +14,8 @@ pub(in crate::cli) const NODES: RangeInclusive<u64> = 1..=50;
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct NetworkArgs {
     /// How many nodes, 50 at most
-    #[arg(long, value_name = "N", default_value = "3", value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
+    #[arg(long, visible_alias = "num-nodes", value_name = "N", default_value = "3",
+        value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
     pub(in crate::cli) nodes: usize,
     /// Mine only when told to, by `mine` with the folder of a node [default on regtest]
     #[arg(long)]

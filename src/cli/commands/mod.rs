@@ -15,6 +15,7 @@ mod reindex;
 mod rpc;
 mod rpc_auth;
 mod send;
+mod shell;
 mod status;
 mod verify;
 mod wallet;
@@ -36,11 +37,12 @@ pub(super) fn run(args: Args) -> CliResult {
         }) => Settings::clone(args),
         _ => Settings::default(),
     };
-    if let Command::InitBlockchain(args) = &command {
-        return init::run(&global, args);
-    }
-    if let Command::Doctor = &command {
-        return doctor::run(&global);
+    match &command {
+        Command::InitBlockchain(args) => return init::run(&global, args),
+        Command::Doctor => return doctor::run(&global),
+        Command::Completions { shell } => return shell::completions(*shell),
+        Command::Man { directory } => return shell::man_pages(directory),
+        _ => {}
     }
     let context = Context::new(&global, own)?;
     let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
@@ -75,7 +77,12 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::Health => health::run(context),
         Command::BenchMiner(args) => bench_miner::run(context, args),
         Command::Reindex(args) => reindex::run(context, args.salvage),
-        Command::InitBlockchain(_) | Command::Up(_) | Command::Network(_) | Command::Doctor => {
+        Command::InitBlockchain(_)
+        | Command::Up(_)
+        | Command::Network(_)
+        | Command::Doctor
+        | Command::Completions { .. }
+        | Command::Man { .. } => {
             unreachable!("dispatched above")
         }
     }

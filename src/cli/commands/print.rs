@@ -2,9 +2,11 @@
 
 use std::io::{self, BufWriter, Write};
 
+use serde::Serialize;
+
 use super::super::access::{Access, Missing};
 use super::super::args::PrintArgs;
-use super::super::block_json;
+use super::super::block_json::{self, pychain};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult};
 use super::super::output::JsonArray;
@@ -14,13 +16,14 @@ pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
     let access = Access::find(context, Missing::Refuse)?;
     let out = BufWriter::new(io::stdout().lock());
     match (args.full, context.out.is_json()) {
-        (true, _) => full(&access, out)?,
-        (false, true) => {
+        (Some(None), _) => full(&access, out, |block| block)?,
+        (Some(Some(true)), _) => full(&access, out, pychain::Block::from)?,
+        (None | Some(Some(false)), true) => {
             let mut array = JsonArray::begin(out)?;
             hashes(&access, |hash| Ok(array.push(&hash)?))?;
             array.end()?;
         }
-        (false, false) => {
+        (None | Some(Some(false)), false) => {
             let mut out = out;
             hashes(&access, |hash| Ok(writeln!(out, "{hash}")?))?;
             out.flush()?;
@@ -44,12 +47,16 @@ fn hashes(access: &Access, mut print: impl FnMut(String) -> CliResult) -> CliRes
 }
 
 /// Goes from block to parent, so that the blocks are one chain even if the best chain changes meanwhile.
-fn full(access: &Access, out: impl Write) -> CliResult {
+fn full<T: Serialize>(
+    access: &Access,
+    out: impl Write,
+    format: impl Fn(block_json::Block) -> T,
+) -> CliResult {
     let mut array = JsonArray::begin(out)?;
     let (top, mut hash) = access.tip()?;
     for height in (0..=top).rev() {
         let block = access.block(&hash)?;
-        array.push(&block_json::Block::new(&block, height))?;
+        array.push(&format(block_json::Block::new(&block, height)))?;
         hash = block.header.prev_block;
     }
     Ok(array.end()?)

@@ -1,4 +1,6 @@
-//! A block as JSON, with the fields of the chain that Quarry re-creates, in its order; `version`, `bits` and `merkle_root` come beside.
+//! The JSON form of a block that `print-blockchain --full` prints.
+
+pub(super) mod pychain;
 
 use serde::Serialize;
 use serde_json::Value;
