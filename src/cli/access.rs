@@ -232,7 +232,10 @@ pub(super) fn call(client: &Client, method: &str, params: Value) -> CliResult<Va
 /// A node's error without its code, which is for programs.
 pub(super) fn told(error: ClientError) -> CliError {
     match error {
-        ClientError::Rpc(error) => CliError::Failure(error.message),
+        ClientError::Rpc(error) => {
+            let message = error.message.clone();
+            CliError::failure(error).map_message(|_| message)
+        }
         other => CliError::failure(other),
     }
 }

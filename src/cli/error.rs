@@ -1,7 +1,16 @@
 //! How a command fails: what it says and its exit status.
 
+use std::error::Error;
 use std::fmt::{self, Display};
-use std::io;
+use std::{io, iter};
+
+use crate::chain::{ChainError, ReindexError, SubmitError, WriterFailure};
+use crate::mempool::{MempoolError, RejectError};
+use crate::miner::GenerateError;
+use crate::network::NetworkError;
+use crate::node::{MendError, MineError, OpenError, RevalidateError, StartError};
+use crate::rpc::{ClientError, RpcError, code};
+use crate::storage::StorageError;
 
 /// Exit status of a command that was called wrongly.
 pub(super) const USAGE: u8 = 2;
@@ -15,6 +24,8 @@ pub(super) enum CliError {
     Usage(String),
     /// It could not be done. Nothing was changed, unless the message says so.
     Failure(String),
+    /// A failure caused by database corruption or database I/O, which `doctor` can diagnose.
+    Database(String),
     /// A running node's error, told in the words of `bitcoin-cli`.
     Node(String),
     /// The message is on standard output already, as `Not enough funds!` is.
@@ -23,15 +34,53 @@ pub(super) enum CliError {
     PipeClosed,
 }
 
-/// Whether an error is one of `StorageError::Damaged`, `StorageError::Database`, `ChainError::Damaged` or
-/// `OpenError::LostDatabase`, through however many tasks its text has come.
-fn tells_of_damage(text: &str) -> bool {
-    const BEGINNINGS: [&str; 3] = [
-        "the database is damaged",
-        "the database failed",
-        "the stored chain is damaged",
-    ];
-    BEGINNINGS.iter().any(|beginning| text.contains(beginning))
+/// Returns true if `error` or one of its causes reports database corruption or a database I/O
+/// failure.
+fn is_database_failure(error: &(dyn Error + 'static)) -> bool {
+    iter::successors(Some(error), |&error| cause(error)).any(is_database_kind)
+}
+
+/// Returns the error that `error` wraps. [`Error::source`] is not enough: it skips the inner error
+/// of an `#[error(transparent)]` variant, and it ignores fields that are not marked as a source.
+fn cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'static)> {
+    macro_rules! unwrap {
+        ($inner:ident: $($pattern:pat),+ $(,)?) => {$(
+            if let Some($pattern) = error.downcast_ref() {
+                return Some($inner);
+            }
+        )+};
+    }
+    unwrap!(inner:
+        ChainError::Storage(inner),
+        ClientError::Rpc(inner),
+        GenerateError::Submit(inner),
+        MendError::Source(inner),
+        MendError::Target(inner),
+        MineError::Mining(inner),
+        MineError::Refused(inner),
+        OpenError::Chain(inner),
+        ReindexError::Source(inner) | ReindexError::Target(inner),
+        RevalidateError::Chain(inner),
+        StartError::Network(inner),
+        StartError::Open(inner),
+    );
+    error.source()
+}
+
+/// Like [`is_database_failure`], but does not follow the causes of `error`.
+fn is_database_kind(error: &(dyn Error + 'static)) -> bool {
+    use StorageError::{Damaged, Database};
+
+    matches!(error.downcast_ref(), Some(Damaged { .. } | Database(_)))
+        || matches!(error.downcast_ref(), Some(ChainError::Damaged(_)))
+        || matches!(error.downcast_ref(), Some(OpenError::LostDatabase(_)))
+        || matches!(error.downcast_ref(), Some(SubmitError::Storage(_)))
+        || matches!(error.downcast_ref(), Some(RejectError::Storage(_)))
+        || matches!(error.downcast_ref(), Some(MempoolError::Storage(_)))
+        // The network task reports this when the chain writer has failed.
+        || matches!(error.downcast_ref(), Some(NetworkError::Chain(_)))
+        || error.is::<WriterFailure>()
+        || error.downcast_ref().is_some_and(|error: &RpcError| error.code == code::DATABASE_ERROR)
 }
 
 /// The result of a command.
@@ -43,32 +92,46 @@ impl CliError {
         Self::Usage(error.to_string())
     }
 
-    /// A failure.
-    pub(super) fn failure(error: impl Display) -> Self {
-        Self::Failure(error.to_string())
+    /// Converts `error` to [`Self::Database`] or [`Self::Failure`], depending on its kind.
+    pub(super) fn failure(error: impl Into<Box<dyn Error>>) -> Self {
+        let error = error.into();
+        if is_database_failure(&*error) {
+            Self::Database(error.to_string())
+        } else {
+            Self::Failure(error.to_string())
+        }
+    }
+
+    /// Rewrites the message of a failure and keeps its kind. Other variants are unchanged.
+    pub(super) fn map_message(self, rewrite: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::Failure(text) => Self::Failure(rewrite(text)),
+            Self::Database(text) => Self::Database(rewrite(text)),
+            other => other,
+        }
     }
 
     /// The same, with what to do next if the database is the cause. Takes the command lines of `doctor`, `reindex` and `up` for this
     /// folder.
     pub(super) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
-        let Self::Failure(text) = self else {
-            return self;
-        };
-        // Whoever opens a database or a wallet does not know how this program was called.
-        let text = text
-            .replace("`quarry reindex`", &format!("`{reindex}`"))
-            .replace("`quarry up`", &format!("`{up}`"));
-        Self::Failure(match tells_of_damage(&text) {
-            true => format!("{text}\nwhat is wrong, and what mends it, is told by\n  {doctor}"),
-            false => text,
-        })
+        // The lower layers do not know the user's --datadir and --chain flags.
+        let error = self.map_message(|text| {
+            text.replace("`quarry reindex`", &format!("`{reindex}`"))
+                .replace("`quarry up`", &format!("`{up}`"))
+        });
+        match error {
+            Self::Database(text) => Self::Database(format!(
+                "{text}\nto diagnose the problem and get a fix, run\n  {doctor}"
+            )),
+            other => other,
+        }
     }
 
     /// Its exit status.
     pub(super) const fn exit_status(&self) -> u8 {
         match self {
             Self::Usage(_) => USAGE,
-            Self::Failure(_) | Self::Node(_) | Self::Told => FAILURE,
+            Self::Failure(_) | Self::Database(_) | Self::Node(_) | Self::Told => FAILURE,
             Self::PipeClosed => 0,
         }
     }
@@ -77,7 +140,9 @@ impl CliError {
 impl Display for CliError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Usage(text) | Self::Failure(text) | Self::Node(text) => f.write_str(text),
+            Self::Usage(text) | Self::Failure(text) | Self::Database(text) | Self::Node(text) => {
+                f.write_str(text)
+            }
             Self::Told | Self::PipeClosed => Ok(()),
         }
     }
@@ -93,17 +158,19 @@ pub(super) trait Context<T> {
     fn or_bad(self, flag: &str) -> CliResult<T>;
 }
 
-impl<T, E: Display> Context<T> for Result<T, E> {
+impl<T, E: Into<Box<dyn Error>>> Context<T> for Result<T, E> {
     fn or_fail(self) -> CliResult<T> {
         self.map_err(CliError::failure)
     }
 
     fn or_fail_to(self, what: impl Display) -> CliResult<T> {
-        self.map_err(|error| CliError::Failure(format!("cannot {what}: {error}")))
+        self.map_err(|error| {
+            CliError::failure(error).map_message(|text| format!("cannot {what}: {text}"))
+        })
     }
 
     fn or_bad(self, flag: &str) -> CliResult<T> {
-        self.map_err(|error| CliError::Usage(format!("{flag}: {error}")))
+        self.map_err(|error| CliError::Usage(format!("{flag}: {}", error.into())))
     }
 }
 
@@ -114,5 +181,52 @@ impl From<io::Error> for CliError {
             io::ErrorKind::BrokenPipe => Self::PipeClosed,
             _ => Self::Failure(format!("cannot write to standard output: {error}")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn suggests_doctor(error: CliError) -> bool {
+        let commands = ["DOCTOR", "REINDEX", "UP"].map(str::to_owned);
+        error.with_advice(&commands).to_string().ends_with("DOCTOR")
+    }
+
+    #[test]
+    fn database_errors_suggest_doctor_through_every_wrapper() {
+        let storage = || {
+            ChainError::Storage(StorageError::Damaged {
+                column: "coins",
+                key: String::new(),
+                reason: String::new(),
+            })
+        };
+        let submit = GenerateError::Submit(SubmitError::Storage(String::new()));
+        let rpc = RpcError::new(code::DATABASE_ERROR, "");
+        let errors: [Box<dyn Error>; 8] = [
+            StartError::Open(OpenError::Chain(storage())).into(),
+            StartError::Open(OpenError::LostDatabase("db".into())).into(),
+            RevalidateError::Chain(ChainError::Damaged(String::new())).into(),
+            MendError::Target(ReindexError::Target(storage())).into(),
+            MineError::Mining(submit).into(),
+            MineError::Refused(RejectError::Storage(String::new())).into(),
+            MempoolError::Storage(String::new()).into(),
+            ClientError::Rpc(rpc).into(),
+        ];
+        for error in errors {
+            let name = format!("{error:?}");
+            let error = CliError::failure(error).map_message(|text| format!("context: {text}"));
+            assert!(suggests_doctor(error), "{name}");
+        }
+    }
+
+    #[test]
+    fn other_errors_do_not_suggest_doctor_whatever_their_text() {
+        let in_use = ChainError::Storage(StorageError::InUse("db".into()));
+        assert!(!suggests_doctor(CliError::failure(in_use)));
+        let text = ChainError::Damaged(String::new()).to_string();
+        let rpc = ClientError::Rpc(RpcError::new(code::MISC_ERROR, text));
+        assert!(!suggests_doctor(CliError::failure(rpc)));
     }
 }

@@ -419,9 +419,8 @@ fn mend_of(
     quarry: &dyn Fn(&str) -> String,
 ) -> Option<String> {
     match error {
-        ChainError::Storage(StorageError::Database(error)) => {
-            let text = error.to_string();
-            if text.contains("Permission denied") {
+        ChainError::Storage(StorageError::Database(_)) => {
+            if access::has_unreadable_file(&folder.database()) {
                 return Some(format!("chmod -R u+rwX {}", shell_word(folder.path())));
             }
             Some(quarry("reindex --salvage"))

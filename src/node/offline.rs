@@ -13,7 +13,7 @@ use crate::chain::{
     ChainWriter, PreparedBlock, Revalidation, SubmitError, Tip, WriterFailure, system_clock,
 };
 use crate::consensus::ChainSpec;
-use crate::mempool::{self, Policy, RejectError, TxSource};
+use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
 use crate::miner::{self, GenerateError, Wanted};
 use crate::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
 use crate::storage::StorageError;
@@ -209,7 +209,13 @@ impl OfflineChain {
                     .map_err(MineError::Mining)
             });
         mempool.stop_blocking();
-        task.join().map_err(|error| internal(&error))?;
+        match task.join() {
+            // The mempool's database error explains why mining failed.
+            Err(MempoolError::Storage(reason)) if mined.is_err() => {
+                return Err(MineError::Refused(RejectError::Storage(reason)));
+            }
+            joined => joined.map_err(|error| internal(&error))?,
+        }
         let hashes = mined?;
         hashes
             .last()

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::Endpoints;
 use super::folder::NetworkFolder;
 use super::notices::Notice;
-use super::tasks::{Ended, Tasks};
+use super::tasks::{Ended, TaskError, Tasks};
 use crate::chain::{ChainHandle, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
@@ -42,6 +42,16 @@ pub enum NodeError {
         /// How long was waited.
         seconds: u64,
     },
+}
+
+/// A [`NodeError`] with the typed error of the task that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
+pub(crate) struct Failure {
+    error: NodeError,
+    /// `None` if the task exited without an error or did not exit in time.
+    #[source]
+    cause: Option<TaskError>,
 }
 
 /// The parts of a started node.
@@ -182,7 +192,12 @@ impl RunningNode {
     ///
     /// # Errors
     /// [`NodeError`], the first that happened.
-    pub async fn run(mut self) -> Result<(), NodeError> {
+    pub async fn run(self) -> Result<(), NodeError> {
+        self.run_with_cause().await.map_err(|failure| failure.error)
+    }
+
+    /// Like [`Self::run`], but the error exposes the failed task's error as its source.
+    pub(crate) async fn run_with_cause(mut self) -> Result<(), Failure> {
         let cancel = self.cancel.clone();
         let mut failure = tokio::select! {
             // A task that ends because it was told to must not be taken for one that failed.
@@ -199,10 +214,11 @@ impl RunningNode {
         let shut_down = self.shut_down(&mut failure);
         // A part that hangs, in whatever step, must not keep the process.
         if timeout_at(deadline, shut_down).await.is_err() {
-            failure.get_or_insert(NodeError::Stuck {
+            let error = NodeError::Stuck {
                 tasks: self.tasks.running().join(", "),
                 seconds: PATIENCE.as_secs(),
-            });
+            };
+            failure.get_or_insert(Failure { error, cause: None });
         }
         match failure {
             Some(error) => Err(error),
@@ -214,7 +230,7 @@ impl RunningNode {
     }
 
     /// The chain answers until its users are gone, and the mempool likewise; both then end.
-    async fn shut_down(&mut self, failure: &mut Option<NodeError>) {
+    async fn shut_down(&mut self, failure: &mut Option<Failure>) {
         let is_user = |name: &&str| !matches!(*name, "chain" | "mempool");
         while self.tasks.running().iter().any(is_user) {
             self.join_next(failure).await;
@@ -226,34 +242,31 @@ impl RunningNode {
         }
     }
 
-    async fn join_next(&mut self, failure: &mut Option<NodeError>) {
+    async fn join_next(&mut self, failure: &mut Option<Failure>) {
         let ended = self.tasks.next().await;
         if let Some(error) = ended.and_then(|ended| failure_of(ended, true)) {
             tracing::error!(%error, "while stopping");
             // A task that ended for no reason of its own may have been seen before the one that took it along.
-            if failure.as_ref().is_none_or(is_unexplained) {
+            if failure.as_ref().is_none_or(|first| first.cause.is_none()) {
                 *failure = Some(error);
             }
         }
     }
 }
 
-/// Whether all that is known is that a task ended.
-fn is_unexplained(error: &NodeError) -> bool {
-    matches!(error, NodeError::Task { reason, .. } if reason == BY_ITSELF)
-}
-
 /// The end of a task as a failure of the node. Ending in order is one too, unless it was `told` to.
-fn failure_of(ended: Ended, told: bool) -> Option<NodeError> {
-    let reason = match ended.result {
-        Err(reason) => reason,
-        Ok(()) if told => return None,
-        Ok(()) => BY_ITSELF.to_owned(),
+fn failure_of(ended: Ended, told: bool) -> Option<Failure> {
+    let cause = ended.result.err();
+    let reason = match &cause {
+        Some(cause) => cause.to_string(),
+        None if told => return None,
+        None => BY_ITSELF.to_owned(),
     };
-    Some(NodeError::Task {
+    let error = NodeError::Task {
         task: ended.name,
         reason,
-    })
+    };
+    Some(Failure { error, cause })
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use super::open_files::{OpenFiles, TooFewFiles};
 use super::opening::{self, OpenError};
 use super::ports::{self, Bound, ListenAt, PortError, Service};
 use super::running::{Parts, Published, RunningNode};
-use super::tasks::Tasks;
+use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
 use crate::consensus::ChainSpec;
@@ -339,8 +339,8 @@ impl Starting {
                 Ok((handle, task)) => {
                     self.tasks.spawn("network", async move {
                         match task.await {
-                            Ok(result) => result.map_err(|error| error.to_string()),
-                            Err(error) => Err(error.to_string()),
+                            Ok(result) => result.map_err(TaskError::from),
+                            Err(error) => Err(error.into()),
                         }
                     });
                     return Ok((address, instead_of, handle));

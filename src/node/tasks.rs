@@ -3,10 +3,13 @@
 //! A task that ends before it was told to, returns an error or panics stops the node: [`Tasks::next`] tells who it was.
 
 use std::collections::HashMap;
-use std::fmt::Display;
+use std::error::Error;
 use std::future::Future;
 
 use tokio::task::{Id, JoinError, JoinSet};
+
+/// The error of a task. It keeps its type, so that callers can classify it.
+pub(super) type TaskError = Box<dyn Error + Send + Sync>;
 
 /// How a task ended.
 #[derive(Debug)]
@@ -14,13 +17,13 @@ pub(super) struct Ended {
     /// Which one.
     pub(super) name: &'static str,
     /// Why, if not in order.
-    pub(super) result: Result<(), String>,
+    pub(super) result: Result<(), TaskError>,
 }
 
 /// Named tasks that run, and waiters for OS threads that do.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    set: JoinSet<Result<(), String>>,
+    set: JoinSet<Result<(), TaskError>>,
     names: HashMap<Id, &'static str>,
     /// The task that a test wants to panic.
     #[cfg(test)]
@@ -29,12 +32,12 @@ pub(super) struct Tasks {
 
 impl Tasks {
     /// Runs `task`, or watches over it when it is the handle of one that runs already.
-    pub(super) fn spawn<E: Display>(
+    pub(super) fn spawn<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
         task: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
-        let task = async move { task.await.map_err(|error| error.to_string()) };
+        let task = async move { task.await.map_err(Into::into) };
         #[cfg(test)]
         let task = panicking_when_told(name, self.unlucky.subscribe(), task);
         let id = self.set.spawn(task).id();
@@ -42,12 +45,12 @@ impl Tasks {
     }
 
     /// Watches over an OS thread: `join` blocks until it has ended.
-    pub(super) fn spawn_join<E: Display>(
+    pub(super) fn spawn_join<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
         join: impl FnOnce() -> Result<(), E> + Send + 'static,
     ) {
-        let task = move || join().map_err(|error| error.to_string());
+        let task = move || join().map_err(Into::into);
         let id = self.set.spawn_blocking(task).id();
         self.names.insert(id, name);
     }
@@ -56,7 +59,7 @@ impl Tasks {
     pub(super) async fn next(&mut self) -> Option<Ended> {
         let (id, result) = match self.set.join_next_with_id().await? {
             Ok((id, result)) => (id, result),
-            Err(error) => (error.id(), Err(why(error))),
+            Err(error) => (error.id(), Err(why(error).into())),
         };
         let name = self.names.remove(&id).unwrap_or("unnamed");
         Some(Ended { name, result })
@@ -123,13 +126,13 @@ mod tests {
         tasks.spawn("wrong", async { Err::<(), _>("no luck") });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
-            (ended.name, ended.result),
+            (ended.name, ended.result.map_err(|error| error.to_string())),
             ("wrong", Err("no luck".to_owned()))
         );
         tasks.spawn_join("loud", || -> Result<(), String> { panic!("boo {}", 1) });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
-            (ended.name, ended.result),
+            (ended.name, ended.result.map_err(|error| error.to_string())),
             ("loud", Err("panicked: boo 1".to_owned()))
         );
         assert!(tasks.next().await.is_none() && tasks.running().is_empty());

@@ -56,18 +56,18 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     while let Some(block) = next {
         import
             .take(block, offset)
-            .map_err(|error| import.explain(&error, &shown.to_string()))?;
+            .map_err(|error| import.explain(error, &shown.to_string()))?;
         bar.set_position(reader.offset());
         bar.set_message(format!("{} blocks", import.count.new + import.count.known));
         offset = reader.offset();
         next = reader
             .next_prepared(spec)
-            .map_err(|error| import.explain(&CliError::failure(error), &shown.to_string()))?;
+            .map_err(|error| import.explain(CliError::failure(error), &shown.to_string()))?;
     }
     while !import.under_way.is_empty() {
         import
             .await_oldest()
-            .map_err(|error| import.explain(&error, &shown.to_string()))?;
+            .map_err(|error| import.explain(error, &shown.to_string()))?;
     }
     bar.finish_and_clear();
     let orphans: usize = import.waiting.values().map(Vec::len).sum();
@@ -235,16 +235,18 @@ impl Import<'_> {
     }
 
     /// What was imported stays, and so does what is under way: each block is valid by itself.
-    fn explain(&mut self, error: &CliError, file: &str) -> CliError {
+    fn explain(&mut self, error: CliError, file: &str) -> CliError {
         while let Some(sent) = self.under_way.pop_front() {
             if let Ok(outcome) = sent.answer.wait() {
                 self.count.add(outcome);
             }
         }
         let Count { new, known } = self.count;
-        CliError::Failure(format!(
-            "cannot import {file}: {error} ({new} new and {known} known blocks were taken)"
-        ))
+        error.map_message(|reason| {
+            format!(
+                "cannot import {file}: {reason} ({new} new and {known} known blocks were processed)"
+            )
+        })
     }
 }
 
@@ -291,7 +293,10 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     });
     bar.finish_and_clear();
     written?;
-    let file = out.into_inner().or_fail_to(format!("write {shown}"))?;
+    let file = out
+        .into_inner()
+        .map_err(io::IntoInnerError::into_error)
+        .or_fail_to(format!("write {shown}"))?;
     file.finish().or_fail_to(format!("write {shown}"))?;
     access.close()?;
     let blocks = u64::from(height) + 1;

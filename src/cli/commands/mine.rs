@@ -50,10 +50,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
             .out
             .json(&json!({ "address": address, "blocks": hashes }))?;
     }
-    ended.map_err(|error| match error {
-        CliError::Failure(why) => CliError::Failure(explain(context, args, hashes.len(), &why)),
-        other => other,
-    })
+    ended.map_err(|error| error.map_message(|why| explain(context, args, hashes.len(), &why)))
 }
 
 /// How many blocks there are, why there are no more, and how to go on.

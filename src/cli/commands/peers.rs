@@ -65,12 +65,11 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
 
 /// Calls a method; of its error, what `bitcoin-cli` prints twice is left out.
 fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
-    access::call(client, method, params).map_err(|error| match error {
-        CliError::Failure(text) => CliError::Failure(match text.strip_prefix("Error: ") {
+    access::call(client, method, params).map_err(|error| {
+        error.map_message(|text| match text.strip_prefix("Error: ") {
             Some(bare) => bare.to_owned(),
             None => text,
-        }),
-        other => other,
+        })
     })
 }
 

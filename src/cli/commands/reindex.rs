@@ -30,7 +30,7 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     bar.finish_and_clear();
     match result {
         Ok(mended) => show(context, &mended),
-        Err(error) => Err(explain(context, &error, salvage)),
+        Err(error) => Err(explain(context, error, salvage)),
     }
 }
 
@@ -106,13 +106,13 @@ fn show(context: &Context, mended: &Mended) -> CliResult {
     context.out.show(json, for_people)
 }
 
-fn explain(context: &Context, error: &MendError, salvage: bool) -> CliError {
+fn explain(context: &Context, error: MendError, salvage: bool) -> CliError {
     let folder = context.network();
     let again = context.command(match salvage {
         true => "reindex --salvage",
         false => "reindex",
     });
-    let then = match error {
+    let then = match &error {
         MendError::Unopenable(_) => format!(
             "what is readable in its files can be taken over with\n  {}",
             context.command("reindex --salvage")
@@ -137,5 +137,5 @@ fn explain(context: &Context, error: &MendError, salvage: bool) -> CliError {
             format!("nothing was changed; afterwards, call again:\n  {again}")
         }
     };
-    CliError::Failure(format!("{error}\n{then}"))
+    CliError::failure(error).map_message(|text| format!("{text}\n{then}"))
 }

@@ -3,6 +3,9 @@
 //! A running node builds, signs and relays it. Without one it is built here, and the block that holds it is mined here and
 //! now and paid to the sender.
 
+use std::collections::HashSet;
+
+use itertools::Itertools;
 use serde_json::{Value, json};
 
 use super::super::access::{Access, Missing, told};
@@ -23,9 +26,6 @@ const UNLOCK_SECONDS: u64 = 60;
 
 /// How often a node's wallet is unlocked for one payment: another command, done with its own, may lock it in between.
 const UNLOCK_TRIES: u32 = 2;
-
-/// In a node's error: what frees coins that an earlier payment holds for good.
-const ABANDON: &str = "`abandontransaction";
 
 /// What the payer is told.
 struct Receipt {
@@ -127,12 +127,12 @@ fn through_node(
         let _ = client.call("walletlock", json!([]));
     }
     let answer = answer.map_err(|error| match error {
-        ClientError::Rpc(error) if error.message.contains(ABANDON) => {
-            let command = format!("`{}", context.wallet_command("rpc abandontransaction"));
-            context.out.note(error.message.replace(ABANDON, &command));
+        error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
+            if let Some(advice) = abandon_advice(context, client) {
+                context.out.note(advice);
+            }
             Unpaid::Funds
         }
-        error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => Unpaid::Funds,
         error => Unpaid::Other(told(error)),
     })?;
     Ok(Receipt {
@@ -140,6 +140,49 @@ fn through_node(
         fee: answer["fee"].clone(),
         block: Value::Null,
     })
+}
+
+/// Returns the command that releases the coins of a stuck wallet transaction, if there is one.
+/// The advice is best effort, so an RPC error yields `None`.
+fn abandon_advice(context: &Context, client: &Client) -> Option<String> {
+    let tip = client.call("getbestblockhash", json!([])).ok()?;
+    let recent = client.call("listsinceblock", json!([tip])).ok()?;
+    let mempool: HashSet<String> = client.get("getrawmempool", json!([])).ok()?;
+    // Only a transaction that is not confirmed, conflicted or abandoned is replaceable.
+    let reserves_coins = |entry: &&Value| {
+        entry["category"] == "send"
+            && entry["bip125-replaceable"] == "yes"
+            && entry["replaced_by_txid"].is_null()
+            && entry["mempoolconflicts"][0].is_null()
+    };
+    let entries = recent["transactions"].as_array()?.iter();
+    let txid = entries
+        .filter(reserves_coins)
+        .filter_map(|entry| entry["txid"].as_str())
+        .filter(|txid| !mempool.contains(*txid))
+        .dedup()
+        .find(|txid| is_stuck(client, txid).unwrap_or(false))?;
+    let command = context.wallet_command(&format!("rpc abandontransaction {txid}"));
+    Some(format!(
+        "Some of your coins are reserved by transaction {txid}, which cannot confirm because a reorg removed one of its inputs. Run `{command}` to release them."
+    ))
+}
+
+/// Returns true if one input of the wallet transaction `txid` no longer exists while another is
+/// still unspent.
+fn is_stuck(client: &Client, txid: &str) -> Result<bool, ClientError> {
+    let tx = client.call("gettransaction", json!([txid, true, true]))?;
+    let (mut has_unspent, mut has_missing) = (false, false);
+    for input in tx["decoded"]["vin"].as_array().into_iter().flatten() {
+        let coin = client.call("gettxout", json!([input["txid"], input["vout"]]))?;
+        has_unspent |= !coin.is_null();
+        // If the wallet still knows the parent transaction, the coin may come back with it.
+        has_missing |= coin.is_null()
+            && client
+                .call("gettransaction", json!([input["txid"]]))
+                .is_err_and(|error| error.code() == Some(code::INVALID_ADDRESS_OR_KEY));
+    }
+    Ok(has_unspent && has_missing)
 }
 
 fn is_locked(answer: &Result<Value, ClientError>) -> bool {
@@ -191,4 +234,58 @@ fn sign(
         PaymentError::NotEnoughFunds { .. } => Unpaid::Funds,
         other => Unpaid::Other(CliError::failure(other)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::runtime::Runtime;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::cli::args::{Args, Command};
+    use crate::cli::up;
+    use crate::node::Node;
+
+    #[test]
+    fn transaction_stuck_after_a_reorg_gets_an_abandon_command() {
+        let dir = tempfile::tempdir().expect("create a temporary directory");
+        let flags = "quarry --chain regtest up --no-mine --no-mdns --listen 127.0.0.1:0 \
+            --rpc-listen 127.0.0.1:0 --explorer-listen 127.0.0.1:0 --datadir";
+        let words = flags.split(' ').map(Into::into).chain([dir.path().into()]);
+        let args = Args::read(words).expect("valid arguments");
+        let Command::Up(settings) = args.command else {
+            panic!("expected the up command")
+        };
+        let context = Context::new(&args.global, *settings).expect("valid settings");
+        let ours = wallet_access::payout(&context).expect("create the wallet");
+        let ours = context.address_of(ours).to_string();
+        let theirs = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+
+        let runtime = Runtime::new().expect("create a runtime");
+        let stop = CancellationToken::new();
+        let config = up::config(&context).expect("valid settings");
+        let node = runtime.block_on(Node::start(config, stop.clone()));
+        let node = runtime.spawn(node.expect("the node starts").run());
+        // Stops the node if an assertion fails; dropping the runtime would otherwise block.
+        let guard = stop.drop_guard();
+        let client = Client::find(context.network().path()).expect("the node is running");
+        let call = |method: &str, params| client.call(method, params).expect(method);
+
+        // Spend two coinbase outputs, then remove the second one from the chain.
+        let blocks = call("generatetoaddress", json!([2, ours]));
+        call("generatetoaddress", json!([100, theirs]));
+        let txid = call("sendtoaddress", json!([theirs, 75]));
+        let txid = txid.as_str().expect("a txid");
+        assert_eq!(abandon_advice(&context, &client), None);
+        call("invalidateblock", json!([blocks[1]]));
+        let advice = abandon_advice(&context, &client).expect("the transaction is stuck");
+        let command = context.command(&format!("rpc abandontransaction {txid}"));
+        assert!(advice.contains(&format!("`{command}`")), "{advice}");
+        call("abandontransaction", json!([txid]));
+        assert_eq!(abandon_advice(&context, &client), None);
+
+        drop(guard);
+        let stopped = runtime.block_on(node).expect("the node does not panic");
+        stopped.expect("graceful shutdown");
+    }
 }

@@ -109,9 +109,9 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         wallet_access::new_address(context, &mut wallet)?;
     }
     let found = found.map_err(|error| {
-        CliError::Failure(format!(
-            "the wallet is restored, but the chain could not be searched for its used addresses, which a node will do: {error}"
-        ))
+        error.map_message(|reason| format!(
+"the wallet is restored, but the scan for its used addresses failed (a running node will repeat it): {reason}"
+))
     })?;
     let addresses = wallet.addresses(context.spec.coin_type);
     let first = addresses

@@ -139,7 +139,7 @@ fn start_logs(context: &Context, screen: Option<&Arc<Screen>>) -> CliResult {
     node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
 }
 
-fn config(context: &Context) -> CliResult<NodeConfig> {
+pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
     let settings = context.settings.clone();
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
@@ -237,7 +237,7 @@ async fn run_node(
                 false => Ok(()),
             }
         };
-        let (announced, ended) = tokio::join!(announce, node.run());
+        let (announced, ended) = tokio::join!(announce, node.run_with_cause());
         ended.or_fail()?;
         return announced;
     };
@@ -247,7 +247,7 @@ async fn run_node(
         status_line::run(&screen, &view, stop.clone()).await;
         keys
     };
-    let (keys, ended) = tokio::join!(show, node.run());
+    let (keys, ended) = tokio::join!(show, node.run_with_cause());
     screen.clear_status();
     drop(keys);
     ended.or_fail()?;

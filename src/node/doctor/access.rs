@@ -55,3 +55,15 @@ fn refused(path: &Path) -> Option<(std::path::PathBuf, bool, std::io::Error)> {
     below.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     below.iter().find_map(|path| refused(path))
 }
+
+/// Returns true if file permissions prevent reading the database directory or a file in it.
+/// RocksDB reports this as a generic I/O error, so the file system is queried directly.
+pub(super) fn has_unreadable_file(database: &Path) -> bool {
+    let is_denied = |error: std::io::Error| error.kind() == std::io::ErrorKind::PermissionDenied;
+    // Closing any descriptor of LOCK would release this process's lock on the database.
+    let mut files = super::leftovers::entries(database)
+        .into_iter()
+        .filter(|path| path.is_file() && !path.ends_with("LOCK"));
+    std::fs::read_dir(database).is_err_and(is_denied)
+        || files.any(|path| std::fs::File::open(path).is_err_and(is_denied))
+}

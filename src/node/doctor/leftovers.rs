@@ -117,7 +117,7 @@ mod tests {
         let advised = advice();
         let swap = advised
             .iter()
-            .find(|(what, _)| what.contains("took the place"));
+            .find(|(what, _)| what.contains(&*network.rebuild().to_string_lossy()));
         let mend = swap.and_then(|(_, mend)| mend.as_deref());
         assert_eq!(mend, Some("quarry reindex"), "{advised:?}");
     }
