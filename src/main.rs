@@ -1,15 +1,17 @@
-//! The program `quarry`: everything is in the library.
+//! The `quarry` binary, a thin wrapper around [`quarry::cli::run`].
 
 use std::io::{Write, stdout};
 
-/// With the C library's, each thread that answers keeps what its largest answer took (docs/decisions/0016).
+/// With the system allocator, each thread that serves requests retains the memory of its largest
+/// response (see decision 0016 in docs/dev/decisions/).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let status = quarry::cli::run(std::env::args_os());
     let _ = stdout().flush();
-    // Without the destructors of RocksDB's globals: a thread that was not waited for any longer may still open or close the
-    // database, and would abort the process when it meets what they leave.
+    // `_exit` skips RocksDB's static destructors. A thread that missed the shutdown timeout may
+    // still be opening or closing the database, and would abort the process if it used the
+    // destroyed globals.
     signal_hook::low_level::exit(status.into());
 }

@@ -1,4 +1,4 @@
-//! The chain as a command reaches it: through a running node, or in the database when none runs.
+//! Chain access for commands: over RPC if a node is running, otherwise by opening the database.
 
 use std::fs;
 use std::path::Path;
@@ -15,30 +15,32 @@ use crate::node::{OfflineChain, OpenError, shell_word};
 use crate::primitives::{Block, BlockHash, Decode};
 use crate::rpc::{Client, ClientError};
 
-/// How long a command waits for another that has the database, or for a node that is just starting or stopping.
+/// How long to wait for the database lock, which another command or a node that is starting or
+/// stopping may hold.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long between two looks.
+/// Interval between attempts to find the node or open the database.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How the chain is reached.
+/// The source from which a command reads the chain.
 pub(super) enum Access {
-    /// Through the running node.
+    /// The RPC server of the running node.
     Online(Client),
-    /// In the database.
+    /// The database, opened by this process.
     Offline(OfflineChain),
 }
 
-/// Whether a command may make the chain that it does not find.
+/// What a command does if the data directory has no chain yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Missing {
-    /// Then it fails.
+    /// Fail with an error.
     Refuse,
-    /// Then it makes one that has the first block only, unless a node runs here whose network was probably meant.
+    /// Create a chain with only the genesis block. Still fail if the data directory has a running
+    /// node that the user probably meant to address.
     Make,
 }
 
 impl Access {
-    /// Finds the running node, or opens the database.
+    /// Connects to the running node or, if there is none, opens the database.
     pub(super) fn find(context: &Context, missing: Missing) -> CliResult<Self> {
         let folder = context.network();
         let start = Instant::now();
@@ -51,7 +53,7 @@ impl Access {
             let other = running_elsewhere(context);
             if !folder.has_chain() && (missing == Missing::Refuse || other.is_some()) {
                 return Err(CliError::Failure(format!(
-                    "there is no chain of network '{}' in {}: {}",
+                    "no chain for network '{}' in {}: {}",
                     context.spec.name,
                     context.folder.path().display(),
                     how_to_make_one(context)
@@ -60,9 +62,9 @@ impl Access {
             match OfflineChain::open(&folder, &context.spec) {
                 Ok(chain) => {
                     if let Some(hint) = other {
-                        context
-                            .out
-                            .note(format_args!("note: this is the folder's own chain; {hint}"));
+                        context.out.note(format_args!(
+                            "note: using the data directory's own chain; {hint}"
+                        ));
                     }
                     return Ok(Self::Offline(chain));
                 }
@@ -72,7 +74,7 @@ impl Access {
         }
     }
 
-    /// Height and hash of the best chain's end.
+    /// Returns the height and hash of the chain tip.
     pub(super) fn tip(&self) -> CliResult<(u32, BlockHash)> {
         match self {
             Self::Offline(chain) => {
@@ -88,17 +90,19 @@ impl Access {
                     .as_str()
                     .and_then(|hash| hash.parse().ok());
                 height.zip(hash).ok_or_else(|| {
-                    CliError::failure("the node's answer to getblockchaininfo has no tip")
+                    CliError::failure(
+                        "invalid getblockchaininfo response: missing tip height or hash",
+                    )
                 })
             }
         }
     }
 
-    /// The hash of the best chain's block at a height.
+    /// Returns the hash of the active chain's block at `height`.
     pub(super) fn hash_at(&self, height: u32) -> CliResult<BlockHash> {
         let gone = || {
             CliError::Failure(format!(
-                "block {height} is gone: the chain was reorganised meanwhile; try again"
+                "no block at height {height}: the chain was reorganised while the command ran; try again"
             ))
         };
         match self {
@@ -110,7 +114,7 @@ impl Access {
         }
     }
 
-    /// The encoded form of a block.
+    /// Returns a serialized block.
     pub(super) fn raw_block(&self, hash: &BlockHash) -> CliResult<Vec<u8>> {
         match self {
             Self::Offline(chain) => chain
@@ -119,17 +123,17 @@ impl Access {
                 .ok_or_else(|| CliError::Failure(format!("block {hash} is not stored"))),
             Self::Online(client) => {
                 let text: String = client.get("getblock", json!([hash, 0])).or_fail()?;
-                hex::decode(text).or_fail_to("read the node's answer to getblock")
+                hex::decode(text).or_fail_to("decode the getblock response")
             }
         }
     }
 
-    /// A block.
+    /// Returns a decoded block.
     pub(super) fn block(&self, hash: &BlockHash) -> CliResult<Block> {
         Block::from_bytes(&self.raw_block(hash)?).or_fail_to(format!("read block {hash}"))
     }
 
-    /// Waits until everything that was done is on the disk.
+    /// Flushes and closes the database, if this process opened it.
     pub(super) fn close(self) -> CliResult {
         match self {
             Self::Offline(chain) => chain.close().or_fail(),
@@ -138,53 +142,58 @@ impl Access {
     }
 }
 
-/// What to do where there is no chain. A network that was asked for by name is there already, and needs its chain only.
+/// Returns the remedy for a missing chain. If the user selected a network, its spec exists already,
+/// so `init-blockchain` is not suggested.
 fn how_to_make_one(context: &Context) -> String {
     if let Some(hint) = running_elsewhere(context) {
         return hint;
     }
     let up = context.command("up");
     if context.settings.chain.is_some() {
-        return format!("make one with `{up}`");
+        return format!("create it with `{up}`");
     }
     match beside(context, |network| network.join("db/CURRENT").exists()) {
         Some((name, chain)) => {
-            format!("for that of '{name}' add --chain {chain}, or make one with `{up}`")
+            format!(
+                "to use the existing '{name}' chain add --chain {chain}, or create a new one with `{up}`"
+            )
         }
         None => format!(
-            "make one with `{up}`, or a network of your own with `{}`",
+            "create it with `{up}`, or create a custom network with `{}`",
             context.command("init-blockchain --address ADDRESS")
         ),
     }
 }
 
-/// The running node, for commands that make sense with one only.
+/// Connects to the running node, for commands that have no offline mode.
 pub(super) fn running_node(context: &Context) -> CliResult<Client> {
     Client::find(context.network().path()).map_err(|error| match error {
         ClientError::NotRunning(_) => {
             let start = || format!("start one with `{}`", context.command("up"));
             CliError::Failure(format!(
-                "no node of network '{}' is running in {}; {}",
+                "no node is running for network '{}' in {}; {}",
                 context.spec.name,
                 context.folder.path().display(),
                 running_elsewhere(context).unwrap_or_else(start)
             ))
         }
         stale @ ClientError::Stale { .. } => CliError::Failure(format!(
-            "{stale}; a killed one is started again with `{}`",
+            "{stale}; if the node was killed, restart it with `{}`",
             context.command("up")
         )),
         other => CliError::failure(other),
     })
 }
 
-/// How a node is reached that was probably meant, although the command's own folder and network are not its.
+/// Returns a hint for reaching a running node that the user probably meant, but that uses another
+/// data directory or network than this command.
 fn running_elsewhere(context: &Context) -> Option<String> {
     running_network(context).or_else(|| running_beside(context))
 }
 
-/// Where a `quarry network` runs, unless another chain was asked for, how one of its nodes is asked: commands for the folder around
-/// them do not reach them.
+/// If `quarry network` is running in this data directory, returns a hint for addressing one of its
+/// nodes, each of which has its own data directory. Returns `None` if the user selected a different
+/// chain.
 fn running_network(context: &Context) -> Option<String> {
     let is_meant = |spec: &ChainSpec| context.settings.chain.is_none() || *spec == context.spec;
     let mut members = NODES.map(|number| context.member(number));
@@ -194,11 +203,12 @@ fn running_network(context: &Context) -> Option<String> {
     })?;
     let status = quarry_command(&member, "", "status");
     Some(format!(
-        "`quarry network` is running, with a folder for each node: try `{status}`"
+        "`quarry network` is running, and each node has its own data directory: try `{status}`"
     ))
 }
 
-/// Where no network was asked for and a node of another one runs in the folder, how it is reached.
+/// If the user selected no chain and a node of another network is running in this data directory,
+/// returns a hint for addressing that node.
 pub(super) fn running_beside(context: &Context) -> Option<String> {
     if context.settings.chain.is_some() {
         return None;
@@ -209,7 +219,8 @@ pub(super) fn running_beside(context: &Context) -> Option<String> {
     ))
 }
 
-/// The name of another network of the folder, and what `--chain` takes for it; the first that `is_meant`.
+/// Finds the first other network in the data directory whose path satisfies `is_meant`. Returns its
+/// name and the `--chain` value that selects it.
 fn beside(context: &Context, is_meant: impl Fn(&Path) -> bool) -> Option<(String, String)> {
     let entries = fs::read_dir(context.folder.path()).ok()?;
     let mut networks = entries.flatten().map(|entry| entry.path());
@@ -218,18 +229,18 @@ fn beside(context: &Context, is_meant: impl Fn(&Path) -> bool) -> Option<(String
     let name = network.file_name()?.to_string_lossy().into_owned();
     let chain = match &*name {
         "dev" | "regtest" => name.clone(),
-        // A database tells of its network.
+        // The database stores the chain spec, so `--chain` accepts its path.
         _ => shell_word(&network.join("db")),
     };
     Some((name, chain))
 }
 
-/// Calls a method of the running node.
+/// Calls an RPC method of the running node.
 pub(super) fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
     client.call(method, params).or_fail()
 }
 
-/// A node's error without its code, which is for programs.
+/// Converts an RPC client error and omits the numeric error code from the message.
 pub(super) fn told(error: ClientError) -> CliError {
     match error {
         ClientError::Rpc(error) => {

@@ -1,4 +1,4 @@
-//! What every command starts from: the data folder, the settings and the network.
+//! The environment shared by all commands: data directory, settings and chain spec.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
@@ -16,32 +16,32 @@ use crate::node::{self, ChainChoiceError, DataFolder, NetworkFolder, Settings, s
 use crate::primitives::PubkeyHash;
 use crate::wallet::wallet_file;
 
-/// What commands log that run no node: what a person should know.
+/// Default log level of commands that do not run a node.
 const QUIET: &str = "warn";
 
-/// Where a command works and how it prints.
+/// The resolved global options of a command.
 #[derive(Debug)]
 pub(super) struct Context {
-    /// The data folder.
+    /// The data directory.
     pub(super) folder: DataFolder,
-    /// Flags, environment and file, merged in this order.
+    /// Settings merged from flags, environment and configuration file, in decreasing priority.
     pub(super) settings: Settings,
-    /// The network.
+    /// The chain spec of the selected network.
     pub(super) spec: ChainSpec,
-    /// How it was asked for on the command line.
+    /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
     chosen: String,
-    /// How to print.
+    /// The output mode: text or JSON.
     pub(super) out: Output,
-    /// Where a passphrase comes from.
+    /// The source of the wallet passphrase.
     pub(super) passphrase: PassphraseSource,
-    /// The name of the wallet that was asked for, if one was; the default one's is empty.
+    /// The value of `--wallet`, if given. An empty name selects the default wallet.
     pub(super) wallet: Option<String>,
-    /// The wallet's file.
+    /// The file of the selected wallet.
     pub(super) wallet_file: PathBuf,
 }
 
 impl Context {
-    /// Reads the settings file and the network's spec. `own` are the command's own flags.
+    /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
     pub(super) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
         let (folder, settings) = folder_and_settings(global, own)?;
         let spec = folder
@@ -67,7 +67,7 @@ impl Context {
         })
     }
 
-    /// Sends the logs of a command that runs no node to standard error.
+    /// Initializes logging to standard error, for a command that does not run a node.
     pub(super) fn start_logs(&self) -> CliResult {
         let level = self.settings.log_level.as_deref().unwrap_or(QUIET);
         let format = self.settings.log_format.unwrap_or_default();
@@ -76,23 +76,24 @@ impl Context {
             .or_bad("--log-level")
     }
 
-    /// The network's folder.
+    /// Returns the selected network's subdirectory of the data directory.
     pub(super) fn network(&self) -> NetworkFolder {
         self.folder.network(&self.spec)
     }
 
-    /// The data folder of a node of `quarry network`; the first has the number 1.
+    /// Returns the data directory of a `quarry network` node. Node numbers start at 1.
     pub(super) fn member(&self, number: impl Display) -> DataFolder {
         let network = self.folder.path().join("network");
         DataFolder::new(network.join(format!("node-{number}")))
     }
 
-    /// The command line of one of our commands for the same folder and network, to be shown.
+    /// Formats a `quarry` command line to suggest to the user, with the flags that select the
+    /// current data directory and network.
     pub(super) fn command(&self, words: &str) -> String {
         quarry_command(&self.folder, &self.chosen, words)
     }
 
-    /// The same, for the same wallet too.
+    /// Like [`Self::command`], but also selects the current wallet.
     pub(super) fn wallet_command(&self, words: &str) -> String {
         match self.named_wallet() {
             Some(name) => {
@@ -103,23 +104,24 @@ impl Context {
         }
     }
 
-    /// The name of the wallet, unless it is the default one.
+    /// Returns the name of the selected wallet, or `None` for the default wallet.
     pub(super) fn named_wallet(&self) -> Option<&str> {
         self.wallet.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// The address in `flag`.
+    /// Parses `text` as an address of this network. An error is reported as a bad value of `flag`.
     pub(super) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
         Address::parse(text, self.spec.address_version).or_bad(flag)
     }
 
-    /// The network's address of a key hash.
+    /// Returns the address of a public key hash on this network.
     pub(super) const fn address_of(&self, hash: PubkeyHash) -> Address {
         Address::new(hash, self.spec.address_version)
     }
 }
 
-/// The command line of one of our commands, as one types it. `chosen` is from [`chosen_flags`].
+/// Formats a runnable `quarry` command line for a data directory. `chosen` is the result of
+/// [`chosen_flags`].
 pub(super) fn quarry_command(folder: &DataFolder, chosen: &str, words: &str) -> String {
     let mut line = "quarry".to_owned();
     if DataFolder::of_platform().as_ref() != Some(folder) {
@@ -128,7 +130,8 @@ pub(super) fn quarry_command(folder: &DataFolder, chosen: &str, words: &str) -> 
     format!("{line}{chosen} {words}")
 }
 
-/// The flags by which a network was asked for, in a form that means the same in every folder; each begins with a space.
+/// Returns the user's `--config` and `--chain` flags, each preceded by a space. Paths are made
+/// absolute, so that the flags work from any working directory.
 pub(super) fn chosen_flags(global: &GlobalArgs) -> String {
     let config = global.config.as_deref();
     let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
@@ -139,7 +142,7 @@ pub(super) fn chosen_flags(global: &GlobalArgs) -> String {
         .collect()
 }
 
-/// A choice of network that means the same in every folder: of a file, its full path.
+/// Makes a `--chain` value independent of the working directory: a file path becomes absolute.
 fn from_anywhere(chain: &str) -> String {
     let full = match chain {
         "dev" | "regtest" => None,
@@ -149,7 +152,8 @@ fn from_anywhere(chain: &str) -> String {
     full.unwrap_or_else(|| chain.to_owned())
 }
 
-/// The data folder, by its full path: what is shown of it is used in other terminals, which may be in another folder.
+/// Returns the data directory as an absolute path, because suggested commands may be run from
+/// another working directory.
 pub(super) fn folder_of(global: &GlobalArgs) -> CliResult<DataFolder> {
     match &global.datadir {
         Some(path) => {
@@ -157,17 +161,17 @@ pub(super) fn folder_of(global: &GlobalArgs) -> CliResult<DataFolder> {
             Ok(DataFolder::new(path))
         }
         None => DataFolder::of_platform().ok_or_else(|| {
-            CliError::usage("there is no home folder; say where with --datadir DIR")
+            CliError::usage("cannot determine the home directory; specify the data directory with --datadir DIR")
         }),
     }
 }
 
-/// The network that was asked for on the command line, in a form that means the same in every folder.
+/// Returns the `--chain` value, with a file path made absolute.
 pub(super) fn chosen_chain(global: &GlobalArgs) -> Option<String> {
     global.chain.as_deref().map(from_anywhere)
 }
 
-/// The data folder, and the merged settings.
+/// Returns the data directory, and the flags merged with the configuration file.
 pub(super) fn folder_and_settings(
     global: &GlobalArgs,
     own: Settings,

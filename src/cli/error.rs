@@ -1,4 +1,4 @@
-//! How a command fails: what it says and its exit status.
+//! Command errors, their messages and their exit codes.
 
 use std::error::Error;
 use std::fmt::{self, Display};
@@ -12,25 +12,26 @@ use crate::node::{MendError, MineError, OpenError, RevalidateError, StartError};
 use crate::rpc::{ClientError, RpcError, code};
 use crate::storage::StorageError;
 
-/// Exit status of a command that was called wrongly.
+/// Exit code for invalid arguments.
 pub(super) const USAGE: u8 = 2;
-/// Exit status of a command that failed.
+/// Exit code for any other failure.
 pub(super) const FAILURE: u8 = 1;
 
-/// Why a command failed.
+/// The error of a command.
 #[derive(Debug)]
 pub(super) enum CliError {
-    /// It was called wrongly.
+    /// The arguments are invalid.
     Usage(String),
-    /// It could not be done. Nothing was changed, unless the message says so.
+    /// The command failed. Nothing was changed, unless the message says otherwise.
     Failure(String),
     /// A failure caused by database corruption or database I/O, which `doctor` can diagnose.
     Database(String),
-    /// A running node's error, told in the words of `bitcoin-cli`.
+    /// An RPC error, already formatted as `bitcoin-cli` prints it.
     Node(String),
-    /// The message is on standard output already, as `Not enough funds!` is.
+    /// The command has already reported its failure on standard output, such as `Not enough
+    /// funds!`.
     Told,
-    /// Nobody reads the output any more, as behind `| head`: no error.
+    /// The reader closed standard output, as `| head` does. This counts as success.
     PipeClosed,
 }
 
@@ -87,7 +88,7 @@ fn is_database_kind(error: &(dyn Error + 'static)) -> bool {
 pub(super) type CliResult<T = ()> = Result<T, CliError>;
 
 impl CliError {
-    /// A wrong call.
+    /// Creates a usage error.
     pub(super) fn usage(error: impl Display) -> Self {
         Self::Usage(error.to_string())
     }
@@ -111,8 +112,9 @@ impl CliError {
         }
     }
 
-    /// The same, with what to do next if the database is the cause. Takes the command lines of `doctor`, `reindex` and `up` for this
-    /// folder.
+    /// Makes the suggested commands in the message runnable, and suggests `doctor` after a database
+    /// failure. The argument holds the full command lines of `doctor`, `reindex` and `up` for the
+    /// current data directory.
     pub(super) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
         // The lower layers do not know the user's --datadir and --chain flags.
         let error = self.map_message(|text| {
@@ -127,7 +129,7 @@ impl CliError {
         }
     }
 
-    /// Its exit status.
+    /// Returns the process exit code for this error.
     pub(super) const fn exit_status(&self) -> u8 {
         match self {
             Self::Usage(_) => USAGE,
@@ -148,13 +150,13 @@ impl Display for CliError {
     }
 }
 
-/// Adds what was being done to an error.
+/// Converts the error of a `Result` to a [`CliError`].
 pub(super) trait Context<T> {
-    /// A failure.
+    /// Reports the error as a failure, with its message unchanged.
     fn or_fail(self) -> CliResult<T>;
-    /// A failure of doing `what`.
+    /// Reports the error as a failure with the message "cannot `what`: …".
     fn or_fail_to(self, what: impl Display) -> CliResult<T>;
-    /// A wrong call: the value of `flag`.
+    /// Reports the error as an invalid value of `flag`.
     fn or_bad(self, flag: &str) -> CliResult<T>;
 }
 
@@ -175,7 +177,8 @@ impl<T, E: Into<Box<dyn Error>>> Context<T> for Result<T, E> {
 }
 
 impl From<io::Error> for CliError {
-    /// Of writing to standard output, the only input and output whose errors are converted unseen.
+    /// Only for writes to standard output. All other I/O errors must be converted explicitly, with
+    /// context.
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::BrokenPipe => Self::PipeClosed,

@@ -1,4 +1,4 @@
-//! What an address owns, asked of a running node or of the database.
+//! Address balances, read over RPC or from the database.
 
 use serde_json::{Value, json};
 
@@ -12,31 +12,32 @@ use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
 use crate::wallet::{Ledger, LedgerContext, WalletError, coinbase_confirmations};
 
-/// What an address owns.
+/// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Funds {
-    /// Everything that is in the chain.
+    /// Total value of the confirmed UTXOs.
     pub(super) balance: Amount,
-    /// What of it can be spent now.
+    /// The part of the balance that can be spent now.
     pub(super) spendable: Amount,
-    /// What of it was mined too recently.
+    /// The part of the balance in immature coinbase outputs.
     pub(super) immature: Amount,
-    /// What waiting transactions bring.
+    /// Value received in mempool transactions.
     pub(super) pending: Amount,
-    /// What waiting transactions spend.
+    /// Value spent by mempool transactions.
     pub(super) being_spent: Amount,
 }
 
 impl Funds {
-    /// Asks for what `address` owns.
+    /// Queries the balance of `address`.
     pub(super) fn of(access: &Access, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
         match access {
             Access::Offline(chain) => {
                 let ledger = ledger(chain, spec, address)?;
                 let sums = ledger.balances();
                 let balance = sums.spendable.checked_add(sums.immature);
-                let balance = balance
-                    .ok_or_else(|| CliError::failure("the coins add up to more than can exist"))?;
+                let balance = balance.ok_or_else(|| {
+                    CliError::failure("the balance exceeds the maximum money supply")
+                })?;
                 Ok(Self {
                     balance,
                     spendable: sums.spendable,
@@ -49,11 +50,11 @@ impl Funds {
         }
     }
 
-    /// Those of two owners together.
+    /// Adds two balances.
     pub(super) fn plus(&self, other: &Self) -> CliResult<Self> {
         let sum = |one: Amount, other: Amount| {
             let sum = one.checked_add(other);
-            sum.ok_or_else(|| CliError::failure("the coins add up to more than can exist"))
+            sum.ok_or_else(|| CliError::failure("the balance exceeds the maximum money supply"))
         };
         Ok(Self {
             balance: sum(self.balance, other.balance)?,
@@ -64,14 +65,15 @@ impl Funds {
         })
     }
 
-    /// What can be done with which part of it; `None` where all of it can be spent and nothing waits.
+    /// Formats the breakdown of the balance. Returns `None` if nothing is immature or involved in
+    /// an unconfirmed transaction.
     pub(super) fn parts(&self, spec: &ChainSpec) -> Option<String> {
         let maturity = coinbase_confirmations(spec);
-        let immature = format!("immature (to be spent with {maturity} confirmations)");
+        let immature = format!("immature (spendable at {maturity} confirmations)");
         let others = [
             (self.immature, immature.as_str()),
-            (self.pending, "on the way in waiting transactions"),
-            (self.being_spent, "being spent by waiting transactions"),
+            (self.pending, "incoming in unconfirmed transactions"),
+            (self.being_spent, "being spent by unconfirmed transactions"),
         ];
         let others: Vec<_> = others
             .iter()
@@ -85,9 +87,8 @@ impl Funds {
     fn read(answer: &Value) -> CliResult<Self> {
         let amount = |field: &str| -> CliResult<Amount> {
             let text = answer[field].to_string();
-            text.parse().or_fail_to(format!(
-                "read '{field}' of the node's answer to getaddressbalance"
-            ))
+            text.parse()
+                .or_fail_to(format!("parse '{field}' in the getaddressbalance response"))
         };
         Ok(Self {
             balance: amount("balance")?,
@@ -98,16 +99,14 @@ impl Funds {
         })
     }
 
-    /// Whether the address was ever paid, even if nothing of it is left.
+    /// Returns true if `address` has ever received coins, even if all of them are spent.
     fn were_ever(access: &Access, address: &Address) -> CliResult<bool> {
         match access {
             Access::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
             Access::Online(client) => {
                 let answer = ask(client, address)?;
                 let mined = answer["transactions"].as_u64().ok_or_else(|| {
-                    CliError::failure(
-                        "the node's answer to getaddressbalance has no 'transactions'",
-                    )
+                    CliError::failure("invalid getaddressbalance response: missing 'transactions'")
                 })?;
                 Ok(mined > 0 || Self::read(&answer)?.pending > Amount::ZERO)
             }
@@ -115,7 +114,8 @@ impl Funds {
     }
 }
 
-/// Lets a wallet search for its addresses, and tells it which were ever paid.
+/// Runs a wallet's address discovery, `search`, with a predicate that reports whether an address
+/// has ever received coins. Returns the first error of that lookup, if any.
 pub(super) fn search_used<T>(
     context: &Context,
     access: &Access,
@@ -137,7 +137,8 @@ fn ask(client: &Client, address: &Address) -> CliResult<Value> {
         .or_fail()
 }
 
-/// The coins of an address, by what can be done with them. Without a node nothing waits.
+/// Returns the UTXOs of `address`, classified by spendability. Without a node there is no mempool
+/// to consider.
 pub(super) fn ledger(
     chain: &OfflineChain,
     spec: &ChainSpec,
@@ -186,7 +187,7 @@ mod tests {
         funds.pending = amount("2");
         assert_eq!(
             funds.parts(&spec).unwrap(),
-            "1.5 can be spent now, 50 immature (to be spent with 101 confirmations), 2 on the way in waiting transactions"
+            "1.5 can be spent now, 50 immature (spendable at 101 confirmations), 2 incoming in unconfirmed transactions"
         );
     }
 }

@@ -1,6 +1,7 @@
-//! The keyboard of a running node or network: `q` and Ctrl-C stop it.
+//! Keyboard input for `up` and `network`: `q` or Ctrl-C starts a graceful shutdown.
 //!
-//! Keys are read one by one, so the terminal is in raw mode until [`Keys`] is dropped; a panic anywhere restores it too.
+//! Reading single keys needs raw mode. The terminal is restored when [`Keys`] is dropped or any
+//! thread panics.
 
 use std::panic;
 use std::sync::Arc;
@@ -12,41 +13,42 @@ use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
 use tokio_util::sync::CancellationToken;
 
-/// How often the reading thread looks whether it shall end.
+/// How often the reader thread checks whether it should exit.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long its end is waited for.
+/// How long to wait for the reader thread to exit.
 const END_PATIENCE: Duration = Duration::from_secs(1);
 
-/// The reading thread and the raw mode; both end when this is dropped.
+/// Guard that stops the reader thread and leaves raw mode when dropped.
 pub(super) struct Keys {
     end: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Whether the keyboard is this program's. It is not that of a job in the background (`quarry up &`), which the system would stop
-/// as soon as it changed the terminal's mode.
+/// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
+/// background job as soon as it changed the terminal mode.
 #[cfg(unix)]
 pub(super) fn are_ours() -> bool {
     let in_front = rustix::termios::tcgetpgrp(std::io::stdin());
-    // A terminal that controls nobody stops nobody.
+    // The call fails if standard input is not our controlling terminal. Job control does not apply
+    // then.
     !in_front.is_ok_and(|group| group != rustix::process::getpgrp())
 }
 
-/// Elsewhere there are no such jobs.
+/// Other platforms have no job control.
 #[cfg(not(unix))]
 pub(super) const fn are_ours() -> bool {
     true
 }
 
-/// Starts reading keys; `stop` is cancelled by `q` and Ctrl-C, and `pressed` gets other letters. Without raw mode Ctrl-C comes as a
-/// signal instead.
+/// Starts reading keys. `q` and Ctrl-C cancel `stop`; other characters are passed to `pressed`.
+/// Returns `None` if raw mode is unavailable, in which case Ctrl-C still arrives as SIGINT.
 pub(super) fn watch(
     stop: CancellationToken,
     pressed: impl Fn(char) + Send + 'static,
 ) -> Option<Keys> {
     restore_on_panic();
     if let Err(error) = enable_raw_mode() {
-        tracing::warn!(%error, "the keyboard cannot be read; use Ctrl-C to stop");
+        tracing::warn!(%error, "cannot read the keyboard; use Ctrl-C to stop");
         return None;
     }
     let end = Arc::new(AtomicBool::new(false));
@@ -69,7 +71,7 @@ fn read(end: &AtomicBool, stop: &CancellationToken, pressed: impl Fn(char)) {
                 Ok(event) => letter(&event).into_iter().for_each(&pressed),
                 Err(_) => return stop.cancel(),
             },
-            // The terminal is gone, and with it whoever ran the node on it.
+            // The terminal has closed, so stop the node that was running in it.
             Err(_) => return stop.cancel(),
         }
     }
@@ -86,7 +88,7 @@ fn stops(event: &Event) -> bool {
         }
 }
 
-/// The letter that was pressed, alone and small.
+/// Returns the pressed character in lower case, unless a modifier other than Shift is held.
 fn letter(event: &Event) -> Option<char> {
     let Event::Key(key) = event else { return None };
     let plain = (key.modifiers - KeyModifiers::SHIFT).is_empty();
@@ -101,7 +103,7 @@ fn letter(event: &Event) -> Option<char> {
 fn restore_on_panic() {
     let before = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        // The message must be readable; the node stops after it anyway.
+        // Leave raw mode so that the panic message is readable. A panic stops the node anyway.
         let _ = disable_raw_mode();
         before(info);
     }));
@@ -110,8 +112,8 @@ fn restore_on_panic() {
 impl Drop for Keys {
     fn drop(&mut self) {
         self.end.store(true, Ordering::Relaxed);
-        // It only reads; a panic in it was shown when it happened. On a terminal that is gone crossterm never returns: then it ends
-        // with the process.
+        // The thread is not joined, because crossterm never returns once the terminal has closed.
+        // Nothing is lost: the thread only reads, and the panic hook has already printed any panic.
         let begin = Instant::now();
         let is_reading = || self.thread.as_ref().is_some_and(|it| !it.is_finished());
         while is_reading() && begin.elapsed() < END_PATIENCE {

@@ -1,14 +1,15 @@
-//! The command line: the only code that prints.
+//! The command-line interface. This is the only module that prints.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | `args` | what can be said |
-//! | `context`, `access`, `wallet_access` | what a command starts from: folder, settings, network; the chain through a node or in the database; the wallet |
-//! | `commands` | one file a command |
-//! | `up`, `network` | a running node, and several at once |
-//! | `screen`, `keys` | the terminal that they have |
-//! | `output`, `progress`, `text`, `block_json`, `error` | how it looks, and how it fails |
-//! | `passphrase` | where secrets come from |
+//! | `args` | argument definitions, help and suggestions |
+//! | `commands` | command implementations |
+//! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
+//! | `context` | data directory, settings and chain spec of a command |
+//! | `backend`, `funds` | chain and balance queries, over RPC or on the database |
+//! | `wallet_access` | opening, creating and unlocking the wallet |
+//! | `text`, `block_json` | formatting of numbers and blocks |
+//! | `error` | errors and exit codes |
 
 mod access;
 mod args;
@@ -32,12 +33,14 @@ use std::ffi::OsString;
 use args::Args;
 use output::Output;
 
-/// Runs the program with its arguments, the program's name first: parse, run, exit status (0 done, 1 failed, 2 called wrongly).
+/// Runs the program with `arguments`, which start with the program name. Returns the exit code: 0
+/// for success, 1 for a failure and 2 for invalid arguments.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let args = match Args::read(arguments) {
         Ok(args) => args,
         Err(error) => {
-            // Help goes to standard output with status 0, mistakes to standard error with status 2.
+            // clap prints help to standard output (status 0) and usage errors to standard error
+            // (status 2).
             let _ = error.print();
             return u8::try_from(error.exit_code()).unwrap_or(error::USAGE);
         }

@@ -1,4 +1,4 @@
-//! Printing: for people, or JSON.
+//! Printing of command results, as text or JSON.
 
 use std::io::{self, Write};
 
@@ -8,24 +8,24 @@ use serde_json::Value;
 use super::error::{CliError, CliResult};
 use crate::primitives::Amount;
 
-/// How a command prints.
+/// The output mode of a command.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Output {
     json: bool,
 }
 
 impl Output {
-    /// Prints JSON or not.
+    /// Selects JSON output if `json` is true, otherwise text.
     pub(super) const fn new(json: bool) -> Self {
         Self { json }
     }
 
-    /// Whether JSON was asked for.
+    /// Returns true if `--json` was given.
     pub(super) const fn is_json(self) -> bool {
         self.json
     }
 
-    /// Prints `text()` and a line end, or the JSON value.
+    /// Prints a result: `json()` in JSON mode, otherwise `text()` followed by a newline.
     pub(super) fn show(
         self,
         json: impl FnOnce() -> Value,
@@ -38,7 +38,7 @@ impl Output {
         }
     }
 
-    /// The same, with the JSON value on one line: for what comes again and again.
+    /// Like [`Self::show`], but prints the JSON on a single line, for streams of results.
     pub(super) fn show_line(
         self,
         json: impl FnOnce() -> Value,
@@ -51,7 +51,7 @@ impl Output {
         }
     }
 
-    /// Prints a line.
+    /// Prints a line to standard output and flushes it.
     pub(super) fn line(self, text: impl std::fmt::Display) -> CliResult {
         let mut out = io::stdout().lock();
         writeln!(out, "{text}")?;
@@ -64,22 +64,22 @@ impl Output {
         self.line(text)
     }
 
-    /// Tells people more about a result, on standard error.
+    /// Prints a supplementary note to standard error, except in JSON mode.
     pub(super) fn note(self, text: impl std::fmt::Display) {
         if !self.json {
-            // The result itself is told already.
+            // A failure to print the note must not fail the command.
             let _ = writeln!(io::stderr().lock(), "{text}");
         }
     }
 
-    /// Tells why a command failed, on standard error.
+    /// Prints the error of a command to standard error.
     pub(super) fn error(self, error: &CliError) {
         let text = error.to_string();
         if text.is_empty() {
             return;
         }
         let mut out = io::stderr().lock();
-        // Nothing is left to do where not even this can be written.
+        // A failure to write to standard error cannot be reported anywhere.
         let _ = if self.json {
             let object = serde_json::json!({ "error": text });
             writeln!(out, "{object}")
@@ -91,20 +91,20 @@ impl Output {
     }
 }
 
-/// An amount as a JSON number of coins, exact.
+/// Converts an amount to a JSON number of coins, without floating-point rounding.
 pub(super) fn coins(amount: Amount) -> Value {
     let text = amount.to_string();
     serde_json::from_str(&text).unwrap_or(Value::String(text))
 }
 
-/// Many values as one JSON array, written one by one.
+/// Writes a JSON array one element at a time, without holding it in memory.
 pub(super) struct JsonArray<W: Write> {
     out: W,
     empty: bool,
 }
 
 impl<W: Write> JsonArray<W> {
-    /// Begins the array.
+    /// Writes the opening bracket.
     pub(super) fn begin(mut out: W) -> io::Result<Self> {
         out.write_all(b"[")?;
         Ok(Self { out, empty: true })
@@ -118,7 +118,7 @@ impl<W: Write> JsonArray<W> {
         serde_json::to_writer_pretty(&mut self.out, value).map_err(io::Error::from)
     }
 
-    /// Ends the array.
+    /// Writes the closing bracket and flushes.
     pub(super) fn end(mut self) -> io::Result<()> {
         self.out.write_all(b"\n]\n")?;
         self.out.flush()

@@ -1,5 +1,5 @@
-//! Where passphrases, passwords and recovery phrases come from: a file, the environment, or the terminal. Never a flag, which
-//! every user of the machine could read.
+//! Reads passphrases, RPC passwords and recovery phrases from a file, the environment or the
+//! terminal. There are no flags for secrets, because other users can read a process's command line.
 
 use std::env;
 use std::fs;
@@ -11,26 +11,27 @@ use zeroize::Zeroizing;
 use super::error::{CliError, CliResult, Context as _};
 use crate::node::read_small_file;
 
-/// The environment variable of the wallet's passphrase.
+/// Environment variable with the wallet passphrase.
 const VARIABLE: &str = "QUARRY_PASSPHRASE";
-/// That of a user's password at a node elsewhere.
+/// Environment variable with the password for `rpc --connect`.
 const PASSWORD_VARIABLE: &str = "QUARRY_RPC_PASSWORD";
 
-/// The most that is read for a recovery phrase: 24 words of 8 letters are 215 bytes.
+/// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
+/// bytes.
 const MAX_PHRASE_BYTES: u64 = 4096;
 
-/// A secret text, wiped when dropped.
+/// A secret string that is zeroized when dropped.
 pub(super) type Secret = Zeroizing<String>;
 
-/// Where a passphrase comes from.
+/// Provides the wallet passphrase from a file, the environment or a prompt, in that order.
 #[derive(Debug)]
 pub(super) struct PassphraseSource {
     file: Option<PathBuf>,
 }
 
 impl PassphraseSource {
-    /// The file given with `--passphrase-file`, if any. It must exist, although a wallet without a passphrase will not
-    /// need it.
+    /// `file` is the value of `--passphrase-file`. If given, it must exist, even if the wallet
+    /// turns out to be unencrypted.
     pub(super) fn new(file: Option<PathBuf>) -> CliResult<Self> {
         let file = file.filter(|path| !path.as_os_str().is_empty());
         if let Some(path) = &file {
@@ -40,7 +41,7 @@ impl PassphraseSource {
         Ok(Self { file })
     }
 
-    /// The passphrase in the file or the variable, if one is given.
+    /// Returns the passphrase from the file or the environment, without prompting.
     pub(super) fn given(&self) -> CliResult<Option<Secret>> {
         match &self.file {
             Some(path) => first_line(path, "passphrase").map(Some),
@@ -48,41 +49,42 @@ impl PassphraseSource {
         }
     }
 
-    /// The passphrase of a wallet that exists.
+    /// Returns the passphrase of an existing wallet, prompting for it if necessary.
     pub(super) fn existing(&self) -> CliResult<Secret> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
         if !io::stdin().is_terminal() {
             return Err(CliError::Failure(format!(
-                "the wallet is encrypted: give its passphrase with --passphrase-file FILE or {VARIABLE}"
+                "the wallet is encrypted: provide its passphrase with --passphrase-file FILE or {VARIABLE}"
             )));
         }
         ask("Passphrase: ")
     }
 
-    /// A passphrase for a new wallet; asked for twice on the terminal.
+    /// Returns the passphrase for a new wallet, prompting for it twice if necessary.
     pub(super) fn new_one(&self) -> CliResult<Secret> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
         self.ask_new(&format!(
-            "give it with --passphrase-file FILE or {VARIABLE}"
+            "provide it with --passphrase-file FILE or {VARIABLE}"
         ))
     }
 
-    /// A new passphrase from the terminal, whatever file and variable say; `otherwise` tells what to do without a terminal.
+    /// Prompts twice for a new passphrase, ignoring the file and the environment. `otherwise` is
+    /// the remedy to report if there is no terminal.
     pub(super) fn ask_new(&self, otherwise: &str) -> CliResult<Secret> {
         if !io::stdin().is_terminal() {
             return Err(CliError::Failure(format!(
-                "there is no terminal to ask for a new passphrase on: {otherwise}"
+                "cannot prompt for a new passphrase without a terminal: {otherwise}"
             )));
         }
         let first = ask("New passphrase: ")?;
-        let again = ask("The same again: ")?;
+        let again = ask("Repeat passphrase: ")?;
         if first != again {
             return Err(CliError::failure(
-                "the two passphrases differ; nothing was changed",
+                "the passphrases do not match; nothing was changed",
             ));
         }
         Ok(first)
@@ -96,13 +98,14 @@ fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
     Ok(Zeroizing::new(line.to_owned()))
 }
 
-/// An empty variable is as good as none: compose files often set those.
+/// Reads a secret from the environment. An empty value counts as unset, because Docker Compose
+/// files often set empty variables.
 fn variable(name: &str) -> Option<Secret> {
     let variable = env::var(name).ok().map(Zeroizing::new);
     variable.filter(|text| !text.is_empty())
 }
 
-/// The password of a user at a node elsewhere.
+/// Returns the RPC password of `user` from `file`, the environment or a prompt, in that order.
 pub(super) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret> {
     if let Some(path) = file {
         return first_line(path, "password");
@@ -112,24 +115,26 @@ pub(super) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     }
     if !io::stdin().is_terminal() {
         return Err(CliError::Failure(format!(
-            "there is no terminal to ask for the password of '{user}' on: give it with --password-file FILE or {PASSWORD_VARIABLE}"
+            "cannot prompt for the password of '{user}' without a terminal: provide it with --password-file FILE or {PASSWORD_VARIABLE}"
         )));
     }
-    ask(&format!("Password of {user}: "))
+    ask(&format!("Password for {user}: "))
 }
 
 fn ask(prompt: &str) -> CliResult<Secret> {
     match unseen(prompt) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
-        text => text.map(Zeroizing::new).or_fail_to("ask for a passphrase"),
+        text => text
+            .map(Zeroizing::new)
+            .or_fail_to("prompt for a passphrase"),
     }
 }
 
-/// What Ctrl-C comes as; `Interrupted` would be read over.
+/// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
 const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
-/// Reads a line from the terminal without showing it. rpassword alone would end with Ctrl-C before it has given the terminal back as
-/// it was.
+/// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
+/// let it terminate the process before the terminal mode is restored.
 #[cfg(unix)]
 fn unseen(prompt: &str) -> io::Result<String> {
     use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
@@ -154,7 +159,7 @@ fn unseen(prompt: &str) -> io::Result<String> {
     enable_raw_mode()?;
     let text = rpassword::prompt_password_with_config(prompt, config.build());
     disable_raw_mode()?;
-    // The Enter key was not shown.
+    // The newline was not echoed either.
     fs::File::options()
         .write(true)
         .open(TERMINAL)?
@@ -167,17 +172,18 @@ fn unseen(prompt: &str) -> io::Result<String> {
     rpassword::prompt_password(prompt)
 }
 
-/// Does what a terminal does with Ctrl-C: all that runs in front is told, a script around this program, too.
+/// Sends SIGINT to our process group, as the terminal does for Ctrl-C, so that a calling script is
+/// interrupted too.
 fn interrupt() -> CliError {
     #[cfg(unix)]
     let _ = rustix::process::kill_current_process_group(rustix::process::Signal::INT);
     CliError::failure("interrupted")
 }
 
-/// A recovery phrase, from the terminal unseen or from standard input.
+/// Reads a recovery phrase from a prompt without echo, or from piped standard input.
 pub(super) fn recovery_phrase() -> CliResult<Secret> {
     if io::stdin().is_terminal() {
-        return ask("Recovery phrase (unseen): ");
+        return ask("Recovery phrase (hidden): ");
     }
     let mut text = Zeroizing::new(String::new());
     io::stdin()

@@ -1,10 +1,10 @@
-//! Progress of long work: a bar with rate and time left on a terminal, nothing elsewhere.
+//! Progress bars on standard error. They are hidden unless it is a terminal.
 
 use std::io::IsTerminal;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// A bar that counts blocks.
+/// Creates a progress bar that counts blocks.
 pub(super) fn blocks(what: &'static str, total: u64) -> ProgressBar {
     bar(
         what,
@@ -13,7 +13,7 @@ pub(super) fn blocks(what: &'static str, total: u64) -> ProgressBar {
     )
 }
 
-/// A bar that counts bytes of a file; its message says more.
+/// Creates a progress bar that counts bytes and can show an additional message.
 pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     bar(
         what,
@@ -22,7 +22,7 @@ pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     )
 }
 
-/// A sign of life for work whose length is not known.
+/// Creates a spinner for work of unknown length.
 pub(super) fn spinner(what: &'static str) -> ProgressBar {
     let spinner = bar(what, 0, "{spinner} {prefix} ({elapsed})");
     if !spinner.is_hidden() {

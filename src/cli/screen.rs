@@ -1,4 +1,4 @@
-//! A terminal whose last lines are kept for the status while others go by above them.
+//! A status area pinned to the bottom of the terminal, with other output scrolling above it.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,43 +7,43 @@ use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
 
-/// Size that is assumed where the terminal does not tell its own.
+/// Columns and rows to assume if the terminal does not report its size.
 const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
-/// The terminal on standard output. All output of a node, or of a network, goes through it.
+/// The terminal on standard output. All interactive output of `up` and `network` goes through it.
 #[derive(Debug, Default)]
 pub(super) struct Screen {
     status: Mutex<Status>,
 }
 
-/// What is kept at the end.
+/// The pinned status area.
 #[derive(Debug, Default)]
 struct Status {
     text: Option<String>,
-    /// Lines that it has on the terminal.
+    /// Number of terminal rows that the status currently occupies.
     height: u16,
 }
 
 impl Screen {
     fn status(&self) -> MutexGuard<'_, Status> {
-        // Text and height belong together only for as long as it takes to write them, and a wrong height is soon scrolled away.
+        // Poisoning is harmless: a stale height causes one bad redraw, which soon scrolls away.
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Prints lines above the status.
     pub(super) fn line(&self, text: &str) {
-        // A terminal that is gone is noticed by the key reader; there is nobody to tell here.
+        // A write error cannot be displayed. The keyboard reader detects a closed terminal.
         let _ = self.status().draw_below(text);
     }
 
-    /// Shows another status, of one line or several.
+    /// Replaces the status, which may have several lines.
     pub(super) fn set_status(&self, text: String) {
         let mut status = self.status();
         status.text = Some(text);
         let _ = status.draw_below("");
     }
 
-    /// Takes the status away.
+    /// Removes the status.
     pub(super) fn clear_status(&self) {
         let mut status = self.status();
         if status.text.take().is_some() {
@@ -53,11 +53,11 @@ impl Screen {
 }
 
 impl Status {
-    /// Writes lines where the status was, and the status below them.
+    /// Erases the status, prints `above` in its place, and redraws the status below it.
     fn draw_below(&mut self, above: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();
         queue!(out, MoveToColumn(0))?;
-        // Moving by 0 lines moves by one.
+        // Terminals treat `MoveUp(0)` as `MoveUp(1)`.
         if self.height > 1 {
             queue!(out, MoveUp(self.height - 1))?;
         }
@@ -74,14 +74,14 @@ impl Status {
     }
 }
 
-/// How many characters of a line of the status are shown.
+/// Returns the maximum number of characters in a status line.
 pub(super) fn width() -> usize {
     size().0.saturating_sub(1)
 }
 
-/// Columns and lines of the terminal.
+/// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
-    // Some terminals tell a size of 0, as those of scripts do.
+    // Some pseudo-terminals, such as those of scripts, report a size of 0.
     let told = terminal::size()
         .ok()
         .filter(|(columns, lines)| *columns > 0 && *lines > 0);
@@ -90,8 +90,8 @@ fn size() -> (usize, usize) {
     })
 }
 
-/// The lines of a text, as far as they fit: one that wraps, or is scrolled away, could not be replaced. Of too many lines those
-/// before the last are left out.
+/// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be
+/// erased. If there are too many lines, an ellipsis replaces those just before the last one.
 fn fitted(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
     let cut = |line: &str| line.chars().take(columns.saturating_sub(1)).collect();
     let mut shown: Vec<String> = text.lines().map(cut).collect();
@@ -103,14 +103,14 @@ fn fitted(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
     shown
 }
 
-/// Sends log lines to a screen.
+/// Buffers one log event and prints it above the status when dropped.
 pub(super) struct LogWriter {
     screen: Arc<Screen>,
     text: Vec<u8>,
 }
 
 impl LogWriter {
-    /// A writer of one log event.
+    /// Creates a writer for one log event.
     pub(super) const fn new(screen: Arc<Screen>) -> Self {
         Self {
             screen,

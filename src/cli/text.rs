@@ -1,6 +1,6 @@
-//! Numbers as people read them.
+//! Human-readable formatting of durations, sizes, rates and counts.
 
-/// Seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
+/// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
 pub(super) fn duration(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     match seconds {
@@ -11,7 +11,8 @@ pub(super) fn duration(seconds: u64) -> String {
     }
 }
 
-/// How old a block is, or how far in the future: the clocks of miners may differ by a minute.
+/// Formats the age of a block timestamp. A timestamp up to a minute ahead counts as age 0, to allow
+/// for clock skew between miners; a later one is shown as in the future.
 pub(super) fn age(time: u32, now: u64) -> String {
     let time = u64::from(time);
     match time.saturating_sub(now) {
@@ -20,7 +21,7 @@ pub(super) fn age(time: u32, now: u64) -> String {
     }
 }
 
-/// Hashes a second as `950 H/s`, `1.23 MH/s`.
+/// Formats hashes per second as `950 H/s` or `1.23 MH/s`.
 pub(super) fn hash_rate(rate: f64) -> String {
     let units = ["H/s", "kH/s", "MH/s", "GH/s", "TH/s"];
     let mut value = rate.max(0.0);
@@ -33,10 +34,10 @@ pub(super) fn hash_rate(rate: f64) -> String {
     format!("{value:.decimals$} {}", units[unit])
 }
 
-/// Bytes as `950 B`, `1.2 kB`, `34.5 MB`.
+/// Formats a size as `950 B`, `1.2 kB` or `34.5 MB`.
 pub(super) fn bytes(count: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB"];
-    // For people: what a float of this size leaves out is not shown.
+    // Any precision lost in the conversion is far below the one decimal that is shown.
     let mut value = count as f64;
     let mut unit = 0;
     while value >= 1000.0 && unit + 1 < units.len() {
@@ -47,7 +48,7 @@ pub(super) fn bytes(count: u64) -> String {
     format!("{value:.decimals$} {}", units[unit])
 }
 
-/// So many things, as `1 block` and `2 blocks`.
+/// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
 pub(super) fn count(number: impl Into<u64>, one: &str) -> String {
     match number.into() {
         1 => format!("1 {one}"),
@@ -55,7 +56,7 @@ pub(super) fn count(number: impl Into<u64>, one: &str) -> String {
     }
 }
 
-/// Numbers in their order as `1-3, 5`.
+/// Formats sorted numbers as ranges, as in `1-3, 5`.
 pub(super) fn ranges(numbers: &[u64]) -> String {
     let runs = numbers.chunk_by(|one, next| one + 1 == *next);
     let shown = runs.map(|run| match run {
@@ -65,7 +66,7 @@ pub(super) fn ranges(numbers: &[u64]) -> String {
     shown.collect::<Vec<_>>().join(", ")
 }
 
-/// The end of a hash: its beginning is zeros.
+/// Returns the last 12 hex digits of a block hash. The leading digits are mostly zeros.
 pub(super) fn tail(hash: &str) -> &str {
     &hash[hash.len().saturating_sub(12)..]
 }
@@ -91,7 +92,7 @@ mod tests {
         assert_eq!(hash_rate(f64::NAN), "0 H/s");
     }
 
-    /// While a clock was a day behind, and nothing could be mined, the tip was "0 s old".
+    /// If the local clock is a day behind, the tip must not be shown as "0 s old".
     #[test]
     fn a_block_that_a_wrong_clock_dated_is_not_new() {
         assert_eq!(age(1_000, 1_005), "5 s old");

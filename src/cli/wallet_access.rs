@@ -1,4 +1,4 @@
-//! The wallet as commands use it: opened, made, unlocked.
+//! Opens, creates and unlocks the wallet selected by `--wallet`.
 
 use std::path::Path;
 
@@ -11,11 +11,11 @@ use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, code};
 use crate::wallet::{Wallet, WalletError};
 
-/// The wallet of the data folder, which must exist.
+/// Opens the wallet, which must exist.
 pub(super) fn open(context: &Context) -> CliResult<Wallet> {
     Wallet::open(&context.wallet_file).map_err(|error| match error {
         WalletError::NotFound { path } => CliError::Failure(format!(
-            "no wallet at {}: make one with `{}`",
+            "no wallet at {}: create one with `{}`",
             path.display(),
             context.wallet_command("create-wallet")
         )),
@@ -23,7 +23,7 @@ pub(super) fn open(context: &Context) -> CliResult<Wallet> {
     })
 }
 
-/// The wallet of the data folder, if there is one.
+/// Opens the wallet, or returns `None` if it does not exist.
 pub(super) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
     match Wallet::open(&context.wallet_file) {
         Ok(wallet) => Ok(Some(wallet)),
@@ -32,8 +32,9 @@ pub(super) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
     }
 }
 
-/// The wallet of the data folder; made, with the passphrase that is given or without one, if there is none. Of several
-/// commands that begin at the same time one makes it and the others open it.
+/// Opens the wallet, or creates it if it does not exist. A new wallet is encrypted if a passphrase
+/// file or variable is set. If several commands race, one creates the wallet and the others open
+/// it.
 pub(super) fn open_or_make(context: &Context) -> CliResult<Wallet> {
     if let Some(wallet) = open_if_any(context)? {
         return Ok(wallet);
@@ -46,14 +47,16 @@ pub(super) fn open_or_make(context: &Context) -> CliResult<Wallet> {
     }
 }
 
-/// The node, calling methods of the command's wallet, which it loads if it has not.
+/// Loads the selected wallet in the running node if necessary, and returns a client for that
+/// wallet's RPC endpoint.
 pub(super) fn through_node(context: &Context, client: Client) -> CliResult<Client> {
     let name = context.wallet.as_deref().unwrap_or_default();
     match client.call("loadwallet", json!([name])) {
-        // The default wallet answers so, too, where it has been loaded all the time.
+        // `loadwallet` also succeeds for a default wallet that was already loaded, so print no
+        // note.
         Ok(_) if name.is_empty() => {}
         Ok(_) => context.out.note(format_args!(
-            "note: the node has now loaded the wallet '{name}'; where there are others, it refuses programs that do not say which one they mean, until `{}`",
+            "note: the node has loaded the wallet '{name}'; while several wallets are loaded, RPC clients must specify one; to unload it, run `{}`",
             context.command(&format!("rpc unloadwallet {}", shell_word(Path::new(name))))
         )),
         Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
@@ -71,7 +74,8 @@ pub(super) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     Ok(())
 }
 
-/// A new address on the command's network. Only the first one of a network needs the passphrase.
+/// Generates an address for the selected network. Only the wallet's first address on a network
+/// needs the passphrase.
 pub(super) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
     match wallet.new_address(context.spec.coin_type) {
         Err(WalletError::LockedForNewNetwork { .. }) => {
@@ -82,8 +86,9 @@ pub(super) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<P
     }
 }
 
-/// Who is paid for blocks unless told otherwise: the wallet's first address; the default wallet is made if there is none. One with
-/// a name must exist: the name may be mistyped.
+/// Returns the default mining payout address, which is the wallet's first receiving address. The
+/// default wallet is created if necessary. A named wallet must exist, because its name may be
+/// mistyped.
 pub(super) fn payout(context: &Context) -> CliResult<PubkeyHash> {
     let mut wallet = match context.named_wallet() {
         Some(_) => open(context)?,

@@ -1,4 +1,5 @@
-//! Bitcoin's block files: records of magic, length (little-endian u32) and block (Bitcoin Core, `node/blockstorage.cpp`).
+//! Bitcoin Core's block file format (`blk*.dat`, see `node/blockstorage.cpp`): a sequence of
+//! records, each with the network magic, a little-endian `u32` length and a serialized block.
 
 use std::io::{self, BufRead, Write};
 
@@ -6,65 +7,65 @@ use crate::chain::PreparedBlock;
 use crate::consensus::ChainSpec;
 use crate::primitives::{Block, Decode, DecodeError};
 
-/// Bytes of a record before its block: magic and length.
+/// Size in bytes of a record header: magic and length.
 const HEADER_LEN: u64 = 8;
 
-/// The smallest block: its header, a count and a coinbase of 60 bytes.
+/// Size of the smallest possible block: header, transaction count and a 60-byte coinbase.
 const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
 
-/// Why a file is not a block file of the network. Every message says where.
+/// A malformed or unreadable block file. Every variant has the byte offset of the bad record.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockFileError {
-    /// Another magic.
+    /// The record does not start with the network's magic.
     #[error(
-        "byte {offset}: the record starts with {found} instead of {expected}: a block file of another network, or no block file"
+        "byte {offset}: found magic {found}, expected {expected}: the file belongs to another network or is not a block file"
     )]
     Magic {
-        /// Where the record starts.
+        /// Byte offset of the record.
         offset: u64,
-        /// What is there, in hexadecimal.
+        /// The bytes found, in hex.
         found: String,
-        /// The network's, in hexadecimal.
+        /// The network's magic, in hex.
         expected: String,
     },
-    /// A length that no block has.
-    #[error("byte {offset}: a block of {found} bytes; blocks have {MIN_BLOCK_LEN} to {most}")]
+    /// The record's length is outside the valid range of block sizes.
+    #[error("byte {offset}: invalid block size {found}, expected {MIN_BLOCK_LEN} to {most} bytes")]
     Length {
-        /// Where the record starts.
+        /// Byte offset of the record.
         offset: u64,
-        /// The length found.
+        /// The length in the record header.
         found: u32,
-        /// The longest block of the network.
+        /// The network's maximum block size.
         most: u32,
     },
     /// The file ends inside a record.
-    #[error("byte {offset}: the file ends inside this record (cut off?)")]
+    #[error("byte {offset}: the record is truncated")]
     CutOff {
-        /// Where the record starts.
+        /// Byte offset of the record.
         offset: u64,
     },
-    /// Bytes that are no block.
-    #[error("byte {offset}: not a block: {reason}")]
+    /// The record does not deserialize to a block.
+    #[error("byte {offset}: cannot decode the block: {reason}")]
     Undecodable {
-        /// Where the record starts.
+        /// Byte offset of the record.
         offset: u64,
-        /// What is wrong.
+        /// The decoding error.
         reason: String,
     },
-    /// The disk.
+    /// Reading the file failed.
     #[error("byte {offset}: {source}")]
     Io {
-        /// Where the record starts.
+        /// Byte offset of the record.
         offset: u64,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
-/// Writes one record.
+/// Writes a serialized block as one block file record.
 ///
 /// # Errors
-/// What the writer says.
+/// Fails if writing fails or the block's length does not fit in a `u32`.
 pub fn write_record(out: &mut impl Write, magic: [u8; 4], block: &[u8]) -> io::Result<()> {
     let length = u32::try_from(block.len()).map_err(io::Error::other)?;
     out.write_all(&magic)?;
@@ -82,7 +83,7 @@ pub struct BlockFileReader<R> {
 }
 
 impl<R: BufRead> BlockFileReader<R> {
-    /// Reads `input` as a block file of the network with this magic and these longest blocks.
+    /// Creates a reader for the network with the given magic and maximum block size.
     pub const fn new(input: R, magic: [u8; 4], longest_block: u32) -> Self {
         Self {
             input,
@@ -92,20 +93,21 @@ impl<R: BufRead> BlockFileReader<R> {
         }
     }
 
-    /// How many bytes were read.
+    /// Returns the byte offset of the next record.
     pub const fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// The next block; `None` at the end. Zeros behind the last record are Bitcoin Core's preallocation.
+    /// Returns the next block, or `None` at the end of the file. Trailing zeros are ignored,
+    /// because Bitcoin Core preallocates its block files.
     ///
     /// # Errors
-    /// [`BlockFileError`]; the reader must not be used after.
+    /// [`BlockFileError`]. The reader must not be used after an error.
     pub fn next_block(&mut self) -> Result<Option<Block>, BlockFileError> {
         self.next_with(|bytes| Block::from_bytes(&bytes))
     }
 
-    /// The same, with everything done that needs no chain.
+    /// Like [`Self::next_block`], but also does the context-free work for block validation.
     ///
     /// # Errors
     /// As [`BlockFileReader::next_block`].
@@ -116,7 +118,7 @@ impl<R: BufRead> BlockFileReader<R> {
         self.next_with(|bytes| PreparedBlock::decode(spec, bytes))
     }
 
-    /// The next record, decoded.
+    /// Reads the next record and passes its payload to `decode`.
     fn next_with<T>(
         &mut self,
         decode: impl FnOnce(Vec<u8>) -> Result<T, DecodeError>,

@@ -1,8 +1,9 @@
-//! The computer's clock, watched: whoever has a wrong one is told so.
+//! Logs a warning when the system clock jumps or falls behind the chain tip.
 //!
-//! Blocks are judged by it, so a clock that is wrong makes a node refuse the blocks of all others, or have its own refused, and
-//! nothing else says why. Nothing is stopped: where the clock is right again, so are the verdicts. Bitcoin Core took the times of
-//! its peers into account until 27, which let them move its clock (CVE-2024-52912).
+//! Block timestamps are validated against the system clock. With a wrong clock, the node rejects
+//! its peers' blocks or has its own rejected, with no other hint at the cause. This task only logs:
+//! validation recovers once the clock is corrected. Peer times are not used; Bitcoin Core used them
+//! until version 27, which let peers shift its clock (CVE-2024-52912).
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -13,23 +14,25 @@ use tokio_util::sync::CancellationToken;
 use crate::chain::ChainReader;
 use crate::primitives::unix_now;
 
-/// How often the clock is looked at.
+/// Interval between clock checks.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Seconds that clocks may drift apart in that time, and be put right by, without a word.
+/// Largest clock adjustment between two checks, in seconds, that is not reported.
 const TOLERANCE: u64 = 10;
 
-/// Something to be told about the clock.
+/// A clock anomaly, or the end of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Finding {
-    /// It was set, or the computer slept: by how many seconds it moved more than time went by.
+    /// The wall clock moved by this many seconds relative to the monotonic clock, because it was
+    /// set or the machine was suspended.
     Jumped(i64),
-    /// It is so many seconds before the time of the tip, which is more than the rules allow a block to be ahead.
+    /// The clock is this many seconds behind the tip's timestamp, which exceeds the allowed future
+    /// drift.
     BehindTip(u64),
-    /// It is no longer so.
+    /// The clock is no longer behind the tip.
     RightAgain,
 }
 
-/// What was seen last.
+/// The wall and monotonic times of the previous check.
 struct ClockWatch {
     wall: u64,
     steady: Instant,
@@ -45,8 +48,9 @@ impl ClockWatch {
         }
     }
 
-    /// Compares the clock (seconds since 1970) with one that never goes back, and with the time of the tip, which may be `drift`
-    /// ahead.
+    /// Compares `wall` (Unix time in seconds) with the monotonic clock, and with the tip's
+    /// timestamp, which may be up to `drift` seconds ahead. Returns only what changed since the
+    /// previous check.
     fn look(&mut self, wall: u64, steady: Instant, tip: u32, drift: u32) -> Vec<Finding> {
         let mut found = Vec::new();
         let passed = steady.saturating_duration_since(self.steady).as_secs();
@@ -68,7 +72,7 @@ impl ClockWatch {
     }
 }
 
-/// Watches the clock until `cancel`.
+/// Checks the clock periodically until `cancel` is cancelled.
 pub(super) async fn watch(chain: ChainReader, cancel: CancellationToken) -> Result<(), Infallible> {
     let mut watch = ClockWatch::new(unix_now(), Instant::now());
     let mut ticks = interval(LOOK_EVERY);
@@ -89,13 +93,13 @@ fn tell(finding: Finding) {
     match finding {
         Finding::Jumped(seconds) => tracing::warn!(
             seconds,
-            "the computer's clock was set, or the computer slept: blocks are judged by this clock"
+            "the system clock jumped or the machine was suspended; block timestamps are validated against this clock"
         ),
         Finding::BehindTip(seconds) => tracing::warn!(
             seconds,
-            "the computer's clock is behind the best chain: blocks seem to come from the future and are refused until it is right"
+            "the system clock is behind the chain tip; new blocks are rejected as too far in the future until the clock is corrected"
         ),
-        Finding::RightAgain => tracing::info!("the computer's clock fits the best chain again"),
+        Finding::RightAgain => tracing::info!("the system clock is no longer behind the chain tip"),
     }
 }
 
@@ -107,8 +111,8 @@ mod tests {
     const TIP: u32 = 1_700_000_000;
     const DRIFT: u32 = 7_200;
 
-    /// H8: jumps of a day and of a year both ways, to before the first block, to the end of time; each is told once, and what time
-    /// itself moves is not told.
+    /// H8: the clock jumps by a day and a year in both directions, to 0 and to `u64::MAX`. Each
+    /// jump is reported once, and the normal passage of time is not reported.
     #[test]
     fn h08_jumps_of_the_clock_are_told_once() {
         let begun = Instant::now();
@@ -121,10 +125,10 @@ mod tests {
             watch.look(wall.saturating_add(seconds), steady, TIP, DRIFT)
         };
         assert_eq!(look(right), []);
-        assert_eq!(look(right + 9), [], "put right by a little");
+        assert_eq!(look(right + 9), [], "a small correction is not reported");
         assert_eq!(look(right), []);
         for ahead in [DAY, 365 * DAY] {
-            let moved = i64::try_from(ahead).expect("a few years");
+            let moved = i64::try_from(ahead).expect("the offset fits in i64");
             assert_eq!(look(right + ahead), [Finding::Jumped(moved)]);
             assert_eq!(look(right + ahead), []);
             assert_eq!(look(right), [Finding::Jumped(-moved)]);

@@ -1,4 +1,5 @@
-//! What a node is started with.
+//! Node configuration: the resolved [`NodeConfig`], the settings it is built from, and port
+//! selection.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,58 +11,60 @@ use crate::miner::{CpuShare, Kernel, Niceness, ThreadCount};
 use crate::primitives::{PubkeyHash, Work};
 use crate::rpc::RpcUser;
 
-/// Everything that [`Node::start`](super::Node::start) needs to know.
+/// The configuration for [`Node::start`](super::Node::start).
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
-    /// Where everything is kept.
+    /// The data directory.
     pub folder: DataFolder,
-    /// The network.
+    /// The chain spec of the network.
     pub spec: ChainSpec,
-    /// Where peers are awaited: the first is the node's own port, which the others have too unless they say otherwise. None is the
-    /// default.
+    /// P2P listen addresses. Later entries without a port use the port of the first. An empty list
+    /// selects the default address.
     pub listen: Vec<ListenAt>,
-    /// Where the RPC listens.
+    /// Listen address of the RPC server.
     pub rpc_listen: ListenAt,
-    /// Where the explorer listens.
+    /// Listen address of the explorer.
     pub explorer_listen: ListenAt,
     /// Added to all default ports.
     pub port_offset: u16,
-    /// Host names, besides `localhost` and addresses, under which RPC and explorer answer.
+    /// `Host` header values that the RPC server and explorer accept, besides `localhost` and IP
+    /// addresses.
     pub allowed_hosts: Vec<String>,
-    /// Who may use the RPC, beside the holder of the cookie.
+    /// RPC users, in addition to cookie authentication.
     pub rpc_users: Vec<RpcUser>,
-    /// Speak QUIC beside TCP.
+    /// Enables QUIC in addition to TCP.
     pub quic: bool,
-    /// Look for peers on the local network.
+    /// Enables peer discovery on the LAN with mDNS.
     pub mdns: bool,
-    /// Look for peers by Kademlia.
+    /// Enables peer discovery with the Kademlia DHT.
     pub kademlia: bool,
-    /// Where others reach the node, if they cannot see that.
+    /// Addresses to advertise to peers, for example behind NAT.
     pub external_addresses: Vec<String>,
-    /// Peers to stay connected to.
+    /// Manual peers, to which the node stays connected.
     pub peers: Vec<String>,
-    /// First contacts.
+    /// Nodes to dial for initial peer discovery.
     pub bootnodes: Vec<String>,
-    /// The pre-shared key of a closed network.
+    /// File with the pre-shared key of a private network.
     pub network_key_file: Option<PathBuf>,
-    /// The least work of a chain that is taken from peers.
+    /// Minimum total work of a chain accepted from peers (Bitcoin Core's `nMinimumChainWork`).
     pub minimum_work: Work,
-    /// Who is paid for mined blocks; nothing is mined without.
+    /// Payout address for CPU mining. `None` disables it.
     pub mine_to: Option<PubkeyHash>,
-    /// Threads that mine.
+    /// Number of mining threads.
     pub threads: ThreadCount,
-    /// How they search; none for the fastest way.
+    /// The SHA-256d kernel for mining. `None` selects the fastest.
     pub miner_kernel: Option<Kernel>,
-    /// The part of its time that each of them searches.
+    /// Fraction of the time that each mining thread spends hashing.
     pub cpu_share: CpuShare,
-    /// How much they yield to everything else.
+    /// Scheduling niceness of the mining threads.
     pub miner_nice: Niceness,
-    /// Whether and how external miners are served.
+    /// Settings of the Stratum server. `None` disables it.
     pub stratum: Option<StratumSettings>,
 }
 
 impl NodeConfig {
-    /// Whether a service was told to listen there.
+    /// Returns true if `address` conflicts with a port that was explicitly configured for any
+    /// service.
     pub(super) fn is_told(&self, address: SocketAddr) -> bool {
         let others = [self.rpc_listen, self.explorer_listen];
         let stratum = self.stratum.map(|stratum| stratum.listen);
@@ -74,32 +77,32 @@ impl NodeConfig {
     }
 }
 
-/// How external miners are served.
+/// Settings of the Stratum server for external miners.
 #[derive(Debug, Clone, Copy)]
 pub struct StratumSettings {
-    /// Where they connect.
+    /// The listen address.
     pub listen: ListenAt,
-    /// Who is paid for workers that name no address.
+    /// Payout address for workers that do not supply their own.
     pub payout: Option<PubkeyHash>,
 }
 
-/// Where a started node is reached.
+/// The addresses that a started node listens on.
 #[derive(Debug, Clone)]
 pub struct Endpoints {
-    /// The socket of the peer-to-peer network.
+    /// The primary P2P listen address.
     pub p2p: SocketAddr,
-    /// The socket of the RPC.
+    /// The RPC server's address.
     pub rpc: SocketAddr,
-    /// The socket of the explorer.
+    /// The explorer's address.
     pub explorer: SocketAddr,
-    /// The socket for external miners, if they are served.
+    /// The Stratum server's address, if it is enabled.
     pub stratum: Option<SocketAddr>,
-    /// Services whose default port was busy, with that port.
+    /// Services that use another port because their default was busy, each with that default port.
     pub stepped_over: Vec<(Service, u16)>,
 }
 
 impl Endpoints {
-    /// The socket of a service, if it is served.
+    /// Returns the address of `service`, or `None` if it is disabled.
     pub const fn of(&self, service: Service) -> Option<SocketAddr> {
         match service {
             Service::P2p => Some(self.p2p),
@@ -109,7 +112,8 @@ impl Endpoints {
         }
     }
 
-    /// The address at which a program on this machine reaches a socket that may listen everywhere.
+    /// Returns an address at which local clients can reach `socket`: a wildcard IP is replaced by
+    /// loopback.
     pub fn local(socket: SocketAddr) -> SocketAddr {
         let ip = match socket {
             SocketAddr::V4(v4) if v4.ip().is_unspecified() => std::net::Ipv4Addr::LOCALHOST.into(),

@@ -1,4 +1,5 @@
-//! A look at a data folder that changes nothing: what is wrong, why it matters, and the command that mends it.
+//! Read-only diagnosis of a data directory. Each finding has a description, its consequence and,
+//! where possible, a shell command that fixes it.
 
 mod access;
 mod hints;
@@ -22,46 +23,50 @@ use crate::primitives::Amount;
 use crate::rpc::{Client, ClientError};
 use crate::storage::StorageError;
 
-/// Less free space than this is told: a node could soon not write any more.
+/// Name of the fact that holds the data directory's path. The JSON key `data_folder` of `quarry
+/// doctor` is derived from it, so it must not change.
+pub(crate) const DATADIR_FACT: &str = "Data folder";
+
+/// Free disk space, in bytes, below which a problem is reported: the node could soon fail to write.
 const LITTLE_SPACE: u64 = 256 << 20;
 
-/// How bad a finding is.
+/// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
-    /// Something does not work, or will not.
+    /// Something is broken or about to break.
     Problem,
-    /// Nothing to worry about, but worth knowing.
+    /// Information that requires no action.
     Note,
 }
 
-/// Something found.
+/// One problem or note.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub level: Level,
-    /// What was found.
+    /// A description of the finding.
     pub what: String,
-    /// Why it matters.
+    /// Its consequence for the user.
     pub why: String,
-    /// The command that mends it, as one types it; none where no single command does.
+    /// A shell command that fixes it, or `None` if no single command does.
     pub mend: Option<String>,
 }
 
-/// What the doctor says.
+/// The result of [`diagnose`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// What is so, by name.
+    /// General information about the data directory, as name and value.
     pub facts: Vec<(&'static str, String)>,
-    /// What is not as it should be.
+    /// The problems and notes.
     pub findings: Vec<Finding>,
-    /// Whether there is a chain that was looked at.
+    /// True if a chain was found and inspected.
     pub has_chain: bool,
-    /// Whether a process works on it.
+    /// True if a running node or another process has the database open.
     pub is_used: bool,
 }
 
 impl Diagnosis {
-    /// Whether no problem was found.
+    /// Returns true if no finding is a problem.
     pub fn is_sound(&self) -> bool {
         let mut findings = self.findings.iter();
         findings.all(|finding| finding.level == Level::Note)
@@ -85,8 +90,11 @@ impl Diagnosis {
     }
 }
 
-/// Looks at a data folder. `choice` is the network that was asked for, `wallet` the name of the wallet, `settings` the settings
-/// file; `quarry` makes the exact command line of a command for this folder; `progress` is told what is being read.
+/// Checks a data directory without modifying it.
+///
+/// `choice` is the `--chain` value, `wallet` the `--wallet` value and `settings` the configuration
+/// file. `quarry` expands a subcommand to a full command line for this data directory. `progress`
+/// receives the name of each column family as it is scanned.
 pub fn diagnose(
     folder: &DataFolder,
     choice: Option<&str>,
@@ -97,24 +105,22 @@ pub fn diagnose(
 ) -> Diagnosis {
     let mut found = Diagnosis::default();
     let path = folder.path();
-    found
-        .facts
-        .push(("Data folder", path.display().to_string()));
+    found.facts.push((DATADIR_FACT, path.display().to_string()));
     match fs::metadata(path) {
         Ok(it) if it.is_dir() => check_mode(&mut found, path, &it),
         Ok(_) => {
-            let why = "nothing can be stored in it: choose another --datadir";
-            found.problem(format!("{} is not a folder", path.display()), why, None);
+            let why = "it cannot be used as a data directory: choose another --datadir";
+            found.problem(format!("{} is not a directory", path.display()), why, None);
             return found;
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let what = format!(
-                "{} does not exist yet; is the folder right?",
+                "{} does not exist yet; is the path correct?",
                 path.display()
             );
             found.note(
                 what,
-                "the first command that needs it makes it",
+                "the first command that needs the data directory creates it",
                 Some(quarry("up")),
             );
             return found;
@@ -123,7 +129,7 @@ pub fn diagnose(
             let what = format!("{} cannot be read: {error}", path.display());
             found.problem(
                 what,
-                "nothing works without it: run quarry as the user that owns it",
+                "no command can work without access: run quarry as the directory's owner",
                 None,
             );
             return found;
@@ -161,8 +167,11 @@ fn check_mode(found: &mut Diagnosis, path: &Path, it: &fs::Metadata) {
 
     let mode = it.permissions().mode() & 0o777;
     if mode & 0o022 != 0 {
-        let what = format!("others may write into {} (mode {mode:03o})", path.display());
-        let why = "they could put files of their own in the place of wallet and chain";
+        let what = format!(
+            "{} is writable by other users (mode {mode:03o})",
+            path.display()
+        );
+        let why = "they could replace the wallet or the chain database";
         found.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
     }
 }
@@ -177,37 +186,41 @@ fn check_space(found: &mut Diagnosis, path: &Path) {
                 .facts
                 .push(("Free space", format!("{} MiB", free >> 20)));
             if free < LITTLE_SPACE {
-                let what = format!("the disk has {} MiB left", free >> 20);
+                let what = format!("only {} MiB of disk space is free", free >> 20);
                 found.problem(
                     what,
-                    "a node stops when it cannot write any more: make room",
+                    "the node stops when the disk is full: free some space",
                     None,
                 );
             }
         }
         Err(error) => {
-            let what = format!("the free space of the disk is not known: {error}");
-            found.note(what, "a node stops when the disk is full", None);
+            let what = format!("cannot determine the free disk space: {error}");
+            found.note(what, "the node stops when the disk is full", None);
         }
     }
 }
 
-/// `usual` is the file that need not be there.
+/// Checks the configuration file `file`. It may be absent if it is the default path, `usual`.
 fn check_settings(found: &mut Diagnosis, file: &Path, usual: &Path) {
     match Settings::read(file) {
         Ok(settings) => {
             let key = settings.network_key_file.as_deref();
             if let Some(Err(error)) = key.map(check_network_key) {
-                found.problem(error.to_string(), "no node starts without the key", None);
+                found.problem(
+                    error.to_string(),
+                    "the node cannot start without its pre-shared key",
+                    None,
+                );
             }
         }
         Err(_) if file == usual && !file.exists() => {}
         Err(error) if !file.exists() => {
-            let why = "it was named by --config or QUARRY_CONFIG, and no command works without it";
+            let why = "every command fails while --config or QUARRY_CONFIG names a missing file";
             found.problem(error.to_string(), why, None);
         }
         Err(error) => {
-            let why = "every command reads it: correct the line, or put the file aside";
+            let why = "every command reads this file: correct it, or move it aside";
             found.problem(error.to_string(), why, Some(put_aside(file)));
         }
     }
@@ -226,8 +239,12 @@ fn check_network(
         format!("{} (chain id {})", spec.name, id.short()),
     ));
     if !folder.path().exists() {
-        let what = format!("there is no chain of network '{}' yet", spec.name);
-        found.note(what, "a node makes it", Some(quarry("up")));
+        let what = format!("no chain for network '{}' yet", spec.name);
+        found.note(
+            what,
+            "the node creates it on first start",
+            Some(quarry("up")),
+        );
         return;
     }
     found.is_used = check_node(found, folder);
@@ -235,25 +252,25 @@ fn check_network(
     hints::in_network_folder(found, folder);
     leftovers::in_network_folder(found, folder);
     if folder.has_unfinished_reindex() {
-        // While the old database is prepared, there is no new one yet.
+        // While a reindex prepares the old database, the new one has no lock yet.
         let holder = lock_holder(&folder.rebuild()).or_else(|| lock_holder(&folder.database()));
         match holder {
             Some(pid) => found.note(
                 format!("process {pid} is reindexing this chain"),
-                "it is not usable before that is done",
+                "the chain is unusable until the reindex finishes",
                 None,
             ),
             None if !folder.database().exists() => found.problem(
                 format!(
-                    "a reindex ended before {} took the place of the old database",
+                    "a reindex was interrupted before {} replaced the old database",
                     folder.rebuild().display()
                 ),
-                "no command uses the chain before it has; the new database is complete",
+                "the new database is complete, but the chain is unusable until it is renamed",
                 Some(quarry("reindex")),
             ),
             None => found.problem(
-                "a reindex was begun and not finished",
-                "no command uses the chain before it is; it goes on where it stopped",
+                "a reindex was interrupted",
+                "the chain is unusable until the reindex finishes; it resumes where it stopped",
                 Some(quarry(match is_broken(folder, spec) {
                     true => "reindex --salvage",
                     false => "reindex",
@@ -264,14 +281,15 @@ fn check_network(
     check_database(found, folder, spec, quarry, progress);
 }
 
-/// Whether RocksDB does not open the database.
+/// Returns true if RocksDB cannot open the database.
 fn is_broken(folder: &NetworkFolder, spec: &ChainSpec) -> bool {
     let found = inspect(&folder.database(), spec, false, &mut |_| {});
     let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
     folder.has_lost_database() || found.is_err_and(is_unopenable)
 }
 
-/// Whether somebody works on the folder.
+/// Reports whether a node is running. Returns true if a node or any other process is using the
+/// database.
 fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
     let holder = lock_holder(&folder.database());
     match Client::find(folder.path()) {
@@ -279,29 +297,30 @@ fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
             let pid = client.node().pid;
             found.facts.push((
                 "Node",
-                format!("running (process {pid}); its chain is looked at only in part"),
+                format!("running (process {pid}); only some database checks are possible"),
             ));
             return true;
         }
         Err(ClientError::Stale { .. }) if holder.is_none() => found.note(
             format!(
-                "{} and .cookie are left from a node that was killed{}",
+                "{} and .cookie are left over from a node that was killed{}",
                 folder.node_file().display(),
                 recorded_pid(folder).map_or_else(String::new, |pid| format!(" (process {pid})"))
             ),
-            "no command takes them for a running node, and the next node replaces them",
+            "commands ignore these files, and the node replaces them at its next start",
             None,
         ),
         Err(ClientError::NotRunning(_) | ClientError::Stale { .. }) => {}
         Err(ClientError::File { path, source }) => {
             let what = format!("cannot read {}: {source}", path.display());
-            let why = "by it commands find a node that runs; if one does, start it again";
+            let why =
+                "commands use this file to find the running node; if one is running, restart it";
             found.note(what, why, Some(format!("rm {}", shell_word(&path))));
         }
         Err(error) => {
             let why = match holder {
-                Some(_) => "a process has the database open, and does not answer as its node",
-                None => "commands cannot tell whether a node runs here",
+                Some(_) => "a process has the database open but does not respond to RPC",
+                None => "commands cannot determine whether a node is running",
             };
             let cure = format!("rm {}", shell_word(&folder.node_file()));
             found.note(error.to_string(), why, holder.is_none().then_some(cure));
@@ -316,7 +335,7 @@ fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
     holder.is_some()
 }
 
-/// The key by which peers know the node.
+/// Checks the libp2p identity key, from which the peer ID is derived.
 fn check_key(found: &mut Diagnosis, folder: &NetworkFolder) {
     let file = NetworkConfig::new(folder.path(), Vec::new()).identity_file;
     let Err(error) = check_identity(&file) else {
@@ -324,11 +343,11 @@ fn check_key(found: &mut Diagnosis, folder: &NetworkFolder) {
     };
     let (why, mend) = match &error {
         NetworkError::File { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
-            "no node starts that cannot read it",
+            "the node cannot start unless it can read its identity key",
             format!("chmod 600 {}", shell_word(&file)),
         ),
         _ => (
-            "no node starts with it; without it the next makes one, and a new peer id: addresses with /p2p/… change",
+            "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change",
             put_aside(&file),
         ),
     };
@@ -342,10 +361,10 @@ fn check_database(
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
 ) {
-    let unusable = "no command can use the chain before it is mended; the wallet is not concerned";
+    let unusable = "the chain is unusable until this is fixed; wallets are not affected";
     let path = folder.database();
     if folder.has_lost_database() {
-        let what = format!("{} has lost its file CURRENT", path.display());
+        let what = format!("the CURRENT file of {} is missing", path.display());
         found.problem(what, unusable, Some(quarry("reindex --salvage")));
         return;
     }
@@ -353,7 +372,7 @@ fn check_database(
         if !folder.has_unfinished_reindex() {
             found.note(
                 "there is no database yet",
-                "a node makes it",
+                "the node creates it on first start",
                 Some(quarry("up")),
             );
         }
@@ -362,13 +381,17 @@ fn check_database(
     let inspection = match inspect(&path, spec, !found.is_used, &mut |column| progress(column)) {
         Ok(Some(inspection)) => inspection,
         Ok(None) => {
-            let why = "whoever made the database is still at it, or was killed; the next command goes on with it";
-            found.note("the chain has no block yet", why, Some(quarry("up")));
+            let why = "the process creating the database is still running or was killed; the next command completes it";
+            found.note("the database has no block yet", why, Some(quarry("up")));
             return;
         }
         Err(error) if found.is_used => {
-            let what = format!("the database cannot be looked at while it is in use: {error}");
-            found.note(what, "stop the node to see more", Some(quarry("rpc stop")));
+            let what = format!("cannot inspect the database while it is in use: {error}");
+            found.note(
+                what,
+                "stop the node for a complete check",
+                Some(quarry("rpc stop")),
+            );
             return;
         }
         Err(error) => {
@@ -384,34 +407,37 @@ fn check_database(
             format!("height {}, tip {}", stats.height, stats.tip),
         ));
         let total = Amount::from_units(stats.total).map_or_else(
-            |_| format!("{} base units", stats.total),
+            |_| format!("{} satoshis", stats.total),
             |total| total.to_string(),
         );
-        found
-            .facts
-            .push(("Coins", format!("{}, worth {total} in all", stats.coins)));
+        found.facts.push((
+            "Coins",
+            format!("{} UTXOs, total value {total}", stats.coins),
+        ));
     }
     let rows: u64 = inspection.columns.iter().map(|(_, scan)| scan.rows).sum();
     if !inspection.columns.is_empty() {
-        found.facts.push(("Database", format!("{rows} rows read")));
+        found
+            .facts
+            .push(("Database", format!("{rows} entries read")));
     }
     if let Some(what) = &inspection.contradiction {
         found.problem(what.clone(), unusable, Some(quarry("reindex")));
     }
     let unreadable = inspection.unreadable().map(|(column, scan)| {
         let error = scan.first_error.as_deref().unwrap_or_default();
-        format!("a part of the column '{column}' cannot be read: {error}")
+        format!("part of column family '{column}' is unreadable: {error}")
     });
     let miscounted = inspection.miscounted().map(|(column, rows, expected)| {
-        format!("the column '{column}' has {rows} rows, and should have {expected}")
+        format!("column family '{column}' has {rows} entries, expected {expected}")
     });
     for what in unreadable.chain(miscounted) {
-        let why = "the node ends when it comes upon it; blocks that are lost are fetched from peers again";
+        let why = "the node stops when it reads the corrupt data; after a reindex, lost blocks are downloaded from peers";
         found.problem(what, why, Some(quarry("reindex")));
     }
 }
 
-/// What helps against a database that cannot be opened.
+/// Returns the command that fixes a database that cannot be opened, if there is one.
 fn mend_of(
     error: &ChainError,
     folder: &NetworkFolder,
@@ -429,17 +455,20 @@ fn mend_of(
         ChainError::Damaged(_) | ChainError::Storage(StorageError::Damaged { .. }) => {
             Some(quarry("reindex"))
         }
-        // Such a chain was made by another version, and has to begin anew.
+        // Another version of Quarry defined this built-in network differently, so the chain must
+        // start over.
         ChainError::OtherNetwork { .. } if own_network::is_built_in(spec) => {
             let (path, aside) = (folder.database(), folder.free_damaged_name());
             Some(format!("mv {} {}", shell_word(&path), shell_word(&aside)))
         }
-        // Nothing is wrong with the folder: another spec was asked for.
+        // No repair applies. For example, the data is intact but the user selected another chain
+        // spec.
         ChainError::OtherNetwork { .. } | ChainError::Storage(_) | ChainError::Thread(_) => None,
     }
 }
 
-/// Where a damaged file can be kept beside its place. Nothing is there: an older one may hold the only copy of a key.
+/// Returns an unused name, next to `path`, to which a corrupt file can be moved. Earlier backups
+/// are never overwritten, because one may hold the only copy of a key.
 fn aside(path: &Path) -> PathBuf {
     let named = |ending: String| {
         let mut name = path.as_os_str().to_owned();
@@ -449,14 +478,14 @@ fn aside(path: &Path) -> PathBuf {
     let others = (2_u32..).map(|number| format!(".damaged-{number}"));
     let mut names = iter::once(".damaged".to_owned()).chain(others).map(named);
     let free = names.find(|name| fs::symlink_metadata(name).is_err());
-    free.expect("no folder has so many files")
+    free.expect("an unused suffix always exists")
 }
 
 fn put_aside(path: &Path) -> String {
     format!("mv {} {}", shell_word(path), shell_word(&aside(path)))
 }
 
-/// A path as one word of a shell command.
+/// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
 pub fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
@@ -479,12 +508,12 @@ mod tests {
 
     #[test]
     fn a_folder_that_does_not_exist_has_no_chain_and_is_asked_about() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path().join("mistyped"));
         let settings = folder.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
         let found = diagnose(&folder, None, None, &settings, &quarry, &mut |_| {});
         assert!(found.is_sound() && !found.has_chain);
-        assert!(found.findings[0].what.ends_with("is the folder right?"));
+        assert!(found.findings[0].what.ends_with("is the path correct?"));
     }
 }

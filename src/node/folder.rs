@@ -1,16 +1,18 @@
-//! Where things are: the data folder, and in it one folder for each network.
+//! The data directory, which has one subdirectory per network.
 //!
 //! ```text
-//! <data folder>/quarry.toml         settings, written by people
-//! <data folder>/network.toml        the spec of the folder's own network, written by `init-blockchain`
-//! <data folder>/wallet.json         the default wallet, shared by the networks
-//! <data folder>/wallets/            wallets with names
-//! <data folder>/startup-wallets.json   those of them that are loaded when the node starts
-//! <data folder>/<network>/db        the database; `mending` tells what may stand beside it
-//! <data folder>/<network>/.cookie   the password of the RPC, new at each start
-//! <data folder>/<network>/node.json the running node, see `node_file`
-//! <data folder>/<network>/node.key, peers.json   identity and known addresses
-//! <data folder>/<network>/mempool.dat, fees.dat  the waiting transactions and what fees they paid, written when the node stops
+//! quarry.toml             configuration, written by the user
+//! network.toml            chain spec of the default network, written by `init-blockchain`
+//! wallet.json             default wallet, shared by all networks
+//! wallets/                named wallets
+//! startup-wallets.json    named wallets to load at startup
+//! <network>/db            chain database; `reindex` lists its temporary siblings
+//! <network>/.cookie       RPC credentials, regenerated at each start
+//! <network>/node.json     process ID and addresses of the running node
+//! <network>/node.key      libp2p identity key
+//! <network>/peers.json    address book and bans
+//! <network>/mempool.dat   mempool, saved at shutdown
+//! <network>/fees.dat      fee estimator state, saved at shutdown
 //! ```
 
 use std::fs;
@@ -23,70 +25,71 @@ use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
 use crate::os::files::{Readers, make_folder, write_whole};
 
-/// The folder that everything of one user of the program is in.
+/// A data directory, which holds the configuration, wallets and chains.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataFolder(PathBuf);
 
-/// Why the network of a data folder cannot be told.
+/// The selected chain spec cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainChoiceError {
-    /// Neither a built-in network nor a file.
-    #[error("'{0}' is no network: it is neither dev nor regtest, and there is no such file")]
+    /// The value is neither a built-in network nor an existing file.
+    #[error("unknown network '{0}': it is neither dev nor regtest, and no such file exists")]
     Unknown(String),
-    /// A spec file that cannot be read.
-    #[error("cannot read the spec {}: {source}", .path.display())]
+    /// The spec file cannot be read.
+    #[error("cannot read chain spec {}: {source}", .path.display())]
     Unreadable {
-        /// The file.
+        /// The spec file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A spec file that is not one.
-    #[error("the spec {} is damaged: {source}", .path.display())]
+    /// The file does not contain a valid chain spec.
+    #[error("chain spec {} is invalid: {source}", .path.display())]
     Damaged {
-        /// The file.
+        /// The spec file.
         path: PathBuf,
-        /// What is wrong.
+        /// The parse or validation error.
         source: SpecError,
     },
 }
 
 impl DataFolder {
-    /// The folder at `path`, which need not exist.
+    /// Refers to the data directory at `path`, which need not exist.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self(path.into())
     }
 
-    /// The platform's place for data of this user, such as `~/.local/share/quarry`; `None` without a home folder.
+    /// Returns the platform's default data directory, such as `~/.local/share/quarry`, or `None` if
+    /// the user has no home directory.
     pub fn of_platform() -> Option<Self> {
         let folders = directories::ProjectDirs::from("", "", "quarry")?;
         Some(Self(folders.data_dir().to_owned()))
     }
 
-    /// Its path.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// The wallet.
+    /// Returns the path of the default wallet.
     pub fn wallet_file(&self) -> PathBuf {
         self.0.join("wallet.json")
     }
 
-    /// The settings.
+    /// Returns the path of the default configuration file.
     pub fn settings_file(&self) -> PathBuf {
         self.0.join("quarry.toml")
     }
 
-    /// The spec of the folder's own network.
+    /// Returns the path of the chain spec that is used when `--chain` is omitted.
     pub fn spec_file(&self) -> PathBuf {
         self.0.join("network.toml")
     }
 
-    /// Writes the spec of the folder's own network; it is whole or absent at any moment.
+    /// Atomically writes `spec` to [`Self::spec_file`].
     ///
     /// # Errors
-    /// What the file system says.
+    /// Any I/O error.
     pub fn write_spec(&self, spec: &ChainSpec) -> io::Result<()> {
         write_whole(
             &self.spec_file(),
@@ -95,12 +98,13 @@ impl DataFolder {
         )
     }
 
-    /// The folder of one network.
+    /// Returns the subdirectory of the network `spec`.
     pub fn network(&self, spec: &ChainSpec) -> NetworkFolder {
         NetworkFolder(self.0.join(&spec.name))
     }
 
-    /// The folders of networks that are not built in and have a chain here, in the order of their names.
+    /// Returns the subdirectories that hold a chain of a custom (not built-in) network, sorted by
+    /// name.
     pub fn chains_of_own_networks(&self) -> Vec<NetworkFolder> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         let mut paths: Vec<PathBuf> = entries
@@ -112,10 +116,11 @@ impl DataFolder {
         networks.filter(NetworkFolder::has_chain).collect()
     }
 
-    /// The network that is meant: `choice` (`dev`, `regtest`, a file, or a database), else the folder's own, else `dev`.
+    /// Loads the chain spec selected by `choice`: `dev`, `regtest`, a spec file or a database
+    /// directory. Without a choice, uses `network.toml` if it exists and `dev` otherwise.
     ///
     /// # Errors
-    /// [`ChainChoiceError`], which names the file and what is wrong with it.
+    /// [`ChainChoiceError`] if the choice is unknown, or its file is unreadable or invalid.
     pub fn chain(&self, choice: Option<&str>) -> Result<ChainSpec, ChainChoiceError> {
         match choice {
             Some("dev") => Ok(ChainSpec::dev()),
@@ -129,7 +134,7 @@ impl DataFolder {
 }
 
 fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
-    // A database holds the spec that it was made with.
+    // A database stores the spec with which it was created.
     let text = match path.join("CURRENT").exists() {
         true => stored_spec(path).map_err(io::Error::other),
         false => read_small_file(path),
@@ -144,61 +149,63 @@ fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
     })
 }
 
-/// The folder of one network in a data folder.
+/// The subdirectory of a data directory that holds one network's database and node files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkFolder(PathBuf);
 
 impl NetworkFolder {
-    /// Its path.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// The database.
+    /// Returns the path of the RocksDB database.
     pub fn database(&self) -> PathBuf {
         self.0.join("db")
     }
 
-    /// The spec that the database was made with.
+    /// Returns the chain spec with which the database was created.
     ///
     /// # Errors
-    /// [`ChainChoiceError`], where the database is not whole.
+    /// [`ChainChoiceError`] if the database is missing or corrupt.
     pub fn stored_spec(&self) -> Result<ChainSpec, ChainChoiceError> {
         read_spec(&self.database())
     }
 
-    /// Whether there is a database already, be it damaged or in the making.
+    /// Returns true if a database exists, even a corrupt or partly built one.
     pub fn has_chain(&self) -> bool {
-        // RocksDB names its current manifest here from the first moment on.
+        // RocksDB writes CURRENT, which names its manifest, when it creates a database.
         self.database().join("CURRENT").exists()
             || self.has_lost_database()
             || self.has_unfinished_reindex()
     }
 
-    /// The process that has the database open; none if nobody has, or where the system does not tell.
+    /// Returns the ID of the process that has the database open, or `None` if there is none or the
+    /// OS does not reveal it.
     pub fn chain_holder(&self) -> Option<u32> {
         lock_holder(&self.database())
     }
 
-    /// The password of the RPC.
+    /// Returns the path of the RPC cookie.
     pub fn cookie_file(&self) -> PathBuf {
         self.0.join(".cookie")
     }
 
-    /// The transactions that waited when the node stopped.
+    /// Returns the path of the saved mempool.
     pub fn mempool_file(&self) -> PathBuf {
         self.0.join("mempool.dat")
     }
 
-    /// The running node.
+    /// Returns the path of `node.json`, through which commands find the running node.
     pub fn node_file(&self) -> PathBuf {
         self.0.join("node.json")
     }
 
-    /// Makes it, and the data folder around it, closed to other users where the system has such rights.
+    /// Creates this directory and the data directory, accessible only to their owner where the OS
+    /// supports that.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Any I/O error.
     pub fn create(&self) -> io::Result<()> {
         make_folder(&self.0)
     }
@@ -213,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_choice_beats_the_folders_own_network_which_beats_dev() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         assert_eq!(folder.chain(None).unwrap().name, "dev");
         let own = ChainSpec::new_network("own", PubkeyHash::from_bytes([3; 20]), 1_800_000_000);
@@ -226,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_bad_choice_is_named() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let error = folder.chain(Some("testnet")).unwrap_err().to_string();
         assert!(
@@ -235,6 +242,6 @@ mod tests {
         );
         fs::write(folder.spec_file(), "name = 5").unwrap();
         let error = folder.chain(None).unwrap_err().to_string();
-        assert!(error.contains("network.toml is damaged"), "{error}");
+        assert!(error.contains("network.toml is invalid"), "{error}");
     }
 }

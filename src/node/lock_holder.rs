@@ -1,18 +1,21 @@
-//! RocksDB's lock on a database: taking it without opening the database, and who holds it as far as the system tells.
+//! RocksDB's `LOCK` file: acquiring it without opening the database, and finding the process that
+//! holds it.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-/// RocksDB's own lock on a database: as long as it is held, no other process opens the database, wherever it runs.
+/// Holds a database's `LOCK` file, which keeps all other processes, including those in other
+/// containers, from opening the database.
 ///
-/// It belongs to the process, and closing any descriptor of its file gives it up: nothing else here may open that file meanwhile.
+/// A POSIX lock belongs to the process and is released when any descriptor of the file is closed.
+/// So this process must not open the file elsewhere while it holds the lock.
 pub(super) struct DatabaseLock {
     _file: File,
 }
 
 impl DatabaseLock {
-    /// Takes the lock of the database in `path`; none where another process has it.
+    /// Locks the database in `path`. Returns `None` if another process holds the lock.
     pub fn take(path: &Path) -> io::Result<Option<Self>> {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
@@ -33,21 +36,24 @@ fn lock(file: &File) -> io::Result<bool> {
     }
 }
 
-/// Elsewhere RocksDB opens the file for itself alone, so that having opened it is the lock.
+/// On other platforms RocksDB opens the file exclusively, so a successful open proves that it is
+/// unlocked.
 #[cfg(not(unix))]
 fn lock(_: &File) -> io::Result<bool> {
     Ok(true)
 }
 
-/// The process that has the database in `path` open, to name it to a person; none if nobody has, or where the system does not tell.
-/// Linux does not tell of processes in another container.
+/// Returns the ID of the process that holds the lock of the database in `path`, for use in
+/// messages. `None` does not prove that the database is unlocked: Linux does not list processes in
+/// other containers.
 #[cfg(target_os = "linux")]
 pub(super) fn lock_holder(path: &Path) -> Option<u32> {
     use std::os::unix::fs::MetadataExt;
 
     let lock = fs::metadata(path.join("LOCK")).ok()?;
     let inode = lock.ino().to_string();
-    // proc_locks(5): `1: POSIX  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`, the fifth word being the process.
+    // proc_locks(5): in `1: POSIX  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`, 1234 is the process ID
+    // and 5678 the inode.
     let locks = fs::read_to_string("/proc/locks").ok()?;
     locks.lines().find_map(|line| {
         let words: Vec<_> = line.split_whitespace().collect();
@@ -58,8 +64,9 @@ pub(super) fn lock_holder(path: &Path) -> Option<u32> {
     })
 }
 
-/// Whether a process has this file open, as far as it may be asked. Other disks have files of the same number, and what the system
-/// calls a disk in its list of locks is not always what it calls it elsewhere.
+/// Returns true if process `pid` has `file` open, or if its descriptors cannot be listed. The inode
+/// alone is ambiguous across file systems, and the device number in `/proc/locks` does not always
+/// match the one from `stat`.
 #[cfg(target_os = "linux")]
 fn has_open(pid: u32, file: &fs::Metadata) -> bool {
     use std::os::unix::fs::MetadataExt;
@@ -73,7 +80,8 @@ fn has_open(pid: u32, file: &fs::Metadata) -> bool {
     files.any(|open| (open.dev(), open.ino()) == (file.dev(), file.ino()))
 }
 
-/// Other systems do not tell; there, `node.json` and RocksDB's own lock are what is left.
+/// Other platforms do not reveal lock holders. Callers fall back on `node.json` and on RocksDB's
+/// lock error.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn lock_holder(path: &Path) -> Option<u32> {
     let _ = fs::metadata(path);

@@ -1,18 +1,20 @@
-//! `reindex` on the folders of a network: building the new database beside the old one, and letting it take its place.
+//! The file system side of a reindex: builds a new database next to the old one, then swaps the
+//! two.
 //!
 //! ```text
-//! <network>/db            the database
-//! <network>/db.rebuild    the new one, while it is built; nothing opens the chain as long as it is there
-//! <network>/db.salvage    links to the old files, for RocksDB's repair to work on
+//! <network>/db            the active database
+//! <network>/db.rebuild    the new database; while it exists, the chain cannot be opened
+//! <network>/db.salvage    links to and copies of the old files, for RocksDB's repair
 //! <network>/db.verify     the scratch database of `verify-chain --full`
-//! <network>/db.damaged-1  an old database of which something could not be taken over
+//! <network>/db.damaged-1  an old database, kept because it may not have been fully recovered
 //! ```
 //!
 //! # Invariants
-//! - The old database is never changed, only renamed, and only when the new one is complete and synced. Its lock is held
-//!   throughout, so that nobody works on it meanwhile.
-//! - After a kill at any moment, calling again finishes: with `db` there, the building goes on; without it, the swap does.
-//! - Nothing outside these folders is touched: not the wallet, not the node's identity.
+//! - The old database is never modified. It is renamed only after the new one is complete and
+//!   synced. Its lock is held throughout, so no other process can open it.
+//! - A reindex that is killed at any point can be resumed. If `db` exists, the build resumes;
+//!   otherwise the swap is completed.
+//! - Only these directories are modified, never the wallets or the node's identity key.
 
 use std::fs::{self, File};
 use std::io;
@@ -25,54 +27,55 @@ use crate::consensus::ChainSpec;
 use crate::rpc::NodeFile;
 use crate::storage::{StorageError, tells_of_disk};
 
-/// What the names of databases that were put aside begin with; a number follows.
+/// Name prefix of old databases that were kept after a reindex. A number follows it.
 pub(super) const DAMAGED: &str = "db.damaged-";
 
-/// Why a chain could not be built anew. The old database is as it was.
+/// A reindex failed. The old database is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum MendError {
-    /// A node or command works on it.
-    #[error("the data folder {} is in use by {}: stop it first", .path.display(), process(.pid))]
+    /// Another process has the database open.
+    #[error("the data directory {} is in use by {}: stop it first", .path.display(), process(.pid))]
     InUse {
-        /// The network's folder.
+        /// The network directory.
         path: PathBuf,
-        /// The process, if it is known.
+        /// The process ID, if known.
         pid: Option<u32>,
     },
-    /// There is nothing to build from.
+    /// The network directory has no database to reindex.
     #[error("there is no database in {}", .0.display())]
     NoChain(PathBuf),
-    /// Nothing can take the database's place.
-    #[error("{} is a link, or a disk of its own, and the database that is built anew takes its place: put the whole folder {} there instead", .0.display(), parent(.0).display())]
+    /// The database directory is a symbolic link or a mount point, so a rename cannot replace it.
+    #[error("cannot replace {} because it is a symbolic link or a mount point: link or mount its parent {} instead", .0.display(), parent(.0).display())]
     Fixed(PathBuf),
-    /// The disk is too small for a second database.
-    #[error("a second database beside the first needs about {needed} bytes, {} has {free} bytes left: make room first", .path.display())]
+    /// There is not enough disk space for a second database.
+    #[error("not enough disk space in {} for a second database: about {needed} bytes needed, {free} free", .path.display())]
     NoSpace {
-        /// The network's folder.
+        /// The network directory.
         path: PathBuf,
-        /// About how much is needed.
+        /// Estimated bytes needed.
         needed: u64,
-        /// How much there is.
+        /// Bytes available.
         free: u64,
     },
-    /// RocksDB does not open the old database, and was not asked to put it together.
-    #[error("the database cannot be opened: {0}")]
+    /// RocksDB cannot open the old database, and salvage was not requested.
+    #[error("cannot open the database: {0}")]
     Unopenable(String),
-    /// RocksDB finds nothing to put together.
-    #[error("nothing can be read from the database any more: {0}")]
+    /// Salvage recovered nothing.
+    #[error("cannot recover any data from the database: {0}")]
     NothingLeft(String),
-    /// The old database is another network's or a newer program's.
+    /// The old database is unusable as a source, for example because it belongs to another network
+    /// or a newer version.
     #[error(transparent)]
     Source(ChainError),
-    /// The new database fails.
+    /// Writing the new database failed.
     #[error("{0}")]
     Target(ReindexError),
-    /// The file system.
+    /// A file system operation failed.
     #[error("{}: {source}", .path.display())]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
 }
@@ -88,32 +91,34 @@ fn process(pid: &Option<u32>) -> String {
     )
 }
 
-/// What became of the database.
+/// The result of a successful reindex.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mended {
-    /// What was taken over; none where only the swap of an earlier call was left to do.
+    /// Statistics of the rebuild, or `None` if this call only completed the swap of an interrupted
+    /// reindex.
     pub reindexed: Option<Reindexed>,
-    /// Where the old database is now, if it was kept.
+    /// The new path of the old database, if it was kept.
     pub kept: Option<PathBuf>,
 }
 
 impl NetworkFolder {
-    /// The new database while it is built. As long as it is there, nothing else opens the chain.
+    /// Returns the path at which a reindex builds the new database. While it exists, the chain
+    /// cannot be opened.
     pub fn rebuild(&self) -> PathBuf {
         self.path().join("db.rebuild")
     }
 
-    /// The copy that RocksDB's repair works on.
+    /// Returns the path of the temporary copy that RocksDB repairs for `reindex --salvage`.
     pub fn salvage(&self) -> PathBuf {
         self.path().join("db.salvage")
     }
 
-    /// The scratch database of a full verification.
+    /// Returns the path of the scratch database of `verify-chain --full`.
     pub fn scratch(&self) -> PathBuf {
         self.path().join("db.verify")
     }
 
-    /// Where the next old database is kept: the number after the highest that is taken.
+    /// Returns the next unused `db.damaged-N` path, numbered after the highest existing one.
     pub fn free_damaged_name(&self) -> PathBuf {
         let last = self.last_damaged().map_or(0, |(number, _)| number);
         self.damaged_name(last + 1)
@@ -123,12 +128,12 @@ impl NetworkFolder {
         self.path().join(format!("{DAMAGED}{number}"))
     }
 
-    /// The old database that was put aside last, and its number.
+    /// Returns the number and path of the highest-numbered `db.damaged-N`.
     fn last_damaged(&self) -> Option<(u64, PathBuf)> {
         let files = fs::read_dir(self.path()).into_iter().flatten().flatten();
         let numbers = files.filter_map(|file| {
             let name = file.file_name().into_string().ok()?;
-            // As many as anybody will ever need; a larger number is somebody else's folder.
+            // A number too large for `u32` was not created by a reindex, so it is ignored.
             let number: u32 = name.strip_prefix(DAMAGED)?.parse().ok()?;
             Some(u64::from(number))
         });
@@ -136,19 +141,22 @@ impl NetworkFolder {
         Some((last, self.damaged_name(last)))
     }
 
-    /// Whether a reindex was begun and not finished.
+    /// Returns true if a reindex is running or was interrupted.
     pub fn has_unfinished_reindex(&self) -> bool {
         self.rebuild().exists()
     }
 
-    /// Whether the database has lost the file that every database has, so that opening it would begin a new one.
+    /// Returns true if the database has data files but no `CURRENT` file. RocksDB would then create
+    /// a new database instead of opening the old one.
     pub fn has_lost_database(&self) -> bool {
-        // In this order: another process may be making the database just now, and its CURRENT comes before the rest.
+        // The order avoids a race with a process that is creating the database: it writes CURRENT
+        // before any data file.
         holds_tables(&self.database()) && !self.database().join("CURRENT").exists()
     }
 }
 
-/// Whether a folder holds parts of a database. A manifest alone is what a process leaves that was killed while it made one.
+/// Returns true if the directory has SST or WAL files. A manifest alone does not count, because a
+/// process killed while creating a database leaves one.
 fn holds_tables(folder: &Path) -> bool {
     let files = fs::read_dir(folder).into_iter().flatten().flatten();
     files.map(|file| file.file_name()).any(|name| {
@@ -157,10 +165,11 @@ fn holds_tables(folder: &Path) -> bool {
     })
 }
 
-/// Builds the chain of a folder anew, or finishes doing so. With `salvage`, RocksDB first puts together what it finds.
+/// Rebuilds a network's database from its stored blocks, or resumes an interrupted rebuild. With
+/// `salvage`, RocksDB first repairs a copy of the old database.
 ///
 /// # Errors
-/// [`MendError`]. Calling again goes on.
+/// [`MendError`]. Calling the function again resumes the reindex.
 pub fn reindex(
     folder: &NetworkFolder,
     spec: &ChainSpec,
@@ -174,11 +183,11 @@ pub fn reindex(
     if is_fixed(&old).map_err(io_error(&old))? {
         return Err(MendError::Fixed(old));
     }
-    // Until this returns; the lock goes with the folder that is renamed.
+    // Held until this function returns. The lock follows its file when the directory is renamed.
     let _lock = lock(folder)?;
     check_space(folder, &new)?;
     let had_begun = new.exists();
-    // From here on no node starts, even if this is killed.
+    // This directory keeps nodes from starting, even if this process is killed.
     fs::create_dir_all(&new).map_err(io_error(&new))?;
     let built = build(folder, spec, salvage, progress);
     if salvage {
@@ -189,7 +198,8 @@ pub fn reindex(
         Err(error) => {
             let is_source = !matches!(error, MendError::Target(_) | MendError::Io { .. });
             if !had_begun && is_source {
-                // Nothing was taken over, so nothing is in the way of the old database.
+                // Nothing was copied, so remove the marker directory and leave the old database
+                // usable.
                 remove_all(&new)?;
             }
             return Err(error);
@@ -209,8 +219,8 @@ pub fn reindex(
     })
 }
 
-/// The old database was put aside already; the new one, which is complete, takes its place. Whether all was taken over is not known
-/// any more, so the old one is kept.
+/// Completes a swap that was interrupted between its two renames. The old database is kept, because
+/// it is no longer known whether all of its blocks were recovered.
 fn finish_swap(folder: &NetworkFolder) -> Result<Mended, MendError> {
     let (old, new) = (folder.database(), folder.rebuild());
     if !new.exists() {
@@ -240,7 +250,8 @@ fn build(
         && !matches!(error, ChainError::Storage(StorageError::InUse(_)))
         && !tells_of_disk(&error.to_string())
     {
-        // What an earlier call began is damaged itself, or of another version: begin anew. Where the disk fails it stays.
+        // The partial database of an earlier run is corrupt or from another version, so start over.
+        // It is kept if the error came from the disk itself.
         remove_all(&target)?;
         if salvage {
             link_files(&folder.database(), &folder.salvage())?;
@@ -248,9 +259,10 @@ fn build(
         result = chain::reindex(&source, salvage, &target, spec, progress);
     }
     match result {
-        // Not even the first block: to put the files aside for that would look like a cure.
+        // Not even the genesis block was recovered. Swapping would falsely suggest a successful
+        // repair.
         Ok(Outcome::Done(reindexed)) if salvage && reindexed.has_nothing() => {
-            Err(MendError::NothingLeft("it has no block".to_owned()))
+            Err(MendError::NothingLeft("no blocks were found".to_owned()))
         }
         Ok(Outcome::Done(reindexed)) => Ok(reindexed),
         Ok(Outcome::Stopped) => Err(MendError::Io {
@@ -274,7 +286,8 @@ fn build(
     }
 }
 
-/// A folder with the same files: tables, which RocksDB never changes, as links; the others as copies.
+/// Clones a database directory: SST files, which are immutable, as hard links where possible, and
+/// other files as copies.
 fn link_files(from: &Path, to: &Path) -> Result<PathBuf, MendError> {
     remove_all(to)?;
     fs::create_dir_all(to).map_err(io_error(to))?;
@@ -293,7 +306,7 @@ fn link_files(from: &Path, to: &Path) -> Result<PathBuf, MendError> {
     Ok(to.to_owned())
 }
 
-/// Whether a folder is a link or the root of a disk, which no other takes the place of.
+/// Returns true if `path` is a symbolic link or a mount point, which a rename cannot replace.
 #[cfg(unix)]
 fn is_fixed(path: &Path) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
@@ -315,7 +328,8 @@ fn lock(folder: &NetworkFolder) -> Result<DatabaseLock, MendError> {
     })
 }
 
-/// Whether there is room for the rest of a second database in `begun`.
+/// Checks that there is disk space to complete a second database, of which the directory `begun`
+/// may already hold a part.
 pub(super) fn check_space(folder: &NetworkFolder, begun: &Path) -> Result<(), MendError> {
     let path = folder.path();
     let free = fs4::available_space(path).map_err(io_error(path))?;
@@ -330,7 +344,8 @@ pub(super) fn check_space(folder: &NetworkFolder, begun: &Path) -> Result<(), Me
     }
 }
 
-/// The bytes of the files in a folder, which has no folders of its own; 0 where it cannot be read.
+/// Returns the total size in bytes of the files in a directory, without recursing. Returns 0 if it
+/// is unreadable.
 pub(super) fn size_of_folder(path: &Path) -> u64 {
     let files = fs::read_dir(path).into_iter().flatten().flatten();
     files
@@ -346,7 +361,7 @@ pub(super) fn remove_all(path: &Path) -> Result<(), MendError> {
     }
 }
 
-/// Makes renames in a folder durable.
+/// Fsyncs a directory, to make renames in it durable.
 fn sync(path: &Path) -> Result<(), MendError> {
     File::open(path)
         .and_then(|folder| folder.sync_all())
@@ -360,7 +375,7 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> MendError {
     }
 }
 
-/// The process of the node that says that it runs in a folder, whether it does or not.
+/// Returns the process ID in `node.json`. That process may no longer be running.
 pub(super) fn recorded_pid(folder: &NetworkFolder) -> Option<u32> {
     let file = NodeFile::read(folder.path()).ok().flatten();
     file.map(|file| file.pid)

@@ -1,12 +1,13 @@
-//! When the miner works: not while the node catches up, nor before it has heard of the network's chain, since blocks on an old tip
-//! only make forks.
+//! Pauses mining while the node is behind the network, because blocks mined on an old tip only
+//! create forks.
 //!
-//! To catch up means that blocks arrive. Headers with more work stop no miner for long if their blocks do not come: whoever sent
-//! them may be gone, or keep them back, and the chain must go on without them. `SyncState::Blocks` says so.
+//! Mining is paused while blocks are being downloaded (`SyncState::Blocks`). Headers with more work
+//! do not pause it for long if their blocks never arrive: the sender may have left or be
+//! withholding them, and the chain must keep growing.
 //!
-//! A node that has just started is on the chain that it had, or on none, and finds its first blocks within a second. So where
-//! others are likely to be there it waits for what the first of them has, though never for long: they may be gone. The first node
-//! of a network waits for nobody.
+//! A node can mine its first block within a second of starting, before it knows the network's tip.
+//! So if it expects peers, it first waits for one and syncs from it, subject to timeouts in case
+//! the peers are gone. The first node of a new network does not wait.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -19,14 +20,17 @@ use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkHandle;
 use crate::network::sync::SyncState;
 
-/// How long the first peer is waited for where some are known: to connect takes a second or two on a slow line.
+/// How long to wait for the first peer if peer addresses are known. Connecting takes a second or
+/// two on a slow link.
 const KNOWN_PEERS: Duration = Duration::from_secs(5);
-/// How long where they would be found on the local network, which takes less than a second.
+/// How long to wait for the first peer if only mDNS could find one, which takes under a second.
 const NEIGHBOURS: Duration = Duration::from_millis(1500);
-/// How long for the chain that the first peer has, from the start on. Whoever claims more than he sends stops nobody for longer.
+/// How long after startup the initial sync may delay mining. This bounds the delay caused by a peer
+/// that announces more blocks than it delivers.
 const FIRST_CHAIN: Duration = Duration::from_secs(30);
 
-/// Ends the miner's threads when it is dropped, however that comes: nobody else tells them to end, and they are joined.
+/// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
+/// stops them, and shutdown joins them.
 pub(super) struct StopOnDrop(pub(super) MinerHandle);
 
 impl Drop for StopOnDrop {
@@ -35,19 +39,19 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Who may be there when a node starts.
+/// Evidence at startup that the node is likely to find peers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Company {
-    /// It was told whom to connect to.
+    /// Manual peers or bootnodes are configured.
     pub(super) told: bool,
-    /// It looks for others on the local network.
+    /// mDNS discovery is enabled.
     pub(super) mdns: bool,
-    /// It has a chain already, so it is not the first start.
+    /// The chain has blocks after genesis, so this is not the node's first start.
     pub(super) has_chain: bool,
 }
 
 impl Company {
-    /// How long to wait for the first peer.
+    /// Returns how long to wait for the first peer.
     async fn patience(self, network: &NetworkHandle) -> Duration {
         if !self.told && !self.has_chain {
             return Duration::ZERO;
@@ -62,15 +66,16 @@ impl Company {
     }
 }
 
-/// The wait for the first peer and its chain.
+/// The startup delay before mining: waiting for the first peer and syncing from it.
 #[derive(Debug)]
 struct Start {
-    /// How long for a peer; nothing once the wait is over, which it is for good.
+    /// How long to wait for the first peer. Set to zero permanently once the delay has ended.
     patience: Duration,
 }
 
 impl Start {
-    /// How long after the start to go on, as sync is now; `None` if it is not waited any more.
+    /// Returns the time since startup at which the delay ends in the current sync state, or `None`
+    /// if it has ended.
     fn waits_until(&mut self, sync: &SyncState, since_start: Duration) -> Option<Duration> {
         let end = match sync {
             _ if self.patience.is_zero() => Duration::ZERO,
@@ -86,8 +91,9 @@ impl Start {
     }
 }
 
-/// Lets the miner and external ones work, which they do not before, and pauses them, until `cancel`; ends the miner then, and where
-/// the gate goes before its first step.
+/// Enables and pauses the CPU miner and the Stratum server, which both start disabled, until
+/// `cancel` is cancelled. The miner is stopped when this future ends or is dropped, even if it was
+/// never polled.
 pub(super) async fn gate(
     miner: StopOnDrop,
     stratum: Option<StratumHandle>,
@@ -120,7 +126,7 @@ pub(super) async fn gate(
                 if !may_work || works.is_some() {
                     tracing::info!(
                         paused = !may_work,
-                        "mining waits for the blocks of the best chain"
+                        "mining is paused while the node syncs with its peers"
                     );
                 }
                 works = Some(may_work);
@@ -138,7 +144,7 @@ pub(super) async fn gate(
     Ok(())
 }
 
-/// Waits until then, or for ever.
+/// Sleeps until `end`, or forever if it is `None`.
 async fn lapse(end: Option<Instant>) {
     match end {
         Some(end) => sleep_until(end).await,
@@ -161,7 +167,7 @@ mod tests {
         target: 9,
     };
 
-    /// What a node with known peers does at these seconds.
+    /// Returns whether a node with known peers still delays mining at each (second, sync state).
     fn waits<const N: usize>(states: [(u64, SyncState); N]) -> [bool; N] {
         let mut start = Start {
             patience: KNOWN_PEERS,
@@ -172,7 +178,7 @@ mod tests {
         })
     }
 
-    // Every start once made some blocks on the node's own tip, which the network had long left.
+    // Without the delay, each restart would mine a few stale blocks on the old local tip.
     #[test]
     fn a_node_that_starts_waits_for_the_chain_of_the_first_peer() {
         let joins = [(0, ALONE), (1, HEADERS), (9, BLOCKS), (10, SYNCED)];
@@ -181,7 +187,7 @@ mod tests {
         assert_eq!(waits(nobody), [true, true, false]);
         let endless = [(1, HEADERS), (29, HEADERS), (30, HEADERS)];
         assert_eq!(waits(endless), [true, true, false]);
-        // A peer that comes, goes or claims more later stops nobody.
+        // Once the delay has ended, later peer changes do not restart it.
         let later = [(1, SYNCED), (2, ALONE), (3, HEADERS)];
         assert_eq!(waits(later), [false; 3]);
         assert_eq!(waits([(5, ALONE), (6, HEADERS)]), [false; 2]);

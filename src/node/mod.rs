@@ -1,18 +1,18 @@
-//! The node: settings, folders, ports and logs, and the composition of all parts into something that runs.
+//! The composition root: configures, starts, supervises and stops all components of a node.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | `folder`, `settings`, `config`, `ports` | what a node is told: places, settings, ports |
-//! | `start` | the composition root: every part started, in order |
-//! | `running`, `tasks` | named tasks; stopping in order; a failure of one stops all |
-//! | `mining` | when the miner works |
-//! | `clock_watch` | a clock that jumps, told |
-//! | `notices`, `telemetry` | what happens, as log lines and for a screen |
+//! | `config` | settings, resolved configuration and port selection |
+//! | `datadir` | data directory layout, database locking, offline access and reindex |
+//! | `doctor` | read-only diagnosis of a data directory |
+//! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
+//! | `mining` | pauses mining during sync |
+//! | `clock_watch` | warns about a wrong system clock |
+//! | `event_logger`, `telemetry` | logging of node events; log setup |
 //! | `signals` | SIGINT, SIGTERM and SIGHUP |
-//! | `open_files` | the limit of open files, and who may have how many |
-//! | `opening`, `offline` | the chain of a folder without a node |
-//! | `doctor`, `mending`, `lock_holder` | what is wrong with a folder; its database built anew |
-//! | `block_file` | Bitcoin's block files |
+//! | `fd_limit` | file descriptor limit and its division among servers |
+//! | `database_error` | recognises database failures in an error chain |
+//! | `block_file` | Bitcoin Core's block file format |
 
 mod block_file;
 mod clock_watch;

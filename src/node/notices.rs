@@ -1,6 +1,6 @@
-//! What happens in the node, told to people: as log lines, and to a screen if there is one.
+//! Logs chain, mempool and peer events, and forwards reorgs to the terminal UI.
 //!
-//! One task reads the event stream. It only reports: falling behind costs log lines and nothing else.
+//! The task only reads the event log. If it lags, log lines are lost but the node is unaffected.
 
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
@@ -9,31 +9,32 @@ use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 use crate::network::LogBudget;
 use crate::primitives::BlockHash;
 
-/// Notices that a slow screen may lag behind; older ones are dropped.
+/// Capacity of the notice channel. A slower receiver loses the oldest notices.
 pub(super) const NOTICES: usize = 64;
 
-/// Lines an hour about peers that come and go, and about blocks that are rejected: both are what others do.
+/// Maximum log lines per hour for peer connections, and separately for rejected blocks. Remote
+/// peers control the rate of both.
 const LINES: u32 = 600;
 
-/// Something that a screen shows as it happens.
+/// An event that the terminal UI displays immediately.
 #[derive(Debug, Clone)]
 pub enum Notice {
-    /// The chain went over to another branch.
+    /// The active chain switched to another branch.
     Reorg {
         /// Height of the last common block.
         fork_height: u32,
-        /// The tip that was left.
+        /// The tip before the reorg.
         old_tip: BlockHash,
-        /// The tip that was reached.
+        /// The tip after the reorg.
         new_tip: BlockHash,
-        /// How many blocks were disconnected.
+        /// Number of blocks disconnected.
         disconnected: u32,
-        /// How many blocks were connected.
+        /// Number of blocks connected.
         connected: u32,
     },
 }
 
-/// Reports events until `cancel`.
+/// Logs events until `cancel` is cancelled.
 pub(super) async fn report(
     mut events: EventReader,
     notices: broadcast::Sender<Notice>,
@@ -41,7 +42,7 @@ pub(super) async fn report(
 ) -> Result<(), std::convert::Infallible> {
     let started = std::time::Instant::now();
     let mut budgets = Budgets {
-        peers: LogBudget::about("peers that come and go", LINES),
+        peers: LogBudget::about("peer connections", LINES),
         rejected: LogBudget::about("rejected blocks", LINES),
     };
     loop {
@@ -56,12 +57,15 @@ pub(super) async fn report(
                     tell(&event, &notices);
                 }
             }
-            Err(lagged) => tracing::debug!(missed = lagged.missed, "events went by unreported"),
+            Err(lagged) => tracing::debug!(
+                missed = lagged.missed,
+                "the event logger lagged and skipped events"
+            ),
         }
     }
 }
 
-/// How often others may cause a line.
+/// Rate limits for the log lines that remote peers can trigger.
 struct Budgets {
     peers: LogBudget,
     rejected: LogBudget,
@@ -123,7 +127,7 @@ fn tell_chain(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
             ..
         } => {
             tracing::warn!(target: "reorg", fork_height, %old_tip, %new_tip, disconnected, connected, "REORG");
-            // Without a screen nobody listens.
+            // Sending fails if no terminal UI has subscribed, which is fine.
             let _ = notices.send(Notice::Reorg {
                 fork_height: *fork_height,
                 old_tip: *old_tip,
@@ -142,7 +146,8 @@ fn tell_chain(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
 mod tests {
     use super::*;
 
-    /// P19: who comes and goes, or sends one bad block after the other, fills no disk; what the chain does is told always.
+    /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
+    /// blocks. Other chain events are always logged.
     #[test]
     fn p19_lines_that_others_cause_are_bounded() {
         let mut budgets = Budgets {

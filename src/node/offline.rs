@@ -1,7 +1,8 @@
-//! The chain of a data folder without a node: what commands use when none is running.
+//! Direct access to the chain database, for commands that run without a node.
 //!
-//! It holds the database, so that no node can start meanwhile. [`OfflineChain::close`] waits for the disk; without it
-//! nothing is lost either, since every change is one synced batch.
+//! The database stays locked while it is open, so no node can start. [`OfflineChain::close`]
+//! flushes it and reports errors. Dropping it loses nothing either, since every change is written
+//! as one atomic batch.
 
 use std::sync::atomic::AtomicBool;
 
@@ -18,57 +19,58 @@ use crate::miner::{self, GenerateError, Wanted};
 use crate::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
 use crate::storage::StorageError;
 
-/// The open chain. When it is dropped, its thread is stopped and waited for: a process must not end under an open database.
+/// An open chain database. Dropping it stops and joins the chain writer thread, because the process
+/// must not exit while RocksDB is open.
 pub struct OfflineChain {
-    /// Present until it is closed.
+    /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
 }
 
-/// What became of a submitted block.
+/// The result of submitting a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Submitted {
-    /// It was taken, on the best chain or on a branch.
+    /// The block was accepted, on the active chain or on a side branch.
     New,
-    /// It was known.
+    /// The block was already stored.
     Known,
-    /// Its parent is not known.
+    /// The block's parent is unknown.
     NoParent,
 }
 
-/// Why a payment could not be mined.
+/// A transaction could not be mined into a block.
 #[derive(Debug, thiserror::Error)]
 pub enum MineError {
-    /// The transaction is not valid here.
-    #[error("the transaction was refused: {0}")]
+    /// Mempool validation rejected the transaction.
+    #[error("the transaction was rejected: {0}")]
     Refused(RejectError),
-    /// No block could be made.
-    #[error("no block could be mined: {0}")]
+    /// Generating the block failed.
+    #[error("cannot mine a block: {0}")]
     Mining(GenerateError),
-    /// Something that must run does not.
+    /// The temporary mempool failed to start or stop, or the miner returned no block.
     #[error("{0}")]
     Internal(String),
 }
 
-/// Why blocks could not be validated again.
+/// Revalidating the chain failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RevalidateError {
-    /// The chain's disk.
+    /// Reading the chain or writing the scratch database failed.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    /// The scratch folder.
+    /// The scratch directory cannot be removed, or there is not enough disk space for it.
     #[error(transparent)]
     Scratch(#[from] MendError),
 }
 
-/// A block that was sent.
+/// A handle for the validation result of a submitted block.
 #[derive(Debug)]
 pub struct UnderWay(BlockAnswer);
 
 impl UnderWay {
-    /// Waits until it was taken.
+    /// Blocks until the chain writer has processed the block.
     ///
     /// # Errors
-    /// Why it was refused, unless only for its parent.
+    /// The reason for rejection. An unknown parent is reported as [`Submitted::NoParent`] instead.
     pub fn wait(self) -> Result<Submitted, SubmitError> {
         match self.0.wait_blocking() {
             Ok(BlockAccepted::NewTip { .. } | BlockAccepted::SideBranch { .. }) => {
@@ -82,7 +84,7 @@ impl UnderWay {
 }
 
 impl OfflineChain {
-    /// Opens the chain in `folder`, or makes it.
+    /// Opens the chain database of a network, and creates it if necessary.
     ///
     /// # Errors
     /// [`OpenError`].
@@ -92,7 +94,10 @@ impl OfflineChain {
     }
 
     fn chain(&self) -> &ChainHandle {
-        let (chain, _) = self.open.as_ref().expect("only close and drop take it");
+        let (chain, _) = self
+            .open
+            .as_ref()
+            .expect("the chain stays open until close or drop");
         chain
     }
 
@@ -100,81 +105,83 @@ impl OfflineChain {
         self.chain().reader()
     }
 
-    /// The end of the best chain.
+    /// Returns the tip of the active chain.
     pub fn tip(&self) -> Tip {
         self.reader().tip()
     }
 
-    /// The hash of the best chain's block at `height`.
+    /// Returns the hash of the active chain's block at `height`.
     pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
         self.reader().hash_at(height)
     }
 
-    /// A block.
+    /// Returns a stored block.
     ///
     /// # Errors
-    /// The disk's.
+    /// A database read error.
     pub fn block(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
         self.reader().block(hash)
     }
 
-    /// The encoded form of a block.
+    /// Returns a stored block in serialized form.
     ///
     /// # Errors
-    /// The disk's.
+    /// A database read error.
     pub fn raw_block(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.reader().raw_block(hash)
     }
 
-    /// The coins of an address.
+    /// Returns the UTXOs of an address.
     ///
     /// # Errors
-    /// The disk's.
+    /// A database read error.
     pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
         self.reader().address_coins(hash)
     }
 
-    /// Whether an address was ever paid.
+    /// Returns true if an address has ever received coins on the active chain.
     ///
     /// # Errors
-    /// The disk's.
+    /// A database read error.
     pub fn is_used(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
         self.reader().has_history(hash)
     }
 
-    /// Whether the header of a block is known.
+    /// Returns true if the block's header is in the block index.
     pub fn knows(&self, hash: &BlockHash) -> bool {
         self.reader().header_info(hash).is_some()
     }
 
-    /// Sends a block, one of many in order; what became of it is asked for later.
+    /// Queues a block for validation without waiting for the result. Blocks are processed in order.
     ///
     /// # Errors
-    /// The chain has ended.
+    /// Fails if the chain writer has stopped.
     pub fn send(&self, block: PreparedBlock) -> Result<UnderWay, SubmitError> {
         self.chain().send_block_blocking(block).map(UnderWay)
     }
 
-    /// Compares everything stored with what follows from the blocks; `progress` is told the height after each.
+    /// Compares the stored UTXO set and indexes with values recomputed from the blocks. `progress`
+    /// receives the height after each block.
     ///
     /// # Errors
-    /// The disk's.
+    /// A database read error.
     pub fn audit(&self, progress: &mut dyn FnMut(u32)) -> Result<Audit, StorageError> {
         self.reader().audit(progress)
     }
 
-    /// Applies every rule to every block of the active chain again, in a scratch database in `folder`, and compares; `progress` is
-    /// told how many of how many blocks are done.
+    /// Revalidates the active chain in a scratch database inside the network directory, and
+    /// compares the result with the stored data. `progress` receives the numbers of finished and
+    /// total blocks.
     ///
     /// # Errors
-    /// The disk's, and that it has no room for the scratch database.
+    /// A database or file system error, or too little disk space for the scratch database.
     pub fn revalidate(
         &self,
         folder: &NetworkFolder,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Revalidation, RevalidateError> {
         let scratch = folder.scratch();
-        // What an interrupted verification left.
+        // Remove the scratch database of an interrupted run.
         mending::remove_all(&scratch)?;
         mending::check_space(folder, &scratch)?;
         let mut go_on = |done, total| {
@@ -183,13 +190,13 @@ impl OfflineChain {
         };
         let result = self.reader().revalidate(&scratch, &mut go_on);
         mending::remove_all(&scratch)?;
-        Ok(result?.expect("it was told to go on to the end"))
+        Ok(result?.expect("the progress callback never cancels"))
     }
 
-    /// Mines one block that holds `tx`, paid to `payout`.
+    /// Mines one block that contains `tx` and pays its reward to `payout`.
     ///
     /// # Errors
-    /// [`MineError`]; the chain is as it was.
+    /// [`MineError`]. The chain is unchanged.
     pub fn mine_payment(
         &self,
         tx: Transaction,
@@ -220,14 +227,14 @@ impl OfflineChain {
         hashes
             .last()
             .copied()
-            .ok_or_else(|| MineError::Internal("the miner made no block".to_owned()))
+            .ok_or_else(|| MineError::Internal("the miner returned no block".to_owned()))
     }
 
-    /// Mines `count` blocks that hold nothing but their rewards, paid to `payout`, after which the caller wants `more`; returns
-    /// their hashes.
+    /// Mines up to `count` coinbase-only blocks that pay `payout`, and returns their hashes. `more`
+    /// is the number of blocks that the caller will request afterwards.
     ///
     /// # Errors
-    /// Why there is not even one.
+    /// Fails only if no block was mined.
     pub fn mine(
         &self,
         payout: PubkeyHash,
@@ -245,10 +252,10 @@ impl OfflineChain {
         miner::generate_within_blocking(self.chain(), None, &wanted, &clock, &never)
     }
 
-    /// Closes the chain and waits until everything is on the disk.
+    /// Flushes and closes the database.
     ///
     /// # Errors
-    /// The disk's.
+    /// The database error that stopped the chain writer or occurred during the flush.
     pub fn close(mut self) -> Result<(), WriterFailure> {
         self.shut()
     }
@@ -265,7 +272,7 @@ impl OfflineChain {
 
 impl Drop for OfflineChain {
     fn drop(&mut self) {
-        // Whoever drops it without closing has an error to tell already.
+        // A caller that drops the chain without closing it is already returning another error.
         let _ = self.shut();
     }
 }

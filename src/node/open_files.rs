@@ -1,20 +1,21 @@
-//! How many files and connections the system lets this process open, and who may have how many of them.
+//! Raises the file descriptor limit (`RLIMIT_NOFILE`) and divides it among the node's servers.
 //!
-//! A database that cannot open its next file ends the node, so it must never be connections that took the last ones. The
-//! database itself takes at most half (`storage::settings`).
+//! The node stops if RocksDB cannot open a file, so connections must never exhaust the descriptors.
+//! The database itself is configured to use at most half of them.
 
-/// What a node would like: every limit on connections at its full height, beside the database.
+/// Desired limit: enough for the database and for every server at its maximum number of
+/// connections.
 #[cfg(unix)]
 const WANTED: u64 = 1024;
-/// The same for a node that serves external miners, of which there may be hundreds.
+/// Desired limit with the Stratum server, which may have hundreds of clients.
 #[cfg(unix)]
 const WANTED_WITH_MINERS: u64 = 2048;
-/// What is left to the database, the peers and the other servers before miners have more than an eighth.
+/// Descriptors reserved for the database, peers and HTTP servers. Stratum may use the rest.
 const BESIDE_MINERS: u64 = 640;
-/// Below this the database, the peers and a handful of clients do not fit beside each other.
+/// Minimum limit: enough for the database, the peers and a few clients.
 const LEAST: u64 = 192;
 
-/// The system allows too few open files.
+/// The file descriptor limit is too low to run a node.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "too few open files are allowed: the limit is {limit}, a node needs {LEAST}; raise it, for example with `ulimit -n 1024`"
@@ -23,15 +24,15 @@ pub struct TooFewFiles {
     limit: u64,
 }
 
-/// The files that this process may open.
+/// The file descriptor limit of this process.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OpenFiles(u64);
 
 impl OpenFiles {
-    /// Raises the limit as far as is wanted and allowed.
+    /// Raises the soft limit to the desired value, or to the hard limit if that is lower.
     ///
     /// # Errors
-    /// [`TooFewFiles`] where it stays too low.
+    /// [`TooFewFiles`] if the resulting limit is below the minimum.
     #[cfg(unix)]
     pub(super) fn secure(serves_miners: bool) -> Result<Self, TooFewFiles> {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -40,7 +41,7 @@ impl OpenFiles {
             true => WANTED_WITH_MINERS,
             false => WANTED,
         };
-        // None is "no limit".
+        // `None` means unlimited.
         let Some(current) = current else {
             return Ok(Self(wanted));
         };
@@ -56,7 +57,7 @@ impl OpenFiles {
         Self::check(limit)
     }
 
-    /// Where there is no such limit.
+    /// Other platforms have no such limit.
     #[cfg(not(unix))]
     pub(super) fn secure(_serves_miners: bool) -> Result<Self, TooFewFiles> {
         Self::check(u64::MAX)
@@ -69,7 +70,8 @@ impl OpenFiles {
         }
     }
 
-    /// Connections that external miners may hold, besides the server's own limit: an eighth, or what the others leave.
+    /// Returns the connection budget of the Stratum server: the unreserved descriptors, but at
+    /// least an eighth of the limit. The server also has its own maximum.
     pub(super) fn miners(self) -> usize {
         let left = self.0.saturating_sub(BESIDE_MINERS);
         usize::try_from(left)
@@ -77,7 +79,8 @@ impl OpenFiles {
             .max(self.connections())
     }
 
-    /// Connections that one of the servers may hold, besides its own limit: an eighth.
+    /// Returns the connection budget of each HTTP server: an eighth of the limit. Each server also
+    /// has its own maximum.
     pub(super) fn connections(self) -> usize {
         usize::try_from(self.0 / 8).unwrap_or(usize::MAX)
     }

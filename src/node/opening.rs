@@ -1,4 +1,4 @@
-//! Opening the chain of a network folder, with errors that say what to do.
+//! Opens the chain database of a network directory, with errors that include a remedy.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,37 +14,38 @@ use crate::consensus::ChainSpec;
 use crate::rpc::Client;
 use crate::storage::StorageError;
 
-/// How long a node that starts waits for a command that has the chain.
+/// How long a starting node waits for an offline command to release the database.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long between two looks.
+/// Interval between attempts to open the database.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Why a chain cannot be opened. Nothing was changed.
+/// The chain database cannot be opened. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process works on it.
-    #[error("the data folder {} is in use by {}", .path.display(), user(.pid))]
+    /// Another process has the database open.
+    #[error("the data directory {} is in use by {}", .path.display(), user(.pid))]
     InUse {
-        /// The network's folder.
+        /// The network directory.
         path: PathBuf,
-        /// The running node that was found there.
+        /// The process ID, if the other process is a running node.
         pid: Option<u32>,
     },
-    /// The folder cannot be made.
-    #[error("cannot make the folder {}: {source}", .path.display())]
+    /// The network directory cannot be created.
+    #[error("cannot create directory {}: {source}", .path.display())]
     Folder {
-        /// The folder.
+        /// The network directory.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A reindex was begun and not finished.
-    #[error("a reindex of {} was begun and not finished: `quarry reindex` goes on with it, with --salvage if it was begun so", .0.display())]
+    /// A reindex is running or was interrupted.
+    #[error("the reindex of {} is unfinished: resume it with `quarry reindex`, adding --salvage if it was started with that flag", .0.display())]
     UnfinishedReindex(PathBuf),
-    /// Opening would begin a new chain on the remains of another.
-    #[error("the database is damaged: {} has lost its file CURRENT", .0.display())]
+    /// The database has data files but no `CURRENT` file. Opening it would create a new chain on
+    /// top of the old files.
+    #[error("the database is corrupt: the CURRENT file of {} is missing", .0.display())]
     LostDatabase(PathBuf),
-    /// The chain cannot be opened for another reason.
+    /// Any other failure to open the chain.
     #[error(transparent)]
     Chain(ChainError),
 }
@@ -55,12 +56,13 @@ fn user(pid: &Option<u32>) -> String {
             format!("a running node (process {pid}): stop it first, or choose another --datadir")
         }
         None => {
-            "another quarry process: wait for it to end, or choose another --datadir".to_owned()
+            "another quarry process: wait for it to exit, or choose another --datadir".to_owned()
         }
     }
 }
 
-/// Opens the chain as [`open`] does, once the command that has it is done. A running node is not waited for.
+/// Like [`open`], but retries for a few seconds while an offline command holds the database. Fails
+/// immediately if a running node holds it.
 pub(super) fn open_when_free(
     folder: &NetworkFolder,
     spec: &ChainSpec,
@@ -82,7 +84,7 @@ pub(super) fn open_when_free(
     }
 }
 
-/// Opens the chain in `folder`, which is made if it does not exist.
+/// Opens the chain database of a network, and creates the directory and the database if necessary.
 pub(super) fn open(
     folder: &NetworkFolder,
     spec: &ChainSpec,
@@ -104,19 +106,20 @@ pub(super) fn open(
             },
             other => OpenError::Chain(other),
         })?;
-    // One that was begun and killed since the look before.
+    // A reindex may have started and been killed since the first check.
     if let Err(error) = check_unfinished(folder) {
         let (chain, writer) = opened;
         chain.stop_blocking();
         drop(chain);
-        // The error to tell is that nothing may be open now.
+        // The unfinished reindex is the error to report, so ignore any error from closing.
         let _ = writer.join();
         return Err(error);
     }
     Ok(opened)
 }
 
-/// The process of the node that has the chain. What a killed one left may name any process.
+/// Returns the process ID in `node.json`, unless a different process is known to hold the database
+/// lock. The file may be left over from a killed node.
 fn running_node(folder: &NetworkFolder) -> Option<u32> {
     let pid = recorded_pid(folder)?;
     let holder = folder.chain_holder();

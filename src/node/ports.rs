@@ -1,4 +1,5 @@
-//! Finding ports: a busy default is stepped over, a busy explicit one is an error.
+//! Listen addresses and port selection. A busy default port is skipped; a busy explicit port is an
+//! error.
 
 use std::fmt;
 use std::io;
@@ -7,27 +8,28 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer};
 
-/// How many ports above a busy default are tried.
+/// Number of higher ports to try if a default port is busy.
 const STEPS: u16 = 100;
 
-/// The default ports of the services; stepping over a busy port leaves out those of the others.
+/// Default ports for P2P, RPC, explorer and Stratum. A service never falls back to another
+/// service's default.
 const DEFAULT_PORTS: [u16; 4] = [7667, 7668, 7669, 3333];
 
 /// One of the node's listening services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Service {
-    /// Peers.
+    /// The libp2p listener.
     P2p,
     /// JSON-RPC.
     Rpc,
-    /// The read-only web pages.
+    /// The block explorer, with health and metrics endpoints.
     Explorer,
-    /// External miners.
+    /// The Stratum server for external miners.
     Stratum,
 }
 
 impl Service {
-    /// What it is called in messages.
+    /// Returns the service's name for messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::P2p => "peer-to-peer",
@@ -37,7 +39,7 @@ impl Service {
         }
     }
 
-    /// The flag that says where it listens.
+    /// Returns the flag that sets the service's listen address.
     pub const fn flag(self) -> &'static str {
         match self {
             Self::P2p => "--listen",
@@ -56,7 +58,7 @@ impl Service {
         }
     }
 
-    /// Peers come from anywhere; the rest is for this machine.
+    /// P2P listens on all interfaces by default, and every other service on loopback.
     const fn default_ip(self) -> IpAddr {
         IpAddr::V4(match self {
             Self::P2p => Ipv4Addr::UNSPECIFIED,
@@ -65,24 +67,25 @@ impl Service {
     }
 }
 
-/// Where to listen, as told: an address, a port, or both; what is not told is the default.
+/// A configured listen address. A missing IP or port is filled in with the service's default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListenAt {
-    /// The address of an interface.
+    /// The IP address to bind.
     pub ip: Option<IpAddr>,
-    /// The port; 0 takes a free one.
+    /// The port. With 0, the OS chooses a free port.
     pub port: Option<u16>,
 }
 
-/// A text that says no place to listen at.
+/// A string that is not a valid listen address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is no place to listen at: expected IP, PORT or IP:PORT, such as 0.0.0.0 or 127.0.0.1:9000"
+    "invalid listen address '{0}': expected IP, PORT or IP:PORT, such as 0.0.0.0 or 127.0.0.1:9000"
 )]
 pub struct ListenAtError(String);
 
 impl ListenAt {
-    /// The place of a second listener of peers, whose first is at `first`: with its port, if no other is told.
+    /// Resolves an additional P2P listen address. Without its own port, it uses the port of the
+    /// primary address, `first`.
     pub fn beside(self, first: SocketAddr) -> SocketAddr {
         let ip = self.ip.unwrap_or(Service::P2p.default_ip());
         SocketAddr::new(ip, self.port.unwrap_or(first.port()))
@@ -125,68 +128,69 @@ impl<'de> Deserialize<'de> for ListenAt {
     }
 }
 
-/// Why no port could be had.
+/// A service cannot bind its port.
 #[derive(Debug, thiserror::Error)]
 pub enum PortError {
-    /// The port that was asked for is busy.
+    /// An explicitly configured port is in use.
     #[error("cannot listen on {address} for {service}: port {port} is in use by another program; choose another with {flag} IP:PORT", port = .address.port())]
     Busy {
-        /// For what.
+        /// The service's name.
         service: &'static str,
-        /// Where.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// What to change.
+        /// The flag that sets the address.
         flag: &'static str,
     },
-    /// The default and all that are stepped to are busy.
+    /// The default port and all fallback ports are in use.
     #[error("no free port for {service} from {first} to {last}; choose one with {flag} IP:PORT")]
     NoneFree {
-        /// For what.
+        /// The service's name.
         service: &'static str,
-        /// The first tried.
+        /// The first port tried.
         first: u16,
-        /// The last tried.
+        /// The last port tried.
         last: u16,
-        /// What to change.
+        /// The flag that sets the address.
         flag: &'static str,
     },
-    /// The offset leaves the range of ports.
+    /// The default port plus `--port-offset` exceeds 65535.
     #[error("--port-offset {offset} is too large: {default} + {offset} is above 65535")]
     Offset {
-        /// What was given.
+        /// The configured offset.
         offset: u16,
         /// The default port.
         default: u16,
     },
-    /// Another reason.
+    /// Binding failed for another reason.
     #[error(
-        "cannot listen on {address} for {service}: {source}; choose another place with {flag} IP:PORT"
+        "cannot listen on {address} for {service}: {source}; choose another address with {flag} IP:PORT"
     )]
     Other {
-        /// For what.
+        /// The service's name.
         service: &'static str,
-        /// Where.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// What to change.
+        /// The flag that sets the address.
         flag: &'static str,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
-/// A bound port.
+/// A bound TCP listener.
 #[derive(Debug)]
 pub struct Bound {
     /// The listening socket.
     pub listener: TcpListener,
-    /// Where it listens.
+    /// The socket's local address.
     pub address: SocketAddr,
-    /// The busy default port that it was stepped over from.
+    /// The default port, if it was busy and a fallback port was bound instead.
     pub instead_of: Option<u16>,
 }
 
-/// Binds the port of a service. A default one is stepped over, too, where `is_busy` says so: the service may need more of it than
-/// this socket, or another one will.
+/// Binds the TCP listener of a service. Without an explicit port, it also skips ports for which
+/// `is_busy` returns true: the service may need the port on UDP or on other addresses, or it may be
+/// configured for another service.
 ///
 /// # Errors
 /// [`PortError`], which names the port and the flag that changes it.
@@ -225,7 +229,7 @@ pub(super) fn bind_unless(
             continue;
         }
         let address = SocketAddr::new(ip, port);
-        // Asked before this socket is bound: one on [::] would find that in its way.
+        // Check before binding, or a probe of [::] would conflict with our own listener.
         if is_busy(address) {
             continue;
         }
@@ -302,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_busy_default_is_stepped_over_and_the_others_defaults_are_left_alone() {
-        // An offset of this test's own, so that no other program's ports matter.
+        // An offset that no other test uses, to avoid port conflicts.
         let offset = 31_000;
         let first = bind(Service::Rpc, ListenAt::default(), offset).unwrap();
         let second = bind(Service::Rpc, ListenAt::default(), offset).unwrap();
@@ -317,7 +321,7 @@ mod tests {
 
     #[test]
     fn a_default_that_is_busy_in_another_way_is_stepped_over_too() {
-        // An offset of this test's own, and below the ports that the system gives.
+        // An offset that no other test uses, and that stays below the ephemeral port range.
         let offset = 22_000;
         let first = 7667 + offset;
         let at = ListenAt {
@@ -327,7 +331,7 @@ mod tests {
         let is_busy = |address: SocketAddr| address.port() == first;
         let bound = bind_unless(Service::P2p, at, offset, is_busy).unwrap();
         assert_eq!(bound.instead_of, Some(first));
-        // Those of RPC and explorer come between.
+        // The next two ports are the defaults of RPC and explorer, and are skipped.
         assert!(bound.address.port() >= first + 3);
     }
 }

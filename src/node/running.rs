@@ -1,4 +1,4 @@
-//! A started node: what can be asked of it, and how it ends.
+//! A running node: status queries, task supervision and graceful shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,29 +17,29 @@ use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use crate::network::{NetworkHandle, NetworkStatus};
 use crate::rpc::{Cookie, NodeFile};
 
-/// How long the parts may take to end; what is left then is abandoned, which the database survives.
+/// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
 const PATIENCE: Duration = Duration::from_secs(9);
 
-/// The reason of a task that ended in order, and was not told to.
-const BY_ITSELF: &str = "it ended by itself";
+/// The reported reason when a task returns `Ok` before shutdown was requested.
+const BY_ITSELF: &str = "it exited unexpectedly";
 
-/// Why a node ended by itself. The data is intact.
+/// The node stopped abnormally. Its stored data is intact.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// A task failed.
+    /// A task returned an error, panicked or exited unexpectedly.
     #[error("the node stopped because its task '{task}' failed: {reason}")]
     Task {
-        /// Which.
+        /// The task's name.
         task: &'static str,
-        /// Why.
+        /// The error or panic message.
         reason: String,
     },
-    /// A task did not end when told.
-    #[error("the node stopped, but these tasks did not end within {seconds} s: {tasks}")]
+    /// Some tasks did not exit within the shutdown timeout.
+    #[error("the node stopped, but these tasks did not exit within {seconds} s: {tasks}")]
     Stuck {
-        /// Which.
+        /// The task names, separated by commas.
         tasks: String,
-        /// How long was waited.
+        /// The timeout in seconds.
         seconds: u64,
     },
 }
@@ -54,7 +54,7 @@ pub(crate) struct Failure {
     cause: Option<TaskError>,
 }
 
-/// The parts of a started node.
+/// Handles to the components of a started node.
 pub(super) struct Parts {
     pub(super) chain: ChainHandle,
     pub(super) mempool: MempoolHandle,
@@ -63,11 +63,11 @@ pub(super) struct Parts {
     pub(super) stratum: Option<StratumHandle>,
     pub(super) notices: broadcast::Sender<Notice>,
     pub(super) endpoints: Endpoints,
-    /// Held for its drop.
+    /// Removes `node.json` and the RPC cookie when dropped.
     pub(super) _published: Published,
 }
 
-/// The files that tell commands of the node; removed when dropped.
+/// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
 pub(super) struct Published {
     folder: NetworkFolder,
     node_file: NodeFile,
@@ -102,22 +102,22 @@ pub struct RunningNode {
     cancel: CancellationToken,
 }
 
-/// What a status line shows.
+/// A snapshot of the node's state, for the status line.
 #[derive(Debug, Clone)]
 pub struct NodeStatus {
-    /// The end of the best chain.
+    /// The tip of the active chain.
     pub tip: Tip,
-    /// Peers and sync.
+    /// Peer count and sync state.
     pub network: NetworkStatus,
-    /// Waiting transactions.
+    /// Number of transactions in the mempool.
     pub mempool: usize,
-    /// The miner.
+    /// Status of the CPU miner.
     pub miner: MinerStatus,
-    /// External miners, if they are served.
+    /// Status of the Stratum server, if it is enabled.
     pub stratum: Option<StratumInfo>,
 }
 
-/// Asks a running node while [`RunningNode::run`] drives it. Clones share it.
+/// A cloneable handle for querying a node while [`RunningNode::run`] drives it.
 #[derive(Clone)]
 pub struct NodeView {
     chain: ChainHandle,
@@ -129,7 +129,7 @@ pub struct NodeView {
 }
 
 impl NodeView {
-    /// How the node is doing.
+    /// Returns the node's current status.
     pub async fn status(&self) -> NodeStatus {
         let info = self.mempool.info().await;
         NodeStatus {
@@ -141,16 +141,17 @@ impl NodeView {
         }
     }
 
-    /// What happens from now on.
+    /// Subscribes to future notices.
     pub fn notices(&self) -> broadcast::Receiver<Notice> {
         self.notices.subscribe()
     }
 
-    /// The addresses to give to other nodes; waits up to `patience` for the first to be known.
+    /// Returns the multiaddrs at which other nodes can dial this one. Waits up to `timeout` for the
+    /// first to be known.
     pub async fn peer_addresses(&self, patience: Duration) -> Vec<String> {
         let mut status = self.network.status();
         let known = status.wait_for(|status| !status.listening.is_empty());
-        // Late or never, the answer is what is known by now.
+        // After a timeout, return the addresses known so far.
         let _ = tokio::time::timeout(patience, known).await;
         self.network.listen_addresses()
     }
@@ -165,17 +166,18 @@ impl RunningNode {
         }
     }
 
-    /// Where it is reached.
+    /// Returns the addresses that the node listens on.
     pub const fn endpoints(&self) -> &Endpoints {
         &self.parts.endpoints
     }
 
-    /// Stops the node when cancelled; it is also cancelled when the node ends by itself or by RPC.
+    /// Returns the token that stops the node. It is also cancelled by a task failure and by the
+    /// `stop` RPC.
     pub fn stop_token(&self) -> CancellationToken {
         self.cancel.clone()
     }
 
-    /// What can be asked of it.
+    /// Returns a handle for status queries.
     pub fn view(&self) -> NodeView {
         NodeView {
             chain: self.parts.chain.clone(),
@@ -187,11 +189,12 @@ impl RunningNode {
         }
     }
 
-    /// Runs until the stop token is cancelled or a task fails, then ends everything in order: first what takes work in, then
-    /// the mempool, at last the chain. Takes less than ten seconds.
+    /// Runs until the stop token is cancelled or a task fails, then shuts down gracefully: first
+    /// the tasks that submit work, then the mempool, and finally the chain. Shutdown takes less
+    /// than ten seconds.
     ///
     /// # Errors
-    /// [`NodeError`], the first that happened.
+    /// The first [`NodeError`] that occurred.
     pub async fn run(self) -> Result<(), NodeError> {
         self.run_with_cause().await.map_err(|failure| failure.error)
     }
@@ -200,7 +203,8 @@ impl RunningNode {
     pub(crate) async fn run_with_cause(mut self) -> Result<(), Failure> {
         let cancel = self.cancel.clone();
         let mut failure = tokio::select! {
-            // A task that ends because it was told to must not be taken for one that failed.
+            // Check cancellation first, so that a task exiting on request is not mistaken for a
+            // failure.
             biased;
             () = cancel.cancelled() => None,
             ended = self.tasks.next() => ended.and_then(|ended| failure_of(ended, cancel.is_cancelled())),
@@ -212,7 +216,7 @@ impl RunningNode {
         self.parts.chain.begin_end();
         let deadline = Instant::now() + PATIENCE;
         let shut_down = self.shut_down(&mut failure);
-        // A part that hangs, in whatever step, must not keep the process.
+        // A task that hangs at any shutdown step must not keep the process alive.
         if timeout_at(deadline, shut_down).await.is_err() {
             let error = NodeError::Stuck {
                 tasks: self.tasks.running().join(", "),
@@ -229,7 +233,8 @@ impl RunningNode {
         }
     }
 
-    /// The chain answers until its users are gone, and the mempool likewise; both then end.
+    /// Joins all other tasks before stopping the mempool and the chain, which those tasks still
+    /// need.
     async fn shut_down(&mut self, failure: &mut Option<Failure>) {
         let is_user = |name: &&str| !matches!(*name, "chain" | "mempool");
         while self.tasks.running().iter().any(is_user) {
@@ -245,8 +250,9 @@ impl RunningNode {
     async fn join_next(&mut self, failure: &mut Option<Failure>) {
         let ended = self.tasks.next().await;
         if let Some(error) = ended.and_then(|ended| failure_of(ended, true)) {
-            tracing::error!(%error, "while stopping");
-            // A task that ended for no reason of its own may have been seen before the one that took it along.
+            tracing::error!(%error, "a task failed during shutdown");
+            // A task that exited without an error may only be a symptom. Prefer a later error,
+            // which is the likely cause.
             if failure.as_ref().is_none_or(|first| first.cause.is_none()) {
                 *failure = Some(error);
             }
@@ -254,7 +260,8 @@ impl RunningNode {
     }
 }
 
-/// The end of a task as a failure of the node. Ending in order is one too, unless it was `told` to.
+/// Converts a task's exit into a node failure. An exit without an error is also a failure, unless
+/// the node is `stopping`.
 fn failure_of(ended: Ended, told: bool) -> Option<Failure> {
     let cause = ended.result.err();
     let reason = match &cause {
@@ -285,7 +292,7 @@ mod tests {
     use crate::miner::{CpuShare, Niceness, ThreadCount};
 
     fn config(folder: &DataFolder) -> NodeConfig {
-        let loopback = || "127.0.0.1:0".parse().expect("an address");
+        let loopback = || "127.0.0.1:0".parse().expect("valid address");
         NodeConfig {
             folder: folder.clone(),
             spec: ChainSpec::regtest(),
@@ -315,7 +322,7 @@ mod tests {
         }
     }
 
-    /// Makes the task of that name panic, in its own thread, amid its own work.
+    /// Injects a panic into the named task, on the thread that does its work.
     async fn break_task(node: &RunningNode, name: &'static str) {
         match name {
             "chain" => node.parts.chain.panic_on_its_thread().await,
@@ -325,14 +332,15 @@ mod tests {
                 let searched = move || miner.panic_on_its_threads(chain.reader());
                 tokio::task::spawn_blocking(searched)
                     .await
-                    .expect("the work is given out");
+                    .expect("inject the panic");
             }
             "network" => node.parts.network.panic_in_its_task().await,
             _ => node.tasks.panic_in(name),
         }
     }
 
-    /// Runs a test whose node may leave a thread behind: that fails the test, and does not keep it for ever.
+    /// Runs an async test with a bounded runtime shutdown, so that a leaked node thread cannot hang
+    /// the test.
     fn run_bounded(test: impl Future<Output = ()>) {
         let runtime = Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
@@ -344,10 +352,10 @@ mod tests {
     #[test]
     fn s02_a_gate_that_never_ran_ends_the_miner() {
         run_bounded(async {
-            let dir = tempfile::tempdir().expect("a folder");
+            let dir = tempfile::tempdir().expect("create a directory");
             let config = config(&DataFolder::new(dir.path()));
             let node = Node::start(config, CancellationToken::new()).await;
-            let node = node.expect("it starts");
+            let node = node.expect("startup succeeds");
             let miner = StopOnDrop(node.parts.miner.clone());
             let network = node.parts.network.clone();
             let company = Company {
@@ -356,11 +364,14 @@ mod tests {
                 has_chain: false,
             };
             drop(gate(miner, None, network, company, node.stop_token()));
-            let error = node.run().await.expect_err("the miner has ended");
+            let error = node.run().await.expect_err("the miner was stopped");
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");
             };
-            assert_eq!((*task, reason.as_str()), ("miner", "it ended by itself"));
+            assert_eq!(
+                (*task, reason.as_str()),
+                ("miner", "it exited unexpectedly")
+            );
         });
     }
 
@@ -370,16 +381,16 @@ mod tests {
     }
 
     async fn break_each_task() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let start = || Node::start(config(&folder), CancellationToken::new());
-        let first = start().await.expect("it starts");
+        let first = start().await.expect("startup succeeds");
         let names = first.tasks.running();
         assert!(names.len() > 5, "{names:?}");
         first.stop_token().cancel();
-        first.run().await.expect("it stops in order");
+        first.run().await.expect("graceful shutdown");
         for name in names {
-            let node = start().await.expect("it starts");
+            let node = start().await.expect("startup succeeds");
             break_task(&node, name).await;
             let begun = Instant::now();
             let error = node.run().await.expect_err("a panic is a failure");
@@ -391,10 +402,11 @@ mod tests {
             assert!(reason.contains("panicked"), "{name}: {reason}");
         }
         let network = folder.network(&ChainSpec::regtest());
-        assert!(!network.node_file().exists(), "commands would look for it");
+        assert!(!network.node_file().exists(), "node.json must be removed");
         let audit = tokio::task::spawn_blocking(move || {
-            let chain = OfflineChain::open(&network, &ChainSpec::regtest()).expect("not in use");
-            chain.audit(&mut |_| {}).expect("readable")
+            let chain = OfflineChain::open(&network, &ChainSpec::regtest())
+                .expect("the database is unlocked");
+            chain.audit(&mut |_| {}).expect("read the database")
         });
         assert!(audit.await.expect("no panic").is_sound());
     }

@@ -1,7 +1,8 @@
-//! Settings of a node and where they come from: flag, environment, file, default, in this order.
+//! Node settings. In decreasing priority, they come from flags, environment variables, the
+//! configuration file and defaults.
 //!
-//! [`Settings`] is one such source: everything optional. A setting is one field, which says its flag and variable, what `--help`
-//! tells of it, and its key in the file, which is the flag's name without the dashes.
+//! Each field of [`Settings`] defines a flag, its environment variable, its help text and its key
+//! in the file. The key is the flag's name without the leading dashes.
 
 use std::io;
 use std::net::IpAddr;
@@ -21,21 +22,23 @@ const MINING: &str = "Mining";
 const PEERS: &str = "Peers";
 const INTERFACES: &str = "Interfaces";
 
-/// One source of settings; what it does not say is left to the next.
+/// The settings from one source. A field that is `None` falls through to the next source.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, clap::Args)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Settings {
-    /// `dev`, `regtest` or the path of a spec file. Every command has this flag, and the next two.
+    /// `dev`, `regtest` or the path of a chain spec. This flag and the two log flags are global, so
+    /// the CLI defines them.
     #[arg(skip)]
     pub chain: Option<String>,
-    /// What is logged: a level, or directives such as `info,quarry::network=debug`.
+    /// A log level, or filter directives such as `info,quarry::network=debug`.
     #[arg(skip)]
     pub log_level: Option<String>,
-    /// How it is logged.
+    /// The log format.
     #[arg(skip)]
     pub log_format: Option<LogFormat>,
 
-    /// Who is paid for mined blocks [default: the wallet's first address; the wallet is made if there is none]
+    /// Address that receives the block rewards [default: the wallet's first address; creates the
+    /// wallet if necessary]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS",
         visible_alias = "address")]
     pub mining_address: Option<String>,
@@ -43,24 +46,25 @@ pub struct Settings {
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub no_mine: Option<bool>,
-    /// Threads that mine [default: all cores but one]
+    /// Number of mining threads [default: all cores but one]
     #[arg(long, help_heading = MINING, env = "QUARRY_THREADS", value_name = "N", value_parser = thread_count)]
     pub threads: Option<ThreadCount>,
-    /// Fraction of its time that each mining thread works, such as 0.25 [default: 1]
+    /// Fraction of the time that each mining thread spends hashing, such as 0.25 [default: 1]
     #[arg(long, help_heading = MINING, env = "QUARRY_CPU_SHARE", value_name = "SHARE")]
     pub cpu_share: Option<CpuShare>,
-    /// Niceness of the mining threads, 0 to 19: how much they yield to other programs; on Linux [default: 19]
+    /// Niceness of the mining threads on Linux, from 0 to 19 (lowest priority) [default: 19]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINER_NICE", value_name = "N")]
     pub miner_nice: Option<Niceness>,
-    /// Mining kernel: one that `quarry bench-miner` lists [default: the fastest]
+    /// Mining kernel, as listed by `quarry bench-miner` [default: the fastest]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINER_KERNEL", value_name = "KERNEL")]
     pub miner_kernel: Option<Kernel>,
-    /// Serve external miners by Stratum, on IP, PORT or IP:PORT [default: off; without a value: 127.0.0.1:3333]
+    /// Run a Stratum server for external miners on IP, PORT or IP:PORT [default: off; without a
+    /// value: 127.0.0.1:3333]
     #[arg(long, help_heading = MINING, env = "QUARRY_STRATUM_LISTEN", value_name = "IP:PORT", num_args = 0..=1,
         default_missing_value = "127.0.0.1")]
     pub stratum_listen: Option<ListenAt>,
 
-    /// Peer to stay connected to: host:port or a multiaddress; may be repeated
+    /// Manual peer to stay connected to, as host:port or a multiaddr; may be repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_PEER", value_delimiter = ',', value_parser = peer_address,
         value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
@@ -70,52 +74,57 @@ pub struct Settings {
         value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
     pub bootnode: Option<Vec<String>>,
-    /// Do not look for peers on the local network [default on regtest]
+    /// Disable mDNS peer discovery on the local network [default on regtest]
     #[arg(long, help_heading = PEERS, env = "QUARRY_NO_MDNS", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub no_mdns: Option<bool>,
-    /// Address to accept peers on: IP, PORT or IP:PORT; may be repeated, as for IPv4 and IPv6 [default: 0.0.0.0:7667]
+    /// P2P listen address: IP, PORT or IP:PORT; may be repeated, for example for IPv4 and IPv6
+    /// [default: 0.0.0.0:7667]
     #[arg(long, help_heading = PEERS, env = "QUARRY_LISTEN", value_delimiter = ',', value_name = "IP:PORT")]
     #[serde(deserialize_with = "one_or_many")]
     pub listen: Option<Vec<ListenAt>>,
-    /// Address to tell peers, where they cannot see how to reach this node: IP:PORT or a multiaddress; may be repeated
+    /// Address to advertise to peers, for example behind NAT: IP:PORT or a multiaddr; may be
+    /// repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_EXTERNAL_ADDRESS", value_delimiter = ',',
         value_parser = external_address, value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
     pub external_address: Option<Vec<String>>,
-    /// Speak QUIC beside TCP, on the same port of UDP; not in a closed network
+    /// Enable QUIC on the same UDP port number as TCP; not available with a pre-shared key
     #[arg(long, help_heading = PEERS, env = "QUARRY_QUIC", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub quic: Option<bool>,
-    /// Look for peers by Kademlia: for networks of some fifty nodes and more
+    /// Enable Kademlia peer discovery; useful from about 50 nodes
     #[arg(long, help_heading = PEERS, env = "QUARRY_KADEMLIA", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub kademlia: Option<bool>,
-    /// Key of a closed network, which nodes with another key or none cannot join; `quarry network-key new` makes one
+    /// Pre-shared key of a private network, from `quarry network-key new`; only nodes with the same
+    /// key can connect
     #[arg(long, help_heading = PEERS, env = "QUARRY_NETWORK_KEY_FILE", value_name = "FILE")]
     pub network_key_file: Option<PathBuf>,
-    /// Accept no chain with less work than this, in hexadecimal, such as the chainwork in another node's
-    /// getblockchaininfo: it keeps a new node from storing made-up chains [default: 0]
+    /// Minimum total work, in hex, of a chain accepted from peers, such as the chainwork in another
+    /// node's getblockchaininfo; protects a new node from storing fake low-work chains [default: 0]
     #[arg(long, help_heading = PEERS, env = "QUARRY_MINIMUM_CHAIN_WORK", value_name = "HEX")]
     pub minimum_chain_work: Option<Work>,
 
-    /// Address of the JSON-RPC [default: 127.0.0.1:7668]
+    /// JSON-RPC listen address [default: 127.0.0.1:7668]
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_RPC_LISTEN", value_name = "IP:PORT")]
     pub rpc_listen: Option<ListenAt>,
-    /// User of the RPC, besides the cookie's: USER:SALT$HASH, as `quarry rpc-auth USER` makes it; may be repeated
+    /// RPC credentials from `quarry rpc-auth USER`, accepted in addition to the cookie; may be
+    /// repeated
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_RPC_AUTH", value_delimiter = ',', value_name = "USER:SALT$HASH",
         hide_env_values = true)]
     #[serde(deserialize_with = "texts")]
     pub rpc_auth: Option<Vec<String>>,
-    /// Address of the explorer [default: 127.0.0.1:7669]
+    /// Explorer listen address [default: 127.0.0.1:7669]
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_EXPLORER_LISTEN", value_name = "IP:PORT")]
     pub explorer_listen: Option<ListenAt>,
-    /// Host name under which the explorer and, in browsers, the RPC answer, besides localhost and IP addresses; may be repeated
+    /// Host name that the explorer (and, for browsers, the RPC server) accepts besides localhost
+    /// and IP addresses; may be repeated
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_ALLOW_HOST", value_delimiter = ',', value_parser = host_name,
         value_name = "NAME")]
     #[serde(deserialize_with = "texts")]
     pub allow_host: Option<Vec<String>>,
-    /// Number that is added to all default ports
+    /// Number to add to all default ports
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_PORT_OFFSET", value_name = "N")]
     pub port_offset: Option<u16>,
 }
@@ -125,7 +134,8 @@ fn thread_count(text: &str) -> Result<ThreadCount, String> {
         .map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
 }
 
-// A list may have empty entries, as in `$ONE,$OTHER`; `or` leaves them out.
+// The list parsers below accept empty entries, as `$ONE,$OTHER` can produce. `Settings::or` removes
+// them.
 
 fn peer_address(text: &str) -> Result<String, String> {
     if !text.is_empty() {
@@ -145,15 +155,15 @@ fn host_name(text: &str) -> Result<String, String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     match text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
         true => Ok(text.to_owned()),
-        false => Err("expected the name of a host alone, such as node.example".to_owned()),
+        false => Err("expected a plain host name, such as node.example".to_owned()),
     }
 }
 
-/// A list, or its only entry.
+/// A TOML value that is either one string or an array of strings.
 #[derive(Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected a text, or a list of texts such as [\"host:port\"]"
+    expecting = "expected a string, or an array of strings such as [\"host:port\"]"
 )]
 enum Texts {
     One(String),
@@ -176,32 +186,32 @@ fn one_or_many<'de, D: Deserializer<'de>>(
     places.map(Some).map_err(serde::de::Error::custom)
 }
 
-/// Why a settings file is not used.
+/// The configuration file cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
-    /// It cannot be read.
-    #[error("cannot read the settings {}: {source}", .path.display())]
+    /// The file cannot be read.
+    #[error("cannot read configuration file {}: {source}", .path.display())]
     Unreadable {
-        /// The file.
+        /// The configuration file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// It is not TOML, or has an unknown key or a wrong value.
-    #[error("the settings {} are wrong: {reason}", .path.display())]
+    /// The file is not valid TOML, or has an unknown key or an invalid value.
+    #[error("invalid configuration file {}: {reason}", .path.display())]
     Wrong {
-        /// The file.
+        /// The configuration file.
         path: PathBuf,
-        /// Where and what.
+        /// The parser's message, with line and column.
         reason: String,
     },
 }
 
 impl Settings {
-    /// Reads a file. Other files that it names are searched from its folder.
+    /// Reads a configuration file. Relative paths in it are resolved against the file's directory.
     ///
     /// # Errors
-    /// [`SettingsError`], which names the file and the place in it.
+    /// [`SettingsError`] if the file is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
         let text = read_small_file(path).map_err(|source| SettingsError::Unreadable {
             path: path.to_owned(),
@@ -222,7 +232,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// These settings, completed from `other`.
+    /// Fills the unset fields of `self` from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -254,7 +264,7 @@ impl Settings {
     }
 }
 
-/// The texts of a list that are not empty, if there are any.
+/// Removes the empty strings from a list. Returns `None` if no entry remains.
 fn said(list: Option<Vec<String>>) -> Option<Vec<String>> {
     let mut list = list?;
     list.retain(|text| !text.is_empty());
@@ -308,10 +318,10 @@ mod tests {
         assert_eq!(empty.or(Settings::default()), Settings::default());
     }
 
-    // They were searched where the command was called, so that it depended on the folder which network was meant.
+    // The selected network must not depend on the working directory.
     #[test]
     fn files_are_searched_beside_the_settings() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let path = dir.path().join("quarry.toml");
         for (text, chain) in [
             ("chain = \"regtest\"", "regtest".into()),
@@ -327,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_wrong_file_is_named_with_the_place_in_it() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let path = dir.path().join("quarry.toml");
         for (text, named) in [
             ("prot-offset = 5", "prot-offset"),
@@ -339,7 +349,7 @@ mod tests {
             ("miner-kernel = \"abacus\"", "expected one of sha2"),
             ("rpc-listen = \"here\"", "IP:PORT"),
             ("listen = [\"0.0.0.0\", \"here\"]", "IP:PORT"),
-            ("peer = 5", "list of texts"),
+            ("peer = 5", "array of strings"),
             ("no-mine = ", "line 1"),
         ] {
             fs::write(&path, text).unwrap();

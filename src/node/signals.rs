@@ -1,4 +1,4 @@
-//! The signals that end a node in order.
+//! Signal handlers that trigger a graceful shutdown.
 
 #[cfg(unix)]
 use std::fs;
@@ -7,12 +7,14 @@ use std::io;
 
 use tokio_util::sync::CancellationToken;
 
-/// Cancels `stop` on SIGINT, SIGTERM, and SIGHUP, by which the system tells that the terminal is gone (Ctrl-C elsewhere). Once this
-/// has returned, these signals do nothing else any more, so it comes before anything that must not be cut short. Must be called
-/// inside a tokio runtime, whose end ends the waiting.
+/// Cancels `stop` on SIGINT, SIGTERM or SIGHUP (on Ctrl-C outside Unix).
+///
+/// After this call, those signals no longer terminate the process, so call it before any work that
+/// must not be interrupted. It must be called inside a tokio runtime, and listens until that
+/// runtime shuts down.
 ///
 /// # Errors
-/// When the system refuses to tell of signals.
+/// Fails if a signal handler cannot be installed.
 pub fn stop_on_signals(stop: CancellationToken) -> io::Result<()> {
     #[cfg(unix)]
     let signal = {
@@ -46,18 +48,19 @@ pub fn stop_on_signals(stop: CancellationToken) -> io::Result<()> {
     };
     tokio::spawn(async move {
         let signal = signal.await;
-        // First, so that nothing about the log line can keep the node from stopping.
+        // Cancel first, so that a blocked or failing log write cannot prevent the shutdown.
         stop.cancel();
         tracing::info!(signal, "stopping");
     });
     Ok(())
 }
 
-/// Whether SIGHUP is ignored, as `nohup` has it, which is to stay so. Where the system does not tell, it is left as it is.
+/// Returns true if SIGHUP is ignored, as under `nohup`, or if its disposition is unknown. No SIGHUP
+/// handler is installed then.
 #[cfg(unix)]
 fn outlives_its_terminal() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    // proc_pid_status(5): the ignored signals in hexadecimal, the lowest bit being that of SIGHUP.
+    // proc_pid_status(5): SigIgn is a hex mask of the ignored signals, and bit 0 is SIGHUP.
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     ignored.is_none_or(|mask| mask & 1 == 1)

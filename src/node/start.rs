@@ -1,8 +1,9 @@
-//! The composition root: every part of a node, started in order.
+//! Node startup.
 //!
-//! Order: folder and chain (which locks it), ports, mempool, network, miner, external miners, RPC, explorer, and at last
-//! `node.json`, which tells commands that the node answers. Whatever fails, what was started before is stopped again; so it is
-//! when the node is told to stop meanwhile, which is looked for between the steps.
+//! The order is: chain database (which locks the network directory), ports, mempool, network,
+//! miner, Stratum, wallets, RPC and explorer. `node.json` is written last, because it signals to
+//! commands that the node is ready. If a step fails, or shutdown is requested between steps, the
+//! components already started are stopped.
 
 use std::io;
 use std::iter;
@@ -35,53 +36,53 @@ use crate::rpc::{
     self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, WalletService,
 };
 
-/// How long opening the chain may go on once the node is told to stop. What is left then is abandoned, which the database
-/// survives.
+/// How long opening the database may continue after shutdown is requested. The attempt is then
+/// abandoned, which is safe for the database.
 const OPENING_PATIENCE: Duration = Duration::from_secs(4);
-/// How long the parts of a node that did not come up may take to end.
+/// Shutdown timeout for the components of a node that failed to start.
 const ABANDON_PATIENCE: Duration = Duration::from_secs(4);
 
-/// Why a node could not start. The data is as it was.
+/// The node could not start. Its stored data is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The limit of open files.
+    /// The file descriptor limit is too low.
     #[error(transparent)]
     Files(#[from] TooFewFiles),
-    /// The chain.
+    /// The chain database cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// A port.
+    /// A listen port cannot be bound.
     #[error(transparent)]
     Port(#[from] PortError),
-    /// The network.
+    /// The P2P network failed to start.
     #[error(transparent)]
     Network(#[from] NetworkError),
-    /// The password of the RPC.
+    /// The RPC cookie cannot be created.
     #[error(transparent)]
     Cookie(#[from] rpc::CookieError),
-    /// The system refused a thread, a socket or a file.
+    /// The OS failed to provide a thread, socket or file.
     #[error("cannot start {what}: {source}")]
     System {
-        /// For what.
+        /// The component that was being started.
         what: &'static str,
-        /// Why.
+        /// The OS error.
         source: io::Error,
     },
-    /// Nothing failed: it was told to stop before it was up.
-    #[error("the node was told to stop while it was starting")]
+    /// Shutdown was requested during startup. This is not a failure.
+    #[error("shutdown was requested while the node was starting")]
     Stopped,
 }
 
-/// A node.
+/// The entry point for starting a node; see [`Node::start`].
 #[derive(Debug)]
 pub struct Node;
 
 impl Node {
-    /// Starts a node, which stops when `stop` is cancelled, even before it is up. Must be called inside a tokio runtime, and
-    /// outside its worker threads' time-critical work: opening the chain may take seconds after a crash.
+    /// Starts a node. Cancelling `stop` shuts it down, even during startup. Must be called inside a
+    /// tokio runtime. It may take seconds, because the database recovers after a crash.
     ///
     /// # Errors
-    /// [`StartError`]; everything that was started is stopped again.
+    /// [`StartError`]. All components already started have been stopped.
     pub async fn start(
         config: NodeConfig,
         stop: CancellationToken,
@@ -122,7 +123,7 @@ impl Node {
     }
 }
 
-/// What has been started.
+/// The components started so far.
 struct Starting {
     tasks: Tasks,
     cancel: CancellationToken,
@@ -137,7 +138,8 @@ impl Starting {
         let folder = config.folder.network(&config.spec);
         let offset = config.port_offset;
         self.go_on()?;
-        // One that another service was told to take is none that a default may take before it.
+        // A default port must not take a port that is explicitly configured for a service bound
+        // later.
         let is_told = |address| config.is_told(address);
         let bind = |service, at| ports::bind_unless(service, at, offset, is_told);
         let rpc_port = bind(Service::Rpc, config.rpc_listen)?;
@@ -208,7 +210,7 @@ impl Starting {
             stop: self.cancel.clone(),
             clock: self.time.clock(),
             started,
-            // Time that stands still is for tests, whose chain this is.
+            // `setmocktime` is for tests, so it is available only on regtest.
             mock_time: (config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
             active: ActiveCalls::default(),
             database: folder.database(),
@@ -289,7 +291,7 @@ impl Starting {
         })
     }
 
-    /// Whether to take the next step.
+    /// Fails with [`StartError::Stopped`] if shutdown has been requested.
     fn go_on(&self) -> Result<(), StartError> {
         match self.cancel.is_cancelled() {
             true => Err(StartError::Stopped),
@@ -297,7 +299,8 @@ impl Starting {
         }
     }
 
-    /// Starts the network. libp2p binds the port itself, so the one that was found free may be taken meanwhile.
+    /// Starts the P2P network. libp2p binds the port itself, so another process can take it after
+    /// our probe. Port selection is retried in that case.
     fn network(
         &mut self,
         config: &NodeConfig,
@@ -347,10 +350,10 @@ impl Starting {
                 }
             }
         }
-        unreachable!("the last try returns")
+        unreachable!("the last attempt always returns")
     }
 
-    /// Starts the miner.
+    /// Starts the CPU miner, paused.
     fn miner(
         &mut self,
         config: &NodeConfig,
@@ -362,7 +365,7 @@ impl Starting {
             share: config.cpu_share,
             niceness: config.miner_nice,
             payout: config.mine_to,
-            // The gate switches it on.
+            // `mining::gate` enables it once the node is synced.
             enabled: false,
         };
         let (miner, task) = miner::spawn(
@@ -376,7 +379,7 @@ impl Starting {
         Ok(miner)
     }
 
-    /// Starts the server for external miners.
+    /// Starts the Stratum server, paused.
     fn stratum(
         &mut self,
         config: &NodeConfig,
@@ -400,12 +403,12 @@ impl Starting {
         )
         .map_err(system("the Stratum server"))?;
         self.tasks.spawn("stratum", task);
-        // As the miner.
+        // `mining::gate` enables it together with the CPU miner.
         stratum.set_enabled(false);
         Ok(stratum)
     }
 
-    /// Stops what was started.
+    /// Stops the components started so far.
     async fn abandon(&mut self) {
         self.cancel.cancel();
         let ending = async {
@@ -416,13 +419,16 @@ impl Starting {
             while self.tasks.next().await.is_some() {}
         };
         if timeout(ABANDON_PATIENCE, ending).await.is_err() {
-            tracing::warn!(tasks = self.tasks.running().join(", "), "abandoned");
+            tracing::warn!(
+                tasks = self.tasks.running().join(", "),
+                "abandoned tasks that did not exit in time"
+            );
         }
     }
 }
 
-/// Whether the port of `first`, where the first of `listen` is to be, is busy: there, where another one is to have it too, or by
-/// UDP where `quic` needs that.
+/// Returns true if the port of the primary P2P address `first` is in use: on that address, on any
+/// further `listen` address that shares the port, or on UDP if `quic` is enabled.
 fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
     let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
     let sharing = sharing.map(|other| other.beside(first));
@@ -432,12 +438,12 @@ fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
     })
 }
 
-/// Whether a node without peers is of no use: it was told whom to connect to.
+/// Returns true if peers or bootnodes are configured, so that the node is not ready without a peer.
 const fn expects_peers(config: &NodeConfig) -> bool {
     !config.peers.is_empty() || !config.bootnodes.is_empty()
 }
 
-/// Waits until `patience` is over after `stop`.
+/// Completes `delay` after `stop` is cancelled.
 async fn lapsed(stop: &CancellationToken, patience: Duration) {
     stop.cancelled().await;
     sleep(patience).await;
@@ -469,20 +475,20 @@ mod tests {
         ListenAt { ip, port }
     }
 
-    /// A default port that was busy by UDP alone, or at the second place, ended the start.
+    /// Such a default port must be skipped instead of failing the startup.
     #[test]
     fn a_port_is_busy_by_udp_and_at_every_place_that_shares_it() {
-        // Taken by TCP first, since only so it is free by TCP afterwards.
-        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let by_udp = by_tcp.local_addr().expect("it is bound");
-        let _taken = std::net::UdpSocket::bind(by_udp).expect("it is free by UDP");
+        // Get the port number from a TCP bind, so that it is known to be free on TCP afterwards.
+        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_udp = by_tcp.local_addr().expect("the socket is bound");
+        let _taken = std::net::UdpSocket::bind(by_udp).expect("the UDP port is free");
         drop(by_tcp);
         assert!(is_port_busy(&[], true, by_udp) && !is_port_busy(&[], false, by_udp));
 
-        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let by_tcp = taken.local_addr().expect("it is bound");
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_tcp = taken.local_addr().expect("the socket is bound");
         assert!(is_port_busy(&[], false, by_tcp));
-        // Linux has the whole of 127.0.0.0/8.
+        // Only Linux routes all of 127.0.0.0/8 to loopback by default.
         if cfg!(target_os = "linux") {
             let beside = SocketAddr::from(([127, 0, 0, 2], by_tcp.port()));
             let listen = |port| [at("127.0.0.2", None), at("127.0.0.1", port)];

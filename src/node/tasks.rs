@@ -1,6 +1,7 @@
-//! The tasks of a node: each has a name, is watched, and is joined at the end.
+//! Supervision of the node's named tasks and threads.
 //!
-//! A task that ends before it was told to, returns an error or panics stops the node: [`Tasks::next`] tells who it was.
+//! The node shuts down if any task returns an error, panics or exits early. [`Tasks::next`] reports
+//! each exit with the task's name.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -11,27 +12,27 @@ use tokio::task::{Id, JoinError, JoinSet};
 /// The error of a task. It keeps its type, so that callers can classify it.
 pub(super) type TaskError = Box<dyn Error + Send + Sync>;
 
-/// How a task ended.
+/// The outcome of a task that has exited.
 #[derive(Debug)]
 pub(super) struct Ended {
-    /// Which one.
+    /// The task's name.
     pub(super) name: &'static str,
-    /// Why, if not in order.
+    /// The task's result. A panic is converted to an error.
     pub(super) result: Result<(), TaskError>,
 }
 
-/// Named tasks that run, and waiters for OS threads that do.
+/// The running async tasks, and the blocking tasks that join OS threads.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     set: JoinSet<Result<(), TaskError>>,
     names: HashMap<Id, &'static str>,
-    /// The task that a test wants to panic.
+    /// The name of the task into which a test injects a panic.
     #[cfg(test)]
     unlucky: tokio::sync::watch::Sender<&'static str>,
 }
 
 impl Tasks {
-    /// Runs `task`, or watches over it when it is the handle of one that runs already.
+    /// Spawns and supervises `task`, which may also be the join handle of a running task.
     pub(super) fn spawn<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
@@ -44,7 +45,7 @@ impl Tasks {
         self.names.insert(id, name);
     }
 
-    /// Watches over an OS thread: `join` blocks until it has ended.
+    /// Supervises an OS thread. `join` must block until the thread exits.
     pub(super) fn spawn_join<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
@@ -55,7 +56,7 @@ impl Tasks {
         self.names.insert(id, name);
     }
 
-    /// Waits for the next task to end; `None` when none is left.
+    /// Waits for the next task to exit. Returns `None` if no task is running.
     pub(super) async fn next(&mut self) -> Option<Ended> {
         let (id, result) = match self.set.join_next_with_id().await? {
             Ok((id, result)) => (id, result),
@@ -65,13 +66,13 @@ impl Tasks {
         Some(Ended { name, result })
     }
 
-    /// Makes a task that [`Tasks::spawn`] runs panic at its next step, amid its own work.
+    /// Makes the named task, started with [`Tasks::spawn`], panic when it is next polled.
     #[cfg(test)]
     pub(super) fn panic_in(&self, name: &'static str) {
         self.unlucky.send_replace(name);
     }
 
-    /// The names of those that run.
+    /// Returns the sorted names of the running tasks.
     pub(super) fn running(&self) -> Vec<&'static str> {
         let mut names: Vec<_> = self.names.values().copied().collect();
         names.sort_unstable();
@@ -79,7 +80,7 @@ impl Tasks {
     }
 }
 
-/// Runs `task` until a test says its name.
+/// Runs `task`, but panics as soon as a test sends `name` on the channel.
 #[cfg(test)]
 async fn panicking_when_told<T>(
     name: &'static str,
@@ -94,14 +95,14 @@ async fn panicking_when_told<T>(
     });
     std::future::poll_fn(|context| {
         if told.as_mut().poll(context).is_ready() {
-            panic!("boo in {name}");
+            panic!("injected panic in {name}");
         }
         task.as_mut().poll(context)
     })
     .await
 }
 
-/// What a panic said.
+/// Describes why a task did not finish, with the panic message if it panicked.
 fn why(error: JoinError) -> String {
     match error.try_into_panic() {
         Ok(panic) => format!("panicked: {}", panic_text(panic.as_ref())),
@@ -109,7 +110,7 @@ fn why(error: JoinError) -> String {
     }
 }
 
-/// The message of a panic, if it has one.
+/// Extracts the message from a panic payload.
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned())

@@ -1,4 +1,5 @@
-//! Logs: `tracing` events, as text or JSON lines, to a writer that the caller chooses.
+//! Log setup: writes `tracing` events as text or JSON lines, with a filter that can be changed at
+//! runtime.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -7,8 +8,9 @@ use serde::Deserialize;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-/// Libraries that tell at `info` what only their authors want to know, and two that do so at `warn`: of a block that came by gossip
-/// and was not published again, and of a connection that was gone before it was closed.
+/// Default filters for dependencies that are noisy at `info`. Two are also noisy at `warn`:
+/// gossipsub when a block received by gossip is not republished, and yamux when a connection is
+/// lost before it is closed.
 const QUIET: [&str; 5] = [
     "libp2p=warn",
     "libp2p_gossipsub=error",
@@ -17,47 +19,47 @@ const QUIET: [&str; 5] = [
     "netlink=warn",
 ];
 
-/// The form of log lines.
+/// The log output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Why logs cannot be set up.
+/// Logging cannot be initialized.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// Not a level.
+    /// The level or filter directives are invalid.
     #[error(
-        "'{text}' is no log level ({reason}): expected error, warn, info, debug or trace, or directives such as info,quarry::network=debug"
+        "invalid log level '{text}' ({reason}): expected error, warn, info, debug or trace, or directives such as info,quarry::network=debug"
     )]
     Level {
-        /// What was given.
+        /// The rejected input.
         text: String,
-        /// What is wrong.
+        /// The parse error.
         reason: String,
     },
-    /// It was done before.
-    #[error("logs are set up already")]
+    /// A global subscriber is already installed.
+    #[error("logging is already initialized")]
     Twice,
 }
 
-/// The filter of this process's logs, of which there is one, and how it is changed.
+/// The process-wide log filter and its reload handle.
 static FILTER: OnceLock<Filter> = OnceLock::new();
 
 struct Filter {
-    /// What was said at the start.
+    /// The directives configured at startup.
     directives: String,
-    /// Parts of the node that are to tell more.
+    /// Modules for which debug logging was enabled at runtime.
     debugged: Mutex<BTreeSet<&'static str>>,
     replace: Box<dyn Fn(EnvFilter) + Send + Sync>,
 }
 
-/// Lets a part of the node, a module such as `network`, log at `debug` from now on, or again as was said at the start.
+/// Enables debug logging for a top-level module such as `network`, or restores its startup level.
 pub(super) fn set_debug(part: &'static str, debug: bool) {
     let Some(filter) = FILTER.get() else {
         return;
@@ -74,16 +76,17 @@ pub(super) fn set_debug(part: &'static str, debug: bool) {
     for part in &*debugged {
         directives += &format!(",quarry::{part}=debug");
     }
-    // What was understood at the start is understood with names of modules behind it.
+    // This cannot fail: the startup directives parsed, and only module names were appended.
     if let Ok(new) = EnvFilter::try_new(directives) {
         (filter.replace)(new);
     }
 }
 
-/// Sends the logs of this process to `writer`. `level` is a level or a list of directives.
+/// Installs the global log subscriber, which writes to `writer`. `level` is a level or a list of
+/// filter directives.
 ///
 /// # Errors
-/// [`TelemetryError`], which names the level.
+/// [`TelemetryError`] if `level` is invalid or logging is already initialized.
 pub fn init(
     level: &str,
     format: LogFormat,
@@ -94,7 +97,7 @@ pub fn init(
         text: level.to_owned(),
         reason,
     };
-    // A typing mistake such as "inof" would parse as a directive for a module of that name and silence everything.
+    // A typo such as "inof" would parse as a module name and silence all logging.
     let plain = !level.contains(['=', ',']);
     if plain
         && level
@@ -104,7 +107,7 @@ pub fn init(
         return Err(bad("unknown level".to_owned()));
     }
     let quiet = QUIET.join(",");
-    // Of two directives for one target the last wins, so the user's own come last.
+    // The last directive for a target wins, so the user's directives come last.
     let directives = match level {
         "debug" | "trace" => level.to_owned(),
         _ => format!("{quiet},{level}"),
@@ -113,10 +116,11 @@ pub fn init(
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)
-        // A log that cannot be written (a closed pipe, a full disk) is lost; telling of it on the same stream would panic.
+        // Drop log lines that cannot be written (closed pipe, full disk). Reporting the error on
+        // the same stream would panic.
         .log_internal_errors(false)
         .with_ansi(colours);
-    // A filter that cannot be replaced belongs to logs that have ended.
+    // Reloading fails only if the subscriber has been dropped, so its error is ignored.
     let (done, replace): (_, Box<dyn Fn(EnvFilter) + Send + Sync>) = match format {
         LogFormat::Text => {
             let builder = builder.with_target(false).with_filter_reloading();
@@ -136,7 +140,7 @@ pub fn init(
         }
     };
     done.map_err(|_| TelemetryError::Twice)?;
-    // The first is the only one: a second start of logs has failed above.
+    // `FILTER` is still unset, because a second initialization would have failed above.
     let _ = FILTER.set(Filter {
         directives,
         debugged: Mutex::default(),

@@ -1,9 +1,9 @@
-//! Bad input gets an error that names it and what would be right, status 2 for a wrong call and 1 for a failure, and
-//! changes nothing.
+//! Invalid input produces an error that names the value and the remedy, and changes nothing. The
+//! exit code is 2 for a usage error and 1 for any other failure.
 
 use super::support::Folder;
 
-/// An address of `regtest`, and the same with a mistyped character on `dev`.
+/// A valid `regtest` address, which other networks must reject.
 const OF_REGTEST: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 #[test]
@@ -24,7 +24,7 @@ fn wrong_calls() {
             "{words:?}: {run:?}"
         );
     }
-    // QUARRY_DATADIR is set here, and clap once told to give --datadir.
+    // QUARRY_DATADIR is set here, but the usage line must not list --datadir as required.
     for (words, usage) in [
         (&["--no-such-flag"][..], "quarry [OPTIONS] <COMMAND>"),
         (
@@ -54,7 +54,7 @@ fn wrong_calls() {
     assert_eq!(folder.snapshot(), []);
 }
 
-/// With a variable such as QUARRY_DATADIR, which is set here, clap once only said that a command is missing.
+/// By default, clap prints only "subcommand missing" if a variable such as QUARRY_DATADIR is set.
 #[test]
 fn whoever_says_nothing_is_shown_the_help() {
     let folder = Folder::new();
@@ -64,7 +64,7 @@ fn whoever_says_nothing_is_shown_the_help() {
     }
 }
 
-/// What a command shows for the next one once led to another folder in another terminal.
+/// A suggested command must also work from another working directory.
 #[test]
 fn a_data_folder_is_shown_by_its_full_path() {
     let folder = Folder::new();
@@ -72,7 +72,7 @@ fn a_data_folder_is_shown_by_its_full_path() {
     let full = folder
         .path()
         .canonicalize()
-        .expect("it exists")
+        .expect("the path exists")
         .join("near");
     let next = format!("`quarry --datadir {} up`", full.display());
     folder.shell(line).fails(1, &["no chain", &next]);
@@ -82,10 +82,10 @@ fn a_data_folder_is_shown_by_its_full_path() {
 fn wrong_addresses() {
     let (folder, a, b) = Folder::with_network();
     let before = folder.snapshot();
-    // Two neighbours that differ, swapped.
+    // Swap two adjacent characters that differ.
     let at = (5..30)
         .find(|&at| a.as_bytes()[at] != a.as_bytes()[at + 1])
-        .expect("no address is one character");
+        .expect("some adjacent characters differ");
     let mut mistyped = a.clone().into_bytes();
     mistyped.swap(at, at + 1);
     let mistyped = String::from_utf8(mistyped).expect("ASCII");
@@ -115,7 +115,7 @@ fn wrong_addresses() {
                 .fails(2, &["--mining-address", wrong, why]);
         }
     }
-    // A good address that is not ours cannot pay.
+    // A valid address from another wallet cannot be the sender.
     let foreign = Folder::new().new_address();
     folder
         .run(&["send", "--from", &foreign, "--to", &b, "--amount", "1"])
@@ -130,7 +130,7 @@ fn wrong_addresses() {
 fn wrong_amounts() {
     let (folder, a, b) = Folder::with_network();
     for (amount, why) in [
-        ("0", "smallest is 0.00000001"),
+        ("0", "minimum is 0.00000001"),
         ("-1", "negative"),
         ("1.123456789", "8 decimals"),
         ("21000000.00000001", "21000000"),
@@ -163,7 +163,7 @@ fn damaged_specs_and_settings() {
     let folder = Folder::new();
     let spec = folder.run(&["chain", "show"]).ok();
     let file = folder.file("spec.toml");
-    let name = file.to_str().expect("text");
+    let name = file.to_str().expect("valid UTF-8");
     for (from, to, why) in [
         (
             "target_spacing = 10",
@@ -180,7 +180,7 @@ fn damaged_specs_and_settings() {
             "'wallets' cannot name a network",
         ),
     ] {
-        std::fs::write(&file, spec.replacen(from, to, 1)).expect("a file");
+        std::fs::write(&file, spec.replacen(from, to, 1)).expect("write the file");
         folder
             .run(&["--chain", name, "status"])
             .fails(1, &["spec.toml", why]);
@@ -188,8 +188,8 @@ fn damaged_specs_and_settings() {
             .run(&["--chain", name, "up"])
             .fails(1, &["spec.toml", why]);
     }
-    std::fs::remove_file(&file).expect("it goes");
-    std::fs::write(folder.file("quarry.toml"), "prot-offset = 5\n").expect("a file");
+    std::fs::remove_file(&file).expect("remove the file");
+    std::fs::write(folder.file("quarry.toml"), "prot-offset = 5\n").expect("write the file");
     folder
         .run(&["status"])
         .fails(1, &["quarry.toml", "prot-offset"]);
@@ -215,7 +215,8 @@ fn a_network_that_is_there_already() {
     assert_eq!((folder.snapshot(), empty.snapshot()), (before, vec![]));
 }
 
-/// A newcomer's node ran on `dev`; the new network would have hidden its chain and coins from every command without `--chain`.
+/// A custom network becomes the default, so it would hide an existing `dev` chain and its coins
+/// from commands without `--chain`.
 #[test]
 fn a_new_network_does_not_hide_the_chain_that_is_there() {
     let folder = Folder::new();
@@ -234,8 +235,8 @@ fn a_folder_of_another_network() {
     let (folder, ..) = Folder::with_network();
     let (other, ..) = Folder::with_network();
     let spec = other.file("network.toml");
-    let spec = spec.to_str().expect("text");
-    // Both are named `mine`, so they would share a folder.
+    let spec = spec.to_str().expect("valid UTF-8");
+    // Both networks are named `mine`, so they map to the same subdirectory.
     folder
         .run(&["--chain", spec, "print-blockchain"])
         .fails(1, &["another network", "genesis.payout", "--datadir"]);
@@ -243,7 +244,7 @@ fn a_folder_of_another_network() {
         .run(&["--chain", spec, "up", "--no-mine"])
         .fails(1, &["another network", "genesis.payout"]);
     assert_eq!(folder.json(&["status"])["height"], 0);
-    // A network without a chain here is not made by asking.
+    // A read-only command does not create a missing chain.
     folder
         .run(&["--chain", "regtest", "print-blockchain"])
         .fails(1, &["no chain", "regtest", "--chain regtest up`"]);
@@ -256,12 +257,12 @@ fn a_folder_of_a_newer_schema() {
     let database = folder.file("mine/db");
     {
         let columns =
-            rocksdb::DB::list_cf(&rocksdb::Options::default(), &database).expect("it exists");
+            rocksdb::DB::list_cf(&rocksdb::Options::default(), &database).expect("the path exists");
         let db = rocksdb::DB::open_cf(&rocksdb::Options::default(), &database, columns)
-            .expect("it opens");
-        let meta = db.cf_handle("meta").expect("the column of the version");
+            .expect("open the database");
+        let meta = db.cf_handle("meta").expect("the meta column family exists");
         db.put_cf(meta, b"schema", 7_000_000_u32.to_be_bytes())
-            .expect("it is written");
+            .expect("write the entry");
     }
     for words in [
         &["print-blockchain"][..],
@@ -278,7 +279,7 @@ fn a_folder_of_a_newer_schema() {
 fn a_corrupt_wallet() {
     let (folder, a, b) = Folder::with_network();
     let file = folder.file("wallet.json");
-    let good = std::fs::read_to_string(&file).expect("it is there");
+    let good = std::fs::read_to_string(&file).expect("the path exists");
     let digit = good
         .rfind(|c: char| c.is_ascii_digit())
         .expect("hexadecimal");
@@ -292,7 +293,7 @@ fn a_corrupt_wallet() {
         },
     );
     for bad in ["", "{", &good[..good.len() / 2], &changed] {
-        std::fs::write(&file, bad).expect("it is ours");
+        std::fs::write(&file, bad).expect("the test owns the file");
         for words in [
             &["list-addresses"][..],
             &["create-wallet"],
@@ -302,12 +303,12 @@ fn a_corrupt_wallet() {
             folder.run(words).fails(1, &["wallet.json", "damaged"]);
         }
         assert_eq!(
-            std::fs::read_to_string(&file).expect("it is there"),
+            std::fs::read_to_string(&file).expect("the path exists"),
             bad,
-            "it is left as it was"
+            "the wallet file is unchanged"
         );
     }
-    std::fs::write(&file, good).expect("it is ours");
+    std::fs::write(&file, good).expect("the test owns the file");
     assert_eq!(folder.balance(&a), "50");
 }
 
@@ -333,13 +334,13 @@ fn a_wrong_passphrase() {
         .run(&send)
         .fails(1, &["--passphrase-file", "QUARRY_PASSPHRASE"]);
     assert_eq!(folder.balance(&a), "50");
-    // What needs no secret works locked.
+    // Commands that need no private key work with a locked wallet.
     assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
     let file = folder.file("passphrase");
-    std::fs::write(&file, "right\nsecond line\n").expect("a file");
+    std::fs::write(&file, "right\nsecond line\n").expect("write the file");
     let with_file = [
         &send[..],
-        &["--passphrase-file", file.to_str().expect("text")],
+        &["--passphrase-file", file.to_str().expect("valid UTF-8")],
     ]
     .concat();
     folder.run(&with_file).ok();
@@ -356,24 +357,24 @@ fn a_wrong_passphrase() {
 fn bad_block_files() {
     let (folder, ..) = Folder::with_network();
     let file = folder.file("blocks.dat");
-    let name = file.to_str().expect("text");
+    let name = file.to_str().expect("valid UTF-8");
     folder
         .run(&["import-blocks", name])
         .fails(1, &["blocks.dat"]);
     folder.run(&["export-blocks", name]).ok();
-    let good = std::fs::read(&file).expect("it is there");
+    let good = std::fs::read(&file).expect("the path exists");
     let other = Folder::new();
     other
         .run(&["import-blocks", name])
         .fails(1, &["byte 0", "another network"]);
     assert!(!other.file("dev").exists());
-    std::fs::write(&file, &good[..good.len() - 1]).expect("it is ours");
+    std::fs::write(&file, &good[..good.len() - 1]).expect("the test owns the file");
     folder
         .run(&["import-blocks", name])
-        .fails(1, &["byte 0", "cut off"]);
+        .fails(1, &["byte 0", "truncated"]);
     folder
-        .run(&["export-blocks", "/no/such/folder/blocks.dat"])
-        .fails(1, &["/no/such/folder/blocks.dat"]);
+        .run(&["export-blocks", "/no/such/directory/blocks.dat"])
+        .fails(1, &["/no/such/directory/blocks.dat"]);
 }
 
 #[test]
@@ -392,7 +393,8 @@ fn a_wallet_with_a_name_must_exist() {
     assert!(!folder.file("wallets/nosuch.json").exists());
 }
 
-/// With two wallets loaded the node does not choose; the flag with an empty name means the default one, as in a path of the RPC.
+/// With two wallets loaded, the caller must select one. An empty name selects the default wallet,
+/// as in the RPC path `/wallet/`.
 #[test]
 fn the_default_wallet_can_be_chosen_among_several() {
     let mut folder = Folder::new();
@@ -400,7 +402,7 @@ fn the_default_wallet_can_be_chosen_among_several() {
     folder.run(&["--wallet", "shop", "create-wallet"]).ok();
     let _node = folder.up(&["--no-mine"]);
     folder.run(&["rpc", "loadwallet", "shop"]).ok();
-    // The default one is loaded by its name, unless it is already.
+    // Load the default wallet. The call may fail if it is loaded already.
     folder.run(&["rpc", "loadwallet", ""]);
     let name = |folder: &Folder, wallet: &str| {
         folder.json(&["--wallet", wallet, "rpc", "getwalletinfo"])["walletname"].clone()
@@ -411,7 +413,7 @@ fn the_default_wallet_can_be_chosen_among_several() {
     assert_eq!(name(&folder, ""), "");
     assert_eq!(name(&folder, "shop"), "shop");
     folder.set("QUARRY_WALLET", "shop");
-    assert_eq!(name(&folder, ""), "", "the flag beats the variable");
+    assert_eq!(name(&folder, ""), "", "the flag overrides the variable");
     folder.set("QUARRY_WALLET", "");
     folder
         .run(&["rpc", "getwalletinfo"])
@@ -436,12 +438,12 @@ fn errors_of_the_node_are_told_as_bitcoin_cli_does() {
         .fails(1, &["error code: -32601", "Method not found"]);
 }
 
-/// What was there of it was once in the way of the next try.
+/// A partly written network would block the next attempt.
 #[test]
 fn a_network_that_cannot_be_written_leaves_nothing() {
     let folder = Folder::new();
     let address = folder.new_address();
-    // No file may grow, as on a full disk.
+    // A file size limit of 0 simulates a full disk.
     let line =
         format!("trap '' XFSZ; ulimit -f 0; exec \"$quarry\" init-blockchain --address {address}");
     folder.shell(&line).fails(1, &["cannot write"]);

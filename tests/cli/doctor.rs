@@ -1,4 +1,5 @@
-//! What the doctor says of a data folder beside its database, and whether what it advises mends it.
+//! `quarry doctor` on files other than the database: its findings, and whether its suggested fixes
+//! work.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -12,18 +13,18 @@ use super::support::Folder;
 use super::watchdog::output_of;
 
 pub fn text(value: &Value) -> String {
-    value.as_str().expect("a text").to_owned()
+    value.as_str().expect("a string").to_owned()
 }
 
-/// Runs a command line that the program printed.
+/// Runs a shell command that quarry suggested, and asserts that it succeeds.
 pub fn type_in(line: &str) {
     let program = env!("CARGO_BIN_EXE_quarry");
     let line = line.replace("quarry --datadir", &format!("{program} --datadir"));
-    let output = output_of(Command::new("sh").args(["-c", &line])).expect("a shell");
+    let output = output_of(Command::new("sh").args(["-c", &line])).expect("run sh");
     assert!(output.status.success(), "{line}: {output:?}");
 }
 
-/// What the doctor finds.
+/// Returns the findings of `doctor --json`.
 fn findings(folder: &Folder) -> Vec<Value> {
     let run = folder.run(&["doctor", "--json"]);
     let mut diagnosis: Value =
@@ -35,14 +36,14 @@ fn findings(folder: &Folder) -> Vec<Value> {
     }
 }
 
-/// What it says of a file.
+/// Returns the first finding that mentions the file `name`.
 fn finding(folder: &Folder, name: &str) -> Value {
     let of_file = |finding: &Value| text(&finding["what"]).contains(name);
     let found = findings(folder).into_iter().find(of_file);
-    found.unwrap_or_else(|| panic!("nothing is said of {name}"))
+    found.unwrap_or_else(|| panic!("no finding mentions {name}"))
 }
 
-/// The commands that the doctor advises against problems; none if nothing is wrong.
+/// Returns the suggested fix for each problem that `doctor` finds.
 pub fn advice(folder: &Folder) -> Vec<String> {
     findings(folder)
         .iter()
@@ -51,7 +52,7 @@ pub fn advice(folder: &Folder) -> Vec<String> {
         .collect()
 }
 
-/// Does what the doctor says until nothing is wrong.
+/// Applies the fixes that `doctor` suggests until it finds no problem.
 pub fn follow_advice(folder: &Folder, what: &str) {
     for _ in 0..4 {
         match advice(folder).first() {
@@ -59,7 +60,10 @@ pub fn follow_advice(folder: &Folder, what: &str) {
             Some(command) => type_in(command),
         }
     }
-    panic!("{what}: still ill: {}", folder.run(&["doctor"]).stdout);
+    panic!(
+        "{what}: problems remain: {}",
+        folder.run(&["doctor"]).stdout
+    );
 }
 
 #[test]
@@ -67,9 +71,9 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
     let (folder, ..) = Folder::with_network();
     let cases: [(&str, &[u8], &str, i32); 7] = [
         ("wallet.json", b"{}", "wallet.json", 1),
-        ("network.toml", b"name = 5", "network.toml is damaged", 1),
+        ("network.toml", b"name = 5", "network.toml is invalid", 1),
         ("quarry.toml", b"tea = true", "tea", 1),
-        ("mine/node.key", b"not a key", "new peer id", 1),
+        ("mine/node.key", b"not a key", "new peer ID", 1),
         ("wallet.json.unfinished", b"half", "interrupted write", 0),
         ("mine/node.json.unfinished", b"half", "interrupted write", 0),
         ("mine/node.json", b"half", "node.json", 0),
@@ -77,10 +81,11 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
     for (name, content, says, status) in cases {
         let file = folder.file(name);
         let whole = fs::read(&file).ok();
-        // One that is there keeps its mode.
-        fs::write(&file, content).expect("written");
+        // An existing file keeps its mode; a new one must be made private.
+        fs::write(&file, content).expect("write the file");
         if whole.is_none() {
-            fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).expect("its own");
+            fs::set_permissions(&file, PermissionsExt::from_mode(0o600))
+                .expect("the test owns the file");
         }
         let before = folder.snapshot();
         let run = folder.run(&["doctor"]);
@@ -90,8 +95,8 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
         );
         assert!(folder.snapshot() == before, "{name}");
         match whole {
-            Some(whole) => fs::write(&file, whole).expect("written"),
-            None => fs::remove_file(&file).expect("it was there"),
+            Some(whole) => fs::write(&file, whole).expect("write the file"),
+            None => fs::remove_file(&file).expect("remove the file"),
         }
     }
     assert_eq!(folder.run(&["doctor"]).status, 0);
@@ -100,24 +105,25 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
     assert!(empty.run(&["reindex"]).status == 1);
 }
 
-/// Whoever put the spec aside would find another network, and an empty chain.
+/// Merely moving the spec aside would switch the user to another network with an empty chain.
 #[test]
 fn a_damaged_or_lost_spec_comes_back_from_the_database() {
     let (folder, a, _) = Folder::with_network();
     let spec = folder.run(&["chain", "show"]).ok();
-    fs::write(folder.file("network.toml"), "name = 5").expect("written");
+    fs::write(folder.file("network.toml"), "name = 5").expect("write the file");
     folder.run(&["status"]).fails(1, &["network.toml"]);
-    follow_advice(&folder, "a damaged spec");
+    follow_advice(&folder, "a corrupt spec");
     assert_eq!(folder.run(&["chain", "show"]).ok(), spec);
     assert_eq!(folder.balance(&a), "50");
 
-    fs::remove_file(folder.file("network.toml")).expect("it was there");
+    fs::remove_file(folder.file("network.toml")).expect("remove the file");
     type_in(&text(&finding(&folder, "network.toml")["mend"]));
     assert_eq!(folder.run(&["chain", "show"]).ok(), spec);
 
-    // With the database damaged too, another node has it. Nobody is led to another network.
-    fs::write(folder.file("network.toml"), "name = 5").expect("written");
-    fs::write(folder.file("mine/db/CURRENT"), "").expect("written");
+    // If the database is corrupt too, the spec must come from another node. No fix may switch the
+    // network.
+    fs::write(folder.file("network.toml"), "name = 5").expect("write the file");
+    fs::write(folder.file("mine/db/CURRENT"), "").expect("write the file");
     let damaged = finding(&folder, "network.toml");
     assert_eq!(damaged["mend"], Value::Null, "{damaged}");
     let why = text(&damaged["why"]);
@@ -125,28 +131,29 @@ fn a_damaged_or_lost_spec_comes_back_from_the_database() {
     assert!(why.contains(&chain) && why.contains("chain show"), "{why}");
 }
 
-/// The advice once was to put the chain aside, and with it all coins.
+/// The fix must restore the spec, not move the chain and its coins aside.
 #[test]
 fn a_spec_that_was_changed_by_hand_comes_back_from_the_database() {
     let (folder, a, _) = Folder::with_network();
     let file = folder.file("network.toml");
-    let spec = fs::read_to_string(&file).expect("it is there");
+    let spec = fs::read_to_string(&file).expect("the path exists");
     for (from, to) in [
         ("coinbase_maturity = 1", "coinbase_maturity = 2"),
         ("name = \"mine\"", "name = \"ours\""),
     ] {
         let changed = spec.replacen(from, to, 1);
         assert_ne!(changed, spec);
-        fs::write(&file, &changed).expect("written");
+        fs::write(&file, &changed).expect("write the file");
         type_in(&text(&finding(&folder, "network.toml")["mend"]));
         assert_eq!(folder.balance(&a), "50");
         assert!(advice(&folder).is_empty());
     }
 
-    // Whoever asks for another network by its file is not told to make room for it.
+    // If --chain selects another network's spec, doctor must not suggest moving the existing chain
+    // away.
     let (other, ..) = Folder::with_network();
     let other = other.file("network.toml");
-    let asked = ["--chain", other.to_str().expect("text"), "doctor"];
+    let asked = ["--chain", other.to_str().expect("valid UTF-8"), "doctor"];
     let run = folder.run(&asked);
     assert!(
         run.status == 1 && run.stdout.contains("another network") && !run.stdout.contains("mv "),
@@ -157,12 +164,12 @@ fn a_spec_that_was_changed_by_hand_comes_back_from_the_database() {
 #[test]
 fn a_damaged_identity_is_put_aside() {
     let (folder, ..) = Folder::with_network();
-    fs::write(folder.file("mine/node.key"), "not a key").expect("written");
-    follow_advice(&folder, "a damaged identity");
+    fs::write(folder.file("mine/node.key"), "not a key").expect("write the file");
+    follow_advice(&folder, "a corrupt identity key");
     folder.up(&["--no-mine"]);
 }
 
-/// The log of payments is named, and not the wallet beside it.
+/// If the journal has the wrong mode, the fix must name the journal and not the wallet file.
 #[test]
 fn w09_the_file_that_others_can_read_is_the_one_that_is_closed() {
     let (folder, a, _) = Folder::with_network();
@@ -170,21 +177,23 @@ fn w09_the_file_that_others_can_read_is_the_one_that_is_closed() {
         let file = folder.file(name);
         let mut options = fs::OpenOptions::new();
         options.append(true).create(true);
-        options.open(&file).expect("it can be made");
-        fs::set_permissions(&file, PermissionsExt::from_mode(0o644)).expect("its own");
+        options.open(&file).expect("create the file");
+        fs::set_permissions(&file, PermissionsExt::from_mode(0o644))
+            .expect("the test owns the file");
         assert_eq!(advice(&folder), [format!("chmod 600 {}", file.display())]);
         follow_advice(&folder, name);
         assert!(folder.run(&["list-addresses"]).ok().contains(&a));
     }
 }
 
-/// What a node leaves that is killed before its first block is a chain that begins, and not one that lost its coins.
+/// A node killed before it writes the genesis block leaves an empty database, which is not
+/// corruption.
 #[test]
 fn d01_a_first_start_that_was_killed_is_no_damage() {
     let folder = Folder::new();
     let spec = ChainSpec::dev();
     let database = folder.file("dev/db");
-    drop(Store::open(&database, &spec.chain_id(), &spec.to_toml()).expect("made"));
+    drop(Store::open(&database, &spec.chain_id(), &spec.to_toml()).expect("create the database"));
     let run = folder.run(&["doctor"]);
     assert!(
         run.status == 0 && run.stdout.contains("no block yet"),
@@ -198,11 +207,11 @@ fn d01_a_first_start_that_was_killed_is_no_damage() {
     );
 }
 
-/// Nothing can be read from it, so it is like that of a node that was killed.
+/// An unreadable `node.json` is treated like a stale one from a killed node.
 #[test]
 fn a_damaged_file_of_the_running_node_is_in_nobodys_way() {
     let (folder, a, _) = Folder::with_network();
-    fs::write(folder.file("mine/node.json"), "garbage").expect("written");
+    fs::write(folder.file("mine/node.json"), "garbage").expect("write the file");
     assert_eq!(folder.balance(&a), "50");
     for words in [["rpc", "getblockcount"], ["peers", "list-banned"]] {
         folder.run(&words).fails(1, &["node.json", "it is damaged"]);

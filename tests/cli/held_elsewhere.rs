@@ -1,4 +1,5 @@
-//! Two containers on one volume: neither sees the other's processes (row D8 of `docs/faults.md`).
+//! Two containers share a volume but cannot see each other's processes (row D8 of
+//! `tests/faults.md`).
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -9,14 +10,15 @@ use super::skipped::skipped;
 use super::support::Folder;
 use super::watchdog::output_of;
 
-/// A program that sees no process but itself and its children.
+/// Returns a command that runs `program` in a new PID namespace.
 fn alone(program: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--mount-proc", program]);
     command
 }
 
-/// `/proc/locks` says there that nobody has the database, which a reindex would then replace under a node that goes on writing.
+/// In another PID namespace, `/proc/locks` does not show the lock holder. A reindex that relied on
+/// it would replace the database of a running node.
 #[test]
 fn d08_a_database_that_another_container_has_open_is_not_reindexed() {
     let can_be_alone = output_of(&mut alone("true")).is_ok_and(|ran| ran.status.success());
@@ -24,28 +26,31 @@ fn d08_a_database_that_another_container_has_open_is_not_reindexed() {
         return skipped("another container", "unshare --pid needs root");
     }
     let (folder, ..) = Folder::with_network();
-    let network = fs::read_dir(folder.path()).expect("it can be listed");
+    let network = fs::read_dir(folder.path()).expect("list the directory");
     let mut paths = network.flatten().map(|entry| entry.path());
     let network = paths
         .find(|path| path.is_dir() && path.join("db").exists())
-        .expect("the network's folder");
+        .expect("the network directory exists");
     let reindex = || {
         let mut command = alone(env!("CARGO_BIN_EXE_quarry"));
         command.env("QUARRY_DATADIR", folder.path()).arg("reindex");
-        let ran = output_of(&mut command).expect("it runs");
+        let ran = output_of(&mut command).expect("run the command");
         let said = String::from_utf8_lossy(&ran.stderr).into_owned();
         (ran.status.success(), said)
     };
-    // What RocksDB does for whoever opens the database.
+    // Take the lock that RocksDB takes when it opens the database.
     let lock = File::options().write(true).open(network.join("db/LOCK"));
-    let lock = lock.expect("every database has one");
-    fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).expect("nobody has it");
+    let lock = lock.expect("open the LOCK file");
+    fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).expect("the database is unlocked");
     let (is_done, said) = reindex();
     assert!(
         !is_done && said.contains("in use by another quarry process"),
         "{said}"
     );
-    assert!(!network.join("db.rebuild").exists(), "nothing was begun");
+    assert!(
+        !network.join("db.rebuild").exists(),
+        "the reindex must not start"
+    );
     drop(lock);
     let (is_done, said) = reindex();
     assert!(is_done, "{said}");

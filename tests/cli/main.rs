@@ -1,5 +1,5 @@
-//! The real program, driven as people drive it: the walk-through of the README with and without a node, what a running
-//! node's folder allows, and every kind of bad input.
+//! End-to-end tests of the `quarry` binary: the README's walk-through with and without a node, node
+//! lifecycle, recovery from corruption, and invalid input.
 
 mod bad_input;
 mod doctor;

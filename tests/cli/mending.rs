@@ -1,6 +1,8 @@
-//! Damaged databases: what the doctor says, and whether what it says mends them (rows D6, D7, D9, D10 of `docs/faults.md`).
+//! Recovery from database corruption with `doctor`, `verify-chain` and `reindex` (rows D6 to D10 of
+//! `tests/faults.md`).
 //!
-//! Each test damages a copy of a real folder, and then does what a person would do: looks, types what is advised, and goes on.
+//! Each test corrupts a copy of a real data directory, then runs the commands that quarry suggests,
+//! as a user would.
 
 use std::collections::HashMap;
 use std::fs;
@@ -13,14 +15,16 @@ use super::doctor::{advice, follow_advice, text, type_in};
 use super::support::{Folder, Run};
 use super::watchdog::Watchdog;
 
-/// Blocks of the chain that is damaged.
+/// Approximate length of the test chain.
 const BLOCKS: u32 = 40;
 
-/// Of the sorted files, which are many and alike, every so many damages are tried; `QUARRY_TEST_EVERY_DAMAGE` asks for all.
-/// It shares no factor with the number of damages, so that each of them meets some file.
+/// SST files are numerous and similar, so only every Nth corruption of one is tested, unless
+/// `QUARRY_TEST_EVERY_DAMAGE` is set. N is coprime to the number of corruption kinds, so every kind
+/// is applied to some file.
 const SORTED_FILES_STEP: usize = 7;
 
-/// A chain with payments, its file of blocks, and copies of its database at an earlier moment.
+/// An intact chain with transactions, its exported block file, and a copy of its database at an
+/// earlier height.
 struct Original {
     folder: Folder,
     blocks: PathBuf,
@@ -38,12 +42,13 @@ impl Original {
     fn with_blocks(count: u32) -> Self {
         let folder = Folder::new();
         let spec = folder.run(&["--chain", "regtest", "chain", "show"]).ok();
-        // Without retargeting no block needs work; coins mature at once, and addresses begin as on the default network.
+        // Start from regtest, whose blocks need almost no work. Use a coinbase maturity of 1 and
+        // the address version of `dev`.
         let spec = spec
             .replace("\"regtest\"", "\"mine\"")
             .replace("coinbase_maturity = 100", "coinbase_maturity = 1")
             .replace("address_version = 111", "address_version = 0");
-        fs::write(folder.file("network.toml"), spec).expect("written");
+        fs::write(folder.file("network.toml"), spec).expect("write the file");
         let [a, b] = [(); 2].map(|()| folder.new_address());
         let node = folder.up(&["--no-mine"]);
         let generate = |count: u32| {
@@ -72,7 +77,7 @@ impl Original {
         node.wait();
         let blocks = folder.file("blocks.dat");
         folder
-            .run(&["export-blocks", blocks.to_str().expect("a path")])
+            .run(&["export-blocks", blocks.to_str().expect("UTF-8 path")])
             .ok();
         let audit = folder.json(&["verify-chain"]);
         assert_eq!(audit["sound"], true);
@@ -86,36 +91,37 @@ impl Original {
         }
     }
 
-    /// A folder with a copy of wallet and spec.
+    /// Returns a new data directory with a copy of the wallet and the chain spec.
     fn without_blocks(&self) -> Folder {
         let copy = Folder::new();
         for name in ["wallet.json", "wallet.json.sent", "network.toml"] {
-            fs::copy(self.folder.file(name), copy.file(name)).expect("it can be copied");
+            fs::copy(self.folder.file(name), copy.file(name)).expect("copy the file");
         }
         copy
     }
 
-    /// The same with the database.
+    /// Returns a new data directory with a copy of the wallet, the chain spec and the database.
     fn copy(&self) -> Folder {
         let copy = self.without_blocks();
         copy_files(&self.folder.file("mine/db"), &copy.file("mine/db"));
         copy
     }
 
-    /// What `get-balance` says after the first blocks.
+    /// Returns the `get-balance` output for both addresses on the chain truncated at `height`.
     fn balances_at(&self, height: u64) -> Vec<String> {
         let folder = self.without_blocks();
-        let file = fs::read(&self.blocks).expect("it was written");
+        let file = fs::read(&self.blocks).expect("read the block file");
         let mut end = 0;
-        // The file begins with the genesis block; magic and length are before each.
+        // The file starts with the genesis block. Each record has a 4-byte magic and a 4-byte
+        // length.
         for _ in 0..=height {
             let length = file[end + 4..end + 8].try_into().expect("four bytes");
             end += 8 + u32::from_le_bytes(length) as usize;
         }
         let first = folder.file("first.dat");
-        fs::write(&first, &file[..end]).expect("it can be written");
+        fs::write(&first, &file[..end]).expect("write the file");
         folder
-            .run(&["import-blocks", first.to_str().expect("a path")])
+            .run(&["import-blocks", first.to_str().expect("UTF-8 path")])
             .ok();
         assert_eq!(folder.json(&["status"])["height"], height);
         self.balances(&folder).into_iter().map(Run::ok).collect()
@@ -128,25 +134,26 @@ impl Original {
 }
 
 fn copy_files(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder");
-    for file in fs::read_dir(from).expect("it can be listed") {
-        let path = file.expect("it can be listed").path();
-        let name = path.file_name().expect("a name");
-        fs::copy(&path, to.join(name)).expect("it can be copied");
+    fs::create_dir_all(to).expect("create a directory");
+    for file in fs::read_dir(from).expect("list the directory") {
+        let path = file.expect("list the directory").path();
+        let name = path.file_name().expect("valid name");
+        fs::copy(&path, to.join(name)).expect("copy the file");
     }
 }
 
 fn files_of(folder: &Path) -> Vec<String> {
-    let files = fs::read_dir(folder).expect("it can be listed");
+    let files = fs::read_dir(folder).expect("list the directory");
     let mut names: Vec<_> = files
-        .map(|file| file.expect("it can be listed").file_name())
-        .map(|name| name.into_string().expect("a plain name"))
+        .map(|file| file.expect("list the directory").file_name())
+        .map(|name| name.into_string().expect("UTF-8 file name"))
         .collect();
     names.sort();
     names
 }
 
-/// What is wrong with a file.
+/// Returns corrupted versions of a database file, each with a description. `None` means that the
+/// file is deleted.
 fn damages(original: &Original, name: &str, bytes: &[u8]) -> Vec<(&'static str, Option<Vec<u8>>)> {
     let mut flipped = bytes.to_vec();
     if let Some(byte) = flipped.get_mut(bytes.len() / 2) {
@@ -173,7 +180,7 @@ fn d06_every_damage_to_every_file_of_the_database_is_told_and_mended() {
     let every = std::env::var_os("QUARRY_TEST_EVERY_DAMAGE").map_or(SORTED_FILES_STEP, |_| 1);
     let (mut told, mut tried, mut made) = (0, 0, 0_usize);
     for name in &names {
-        let bytes = fs::read(original.folder.file("mine/db").join(name)).expect("it is there");
+        let bytes = fs::read(original.folder.file("mine/db").join(name)).expect("the path exists");
         for (damage, content) in damages(&original, name, &bytes) {
             made += 1;
             if name.ends_with(".sst") && !made.is_multiple_of(every) {
@@ -184,11 +191,12 @@ fn d06_every_damage_to_every_file_of_the_database_is_told_and_mended() {
             let folder = original.copy();
             let file = folder.file("mine/db").join(name);
             match content {
-                None => fs::remove_file(&file).expect("it was there"),
-                Some(content) => fs::write(&file, content).expect("it can be written"),
+                None => fs::remove_file(&file).expect("remove the file"),
+                Some(content) => fs::write(&file, content).expect("write the file"),
             }
             told += u32::from(!advice(&folder).is_empty());
-            // Before any cure: the right answer, that of an earlier tip, or an error that says what next.
+            // Before the repair, a balance must be correct for the current or an earlier tip, or
+            // the command must fail and suggest `doctor`.
             let tip = folder.run(&["status", "--json"]);
             let height = match tip.status {
                 0 => {
@@ -210,8 +218,8 @@ fn d06_every_damage_to_every_file_of_the_database_is_told_and_mended() {
             follow_advice(&folder, &what);
             let audit = folder.run(&["verify-chain", "--json"]);
             assert_eq!(audit.status, 0, "{what}: {audit:?}");
-            // What peers would bring.
-            let blocks = original.blocks.to_str().expect("a path");
+            // Importing the block file stands in for downloading lost blocks from peers.
+            let blocks = original.blocks.to_str().expect("UTF-8 path");
             folder.run(&["import-blocks", blocks]).ok();
             let audit = folder.json(&["verify-chain"]);
             assert_eq!(
@@ -227,11 +235,14 @@ fn d06_every_damage_to_every_file_of_the_database_is_told_and_mended() {
         }
     }
     let files = names.len();
-    eprintln!("damages: {tried} of {files} files, of which the doctor told {told}");
-    assert!(files > 10 && told > 10, "{told} damages of {names:?}");
+    eprintln!("tested {tried} corruptions of {files} files; doctor reported {told}");
+    assert!(
+        files > 10 && told > 10,
+        "{told} corruptions reported in {names:?}"
+    );
 }
 
-/// The rows of a database, written past the program.
+/// Opens the database directly with RocksDB and lets `change` modify it.
 fn with_rows(folder: &Folder, change: impl FnOnce(&rocksdb::DB)) {
     let columns = [
         "meta",
@@ -246,14 +257,17 @@ fn with_rows(folder: &Folder, change: impl FnOnce(&rocksdb::DB)) {
         "default",
     ];
     let options = rocksdb::Options::default();
-    let db = rocksdb::DB::open_cf(&options, folder.file("mine/db"), columns).expect("it opens");
+    let db =
+        rocksdb::DB::open_cf(&options, folder.file("mine/db"), columns).expect("open the database");
     change(&db);
 }
 
 fn first_row(db: &rocksdb::DB, column: &str) -> (Vec<u8>, Vec<u8>) {
-    let rows = db.cf_handle(column).expect("a column");
+    let rows = db.cf_handle(column).expect("the column family exists");
     let row = db.iterator_cf(rows, rocksdb::IteratorMode::Start).next();
-    let (key, value) = row.expect("a row").expect("it can be read");
+    let (key, value) = row
+        .expect("the column family is not empty")
+        .expect("the read succeeds");
     (key.into_vec(), value.into_vec())
 }
 
@@ -272,17 +286,18 @@ fn d07_edited_and_dropped_rows_are_found_and_mended() {
             let what = format!("{column} edited: {edit}");
             let folder = original.copy();
             with_rows(&folder, |db| {
-                let rows = db.cf_handle(column).expect("a column");
+                let rows = db.cf_handle(column).expect("the column family exists");
                 let (key, mut value) = first_row(db, column);
                 value[0] ^= 1;
                 match edit {
-                    true => db.put_cf(rows, key, value).expect("written"),
-                    false => db.delete_cf(rows, key).expect("written"),
+                    true => db.put_cf(rows, key, value).expect("write the file"),
+                    false => db.delete_cf(rows, key).expect("write the file"),
                 }
             });
             let found = folder.run(&["verify-chain", "--full"]);
             assert_eq!(found.status, 1, "{what}: {found:?}");
-            // Where not even the opening succeeds, the doctor is named, and names the cure.
+            // If the database does not even open, the error suggests `doctor`, which suggests the
+            // fix.
             match found.stderr.lines().last().expect("a command").trim() {
                 command if command.ends_with("doctor") => follow_advice(&folder, &what),
                 command => {
@@ -304,18 +319,18 @@ fn d07_edited_and_dropped_rows_are_found_and_mended() {
     }
 }
 
-/// Opening reads all headers, and a reorganisation bodies beside the best chain. The doctor looked at neither's own checksums, and so
-/// found nothing where no command could open the chain.
+/// Opening the chain reads every header, and a reorg reads side-branch bodies. So `doctor` must
+/// verify the per-value checksums of both column families.
 #[test]
 fn d07_edited_headers_and_bodies_are_found_by_the_doctor() {
     let original = Original::new();
     for column in ["headers", "bodies"] {
         let folder = original.copy();
         with_rows(&folder, |db| {
-            let rows = db.cf_handle(column).expect("a column");
+            let rows = db.cf_handle(column).expect("the column family exists");
             let (key, mut value) = first_row(db, column);
             value[0] ^= 1;
-            db.put_cf(rows, key, value).expect("written");
+            db.put_cf(rows, key, value).expect("write the file");
         });
         assert!(!advice(&folder).is_empty(), "{column}");
         follow_advice(&folder, column);
@@ -328,19 +343,19 @@ fn d07_an_edited_record_of_the_tip_is_refused_at_every_start() {
     let original = Original::new();
     let folder = original.copy();
     with_rows(&folder, |db| {
-        let meta = db.cf_handle("meta").expect("a column");
+        let meta = db.cf_handle("meta").expect("the column family exists");
         let mut row = db
             .get_cf(meta, "coin-stats")
-            .expect("it can be read")
-            .expect("it is there");
+            .expect("the read succeeds")
+            .expect("the path exists");
         row[3] ^= 1;
-        db.put_cf(meta, "coin-stats", row).expect("written");
+        db.put_cf(meta, "coin-stats", row).expect("write the file");
     });
     let key = hex::encode("coin-stats");
     for words in [&["status"][..], &["up", "--no-mine"]] {
         folder.run(words).fails(1, &[&key, "doctor"]);
     }
-    follow_advice(&folder, "the record of the tip");
+    follow_advice(&folder, "the UTXO statistics entry");
     assert_eq!(
         text(&folder.json(&["verify-chain"])["recorded"]["digest"]),
         original.digest
@@ -353,18 +368,18 @@ fn d09_newer_and_older_schemas_are_told_with_what_to_do() {
     for (schema, part) in [(99_u32, "use a newer quarry"), (1, "reindex")] {
         let folder = original.copy();
         with_rows(&folder, |db| {
-            let meta = db.cf_handle("meta").expect("a column");
+            let meta = db.cf_handle("meta").expect("the column family exists");
             db.put_cf(meta, "schema", schema.to_be_bytes())
-                .expect("written");
+                .expect("write the file");
         });
         let run = folder.run(&["doctor"]);
         assert!(run.status == 1 && run.stdout.contains(part), "{run:?}");
         folder.run(&["status"]).fails(1, &["schema version"]);
     }
-    // Another network's database in the folder of this one.
+    // Replace the database with one from another network.
     let (other, ..) = Folder::with_network();
     let folder = original.copy();
-    fs::remove_dir_all(folder.file("mine/db")).expect("it is there");
+    fs::remove_dir_all(folder.file("mine/db")).expect("the path exists");
     copy_files(&other.file("mine/db"), &folder.file("mine/db"));
     let run = folder.run(&["doctor"]);
     assert!(
@@ -377,7 +392,8 @@ fn d09_newer_and_older_schemas_are_told_with_what_to_do() {
     assert!(!folder.file("mine/db.rebuild").exists());
 }
 
-/// Starts a reindex and kills it when it logs that it has come `percent` far; whether that came to pass.
+/// Starts a reindex and kills it once it logs `percent` progress. Returns false if it finished
+/// first.
 fn reindex_killed_at(folder: &Folder, percent: u32) -> bool {
     use std::io::{BufRead, BufReader};
 
@@ -388,20 +404,20 @@ fn reindex_killed_at(folder: &Folder, percent: u32) -> bool {
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("it starts");
+        .expect("startup succeeds");
     let _watchdog = Watchdog::over(&child);
-    let lines = BufReader::new(child.stderr.take().expect("it is piped")).lines();
+    let lines = BufReader::new(child.stderr.take().expect("the stream is piped")).lines();
     let reached = lines.map_while(Result::ok).any(|line| {
         let line: Value = serde_json::from_str(&line).unwrap_or_default();
         line["percent"].as_u64() >= Some(percent.into())
     });
-    // It may have ended since.
+    // The process may have exited already.
     let _ = child.kill();
-    let status = child.wait().expect("it ends");
+    let status = child.wait().expect("wait for the process");
     reached && !status.success()
 }
 
-/// Nothing uses the half of a chain.
+/// Asserts that commands refuse to open the chain while a reindex is unfinished.
 #[track_caller]
 fn assert_half_is_refused(folder: &Folder) {
     for words in [&["status"][..], &["up", "--no-mine"]] {
@@ -411,7 +427,7 @@ fn assert_half_is_refused(folder: &Folder) {
 
 #[test]
 fn d10_a_reindex_killed_at_every_tenth_goes_on_and_gives_the_same_digest() {
-    // Long enough for a kill to come in time.
+    // The chain must be long enough to kill the reindex before it finishes.
     let original = Original::with_blocks(1_500);
     let folder = original.copy();
     let mut kills = 0;
@@ -437,38 +453,41 @@ fn d10_a_reindex_killed_at_every_tenth_goes_on_and_gives_the_same_digest() {
     assert_eq!(files_of(&folder.file("mine")), ["db"]);
 }
 
-/// The two renames at the end are two steps: a kill between them leaves the new database without its name.
+/// The final swap consists of two renames. A kill between them leaves `db.rebuild` but no `db`.
 #[test]
 fn d10_a_reindex_killed_in_its_last_step_is_finished_by_the_next() {
     let original = Original::new();
     let folder = original.copy();
-    fs::rename(folder.file("mine/db"), folder.file("mine/db.rebuild")).expect("renamed");
+    fs::rename(folder.file("mine/db"), folder.file("mine/db.rebuild"))
+        .expect("rename the database");
     assert_half_is_refused(&folder);
-    follow_advice(&folder, "half a swap");
+    follow_advice(&folder, "an interrupted swap");
     assert_eq!(
         text(&folder.json(&["verify-chain"])["recorded"]["digest"]),
         original.digest
     );
 }
 
-/// Whether a reindex that was killed there had taken over everything is not known any more: the old database is kept, and told.
+/// After an interrupted swap, it is unknown whether all blocks were recovered, so the old database
+/// is kept and reported.
 #[test]
 fn d10_the_database_that_a_killed_reindex_put_aside_is_told() {
     let original = Original::new();
     let folder = original.copy();
-    fs::rename(folder.file("mine/db"), folder.file("mine/db.rebuild")).expect("renamed");
+    fs::rename(folder.file("mine/db"), folder.file("mine/db.rebuild"))
+        .expect("rename the database");
     for number in [1, 2, 10] {
         let aside = folder.file(&format!("mine/db.damaged-{number}"));
-        fs::create_dir(aside).expect("a folder");
+        fs::create_dir(aside).expect("create a directory");
     }
     let done = folder.json(&["reindex"]);
     assert_eq!(done["reindexed"], Value::Null);
     assert!(text(&done["kept"]).ends_with("db.damaged-10"), "{done}");
     let said = folder.run(&["doctor"]).stdout;
     assert!(said.contains("db.damaged-10"), "{said}");
-    // The next one that is put aside gets a name of its own.
+    // The next reindex uses a new backup name and leaves the existing backups alone.
     let done = folder.json(&["reindex"]);
-    assert_eq!(done["kept"], Value::Null, "all was taken over");
+    assert_eq!(done["kept"], Value::Null, "every block was recovered");
     assert!(folder.file("mine/db.damaged-10").exists());
 }
 
@@ -487,10 +506,10 @@ fn d08_a_folder_in_use_is_neither_reindexed_nor_verified() {
     );
     node.signal("-KILL");
     node.wait();
-    // What a killed node leaves is worth a note, and in nobody's way.
+    // The stale files of a killed node produce a note but block nothing.
     let run = folder.run(&["doctor"]);
     assert!(
-        run.status == 0 && run.stdout.contains("left from a node that was killed"),
+        run.status == 0 && run.stdout.contains("left over from a node that was killed"),
         "{run:?}"
     );
     folder.run(&["verify-chain"]).ok();

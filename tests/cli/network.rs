@@ -1,4 +1,5 @@
-//! A network of several nodes by one command: it has one tip, is cut and healed, and leaves nothing running behind.
+//! `quarry network`: the nodes converge on one tip, can be partitioned and reconnected, and exit
+//! with their supervisor.
 
 use std::path::PathBuf;
 
@@ -25,10 +26,11 @@ impl Network {
         self.folder.file(&format!("network/node-{node}"))
     }
 
-    /// What a command says about a node; nothing while that is not up.
+    /// Runs a command with a node's data directory and returns its standard output, which is empty
+    /// if the node is not up yet.
     fn ask(&self, node: usize, words: &[&str]) -> String {
         let datadir = self.datadir(node);
-        let datadir = ["--datadir", datadir.to_str().expect("text")];
+        let datadir = ["--datadir", datadir.to_str().expect("valid UTF-8")];
         let run = self.folder.run(&[&datadir, words].concat());
         run.stdout.trim_end().to_owned()
     }
@@ -50,7 +52,8 @@ impl Network {
         });
     }
 
-    /// Waits until all nodes have stopped in order, and looks whether their chains are sound.
+    /// Waits until all nodes have shut down gracefully, and checks that `verify-chain` can open
+    /// each database.
     fn assert_stopped(&self, nodes: usize) {
         for node in 1..=nodes {
             let file = self.datadir(node).join("dev/node.json");
@@ -63,20 +66,20 @@ impl Network {
 
 /// ```text
 /// 0 - 1 - 2 - 3          nodes 1 and 2
-///           \ 3' - 4'    nodes 3 and 4, and after the cut all
+///           \ 3' - 4'    nodes 3 and 4; all nodes after healing
 /// ```
 #[test]
 fn a_network_is_cut_and_healed() {
     let mut network = Network::start(&["--num-nodes", "4", "--no-mine"]);
     network.wait_for_peers(4);
-    // The folder around the nodes has none of its own.
+    // The parent data directory has no chain or node itself.
     for command in ["status", "peers", "mine 1", "--chain dev mine 1"] {
         let words: Vec<_> = command.split(' ').collect();
         let alone = network.folder.run(&words);
         alone.fails(1, &["`quarry network` is running", "node-1 status`"]);
     }
     let wallet = network.folder.file("wallet.json");
-    assert!(!wallet.exists(), "a refused `mine` made a wallet");
+    assert!(!wallet.exists(), "a failed `mine` created a wallet");
     let regtest = ["--chain", "regtest", "mine", "1"];
     network.folder.run(&regtest).ok();
     network.ask(2, &["mine", "2"]);
@@ -92,7 +95,7 @@ fn a_network_is_cut_and_healed() {
     network.wait_for_tip(&[3, 4], &wins);
     assert_ne!(loses, wins);
 
-    // The program itself follows all that, a look at a time.
+    // The supervisor polls the nodes and prints each change.
     let mut told = network.program.lines().map(|line| {
         let change: Value = serde_json::from_str(&line).expect("JSON on each line");
         change
@@ -105,7 +108,7 @@ fn a_network_is_cut_and_healed() {
     network.wait_for_tip(&[1, 2, 3, 4], &wins);
     network.wait_for_peers(4);
     let reorg = told.find(|change| change["replaced"] == 1);
-    assert_eq!(reorg.expect("it is told")["tip"], wins.as_str());
+    assert_eq!(reorg.expect("the reorg is reported")["tip"], wins.as_str());
 
     network.program.signal("-TERM");
     assert_eq!(network.program.wait(), Some(0));
@@ -116,7 +119,8 @@ fn a_network_is_cut_and_healed() {
     alone.fails(1, &["start one with", " up`"]);
 }
 
-/// The lesson of `docs/lesson.md`: a buyer's coin pays a shop in one half, and somebody else in the other, which wins.
+/// The double spend in `docs/lesson.md`: one coin pays a shop in one partition and another
+/// recipient in the partition that wins.
 #[test]
 fn a_coin_is_spent_in_both_halves_and_the_shop_loses_it() {
     let network = Network::start(&["--nodes", "2", "--no-mine"]);
@@ -125,7 +129,7 @@ fn a_coin_is_spent_in_both_halves_and_the_shop_loses_it() {
     network.wait_for_tip(&[1, 2], &network.tip(1));
     let buyer = network.ask(1, &["list-addresses"]);
     let [one, two] = [1, 2].map(|node| network.datadir(node).join("wallet.json"));
-    std::fs::copy(one, two).expect("a wallet is a file");
+    std::fs::copy(one, two).expect("copy the wallet");
     let [shop, other] = [(); 2].map(|()| network.folder.new_address());
 
     network.folder.run(&["network", "cut"]).ok();
@@ -142,14 +146,14 @@ fn a_coin_is_spent_in_both_halves_and_the_shop_loses_it() {
     assert!(owns(&shop, "50") && owns(&other, "0"));
 
     let wins = network.tip(2);
-    // It returns when the nodes agree: the lesson's next line once showed the coins of before.
+    // `network heal` returns only after the nodes converge, so the next query sees the reorg.
     network.folder.run(&["network", "heal"]).ok();
     assert!(owns(&shop, "0") && owns(&other, "50"));
     assert_eq!(network.tip(1), wins);
 
     network.ask(2, &["rpc", "stop"]);
     let alone = network.folder.run(&["network", "cut"]);
-    alone.fails(1, &["one node alone", "node 2 is stopped"]);
+    alone.fails(1, &["only one running node", "node 2 is stopped"]);
 }
 
 #[test]
@@ -158,16 +162,16 @@ fn on_regtest_nothing_is_mined_unasked_and_a_cut_finds_the_network() {
     folder.run(&["--chain", "regtest", "mine", "1"]).ok();
     let network = Network::start_in(folder, &["--chain", "regtest", "--nodes", "2"]);
     network.wait_for_peers(2);
-    // The chain that was there is none of the nodes'.
+    // The chain in the parent data directory does not belong to any of the nodes.
     let beside = network.folder.run(&["--chain", "regtest", "status"]);
     assert!(
-        beside.stderr.contains("the folder's own chain"),
+        beside.stderr.contains("the data directory's own chain"),
         "{beside:?}"
     );
-    // They once mined as fast as they could.
+    // Continuous mining is off by default on regtest.
     let status = network.ask(1, &["status"]);
     assert!(status.contains("Mining       off"), "{status}");
-    // Without --chain it once said that no network is running.
+    // `network cut` finds the nodes without --chain.
     let cut = network.folder.run(&["network", "cut"]).ok();
     assert_eq!(cut, "cut: nodes 1 | 2");
 }
@@ -175,7 +179,7 @@ fn on_regtest_nothing_is_mined_unasked_and_a_cut_finds_the_network() {
 #[test]
 fn nodes_that_mine_agree_and_end_with_a_program_that_is_killed() {
     let mut network = Network::start(&["--nodes", "2"]);
-    // Later ones may still be replaced.
+    // Compare a fixed height, because the newest blocks may still be reorganised.
     wait_until("both nodes have the same blocks", || {
         let [one, other] = [1, 2].map(|node| network.ask(node, &["rpc", "getblockhash", "3"]));
         !one.is_empty() && one == other

@@ -1,4 +1,4 @@
-//! A running node and its folder: start, stop, ports, settings.
+//! A running node and its data directory: startup, shutdown, ports and settings.
 
 use std::net::TcpListener;
 use std::thread::sleep;
@@ -13,7 +13,7 @@ fn from_an_empty_folder_it_mines_to_a_wallet_of_its_own() {
     let address = folder.run(&["list-addresses"]).ok();
     assert_eq!(node.facts["mining_address"], address.as_str());
     assert_eq!(node.facts["network"], "dev");
-    wait_until("the first block", || {
+    wait_until("a block is mined", || {
         folder.run(&["rpc", "getblockcount"]).ok() != "0"
     });
     let balance: f64 = folder
@@ -49,17 +49,17 @@ fn signals_stop_it_in_order() {
     );
 }
 
-/// It was once told as if the waiting transactions were lost, and `savemempool` failed, although their file was written.
+/// A failure to write `fees.dat` must not fail `savemempool` or be logged as a lost mempool.
 #[test]
 fn fees_that_cannot_be_kept_are_told_of_as_such() {
     let folder = Folder::new();
     let mut node = folder.up(&["--no-mine"]);
     let fees = folder.file("dev/fees.dat");
-    std::fs::create_dir(&fees).expect("the node has not written it yet");
+    std::fs::create_dir(&fees).expect("fees.dat does not exist yet");
     folder.run(&["rpc", "savemempool"]).ok();
     node.signal("-TERM");
     assert_eq!(node.wait(), Some(0));
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("the log");
+    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
     assert!(
         log.contains("the file of fees cannot be written")
             && log.contains(&fees.display().to_string())
@@ -68,8 +68,8 @@ fn fees_that_cannot_be_kept_are_told_of_as_such() {
     );
 }
 
-/// A signal may come before the node is up, as when a supervisor changes its mind. Only before the program has touched anything
-/// may it end it out of order.
+/// A process supervisor may send SIGTERM during startup. The shutdown must be graceful, unless the
+/// program has not written anything yet.
 #[test]
 fn a_signal_while_it_starts_stops_it_in_order() {
     for delay in [0, 2, 5, 10, 20, 40, 80, 160, 320, 640] {
@@ -95,7 +95,7 @@ fn a_signal_while_it_starts_stops_it_in_order() {
 
 #[test]
 fn two_nodes_on_one_machine_take_different_ports() {
-    // An offset of this test's own; the defaults may be taken by a node that runs on this machine.
+    // Use an offset that no other test uses; a node on this machine may hold the default ports.
     let offset = [
         "--port-offset",
         "21000",
@@ -107,8 +107,12 @@ fn two_nodes_on_one_machine_take_different_ports() {
     let first = one.up_at(&offset);
     let second = other.up_at(&offset);
     let ports = |node: &super::support::Node| {
-        ["p2p", "rpc", "explorer"]
-            .map(|service| node.facts[service].as_str().expect("an address").to_owned())
+        ["p2p", "rpc", "explorer"].map(|service| {
+            node.facts[service]
+                .as_str()
+                .expect("valid address")
+                .to_owned()
+        })
     };
     for (a, b) in ports(&first).iter().zip(ports(&second)) {
         assert_ne!(*a, b);
@@ -122,8 +126,8 @@ fn two_nodes_on_one_machine_take_different_ports() {
 #[test]
 fn an_explicit_busy_port_is_an_error() {
     let folder = Folder::new();
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let place = taken.local_addr().expect("it is bound").to_string();
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind a port");
+    let place = taken.local_addr().expect("the socket is bound").to_string();
     for flag in ["--listen", "--rpc-listen", "--explorer-listen"] {
         let mut words = vec!["up", "--no-mine", "--no-mdns"];
         for other in ["--listen", "--rpc-listen", "--explorer-listen"] {
@@ -145,11 +149,11 @@ fn a_folder_in_use_is_refused_with_the_process() {
     folder.run(&["verify-chain"]).fails(1, &[&pid, "rpc stop"]);
 }
 
-/// `rpc stop` returns when the folder is free, so that what follows at once finds it so.
+/// `rpc stop` returns only after the node has released its data directory.
 #[test]
 fn a_stopped_node_starts_again_at_once() {
     let folder = Folder::new();
-    // Kept, since dropping one waits for its end; here `rpc stop` alone does.
+    // Keep the handles: dropping one waits for the process, and only `rpc stop` should wait here.
     let mut nodes = Vec::new();
     for _ in 0..3 {
         nodes.push(folder.up(&["--no-mine"]));
@@ -167,16 +171,16 @@ fn health_status_and_peers() {
     assert_eq!(folder.run(&["health"]).ok(), "healthy");
     assert_eq!(folder.run(&["peers"]).ok(), "no peers");
     assert_eq!(folder.json(&["status"])["node"]["pid"], node.pid());
-    // What the explorer serves is there for every program.
+    // The endpoint behind `quarry health` is also available over plain HTTP.
     assert_eq!(node.page("healthy"), "healthy\n");
-    // Killed, not stopped.
+    // Dropping the handle kills the node without a graceful shutdown.
     drop(node);
     folder
         .run(&["peers"])
-        .fails(1, &["no node answers", "started again with", " up`"]);
+        .fails(1, &["no node answers", "restart it with", " up`"]);
 }
 
-/// The check of the image asks without arguments, whatever those of the container are.
+/// The image's health check runs without the container's arguments, such as `--chain`.
 #[test]
 fn health_finds_the_node_of_any_network() {
     let folder = Folder::new();
@@ -186,7 +190,8 @@ fn health_finds_the_node_of_any_network() {
     other.fails(1, &["no node is running"]);
 }
 
-/// Without `--chain` a command once said that nothing runs, and `mine` began a chain of `dev` beside the node's.
+/// Without `--chain`, commands must point to the running node, and `mine` must not create a `dev`
+/// chain next to it.
 #[test]
 fn a_forgotten_chain_is_told_of() {
     let folder = Folder::new();
@@ -197,24 +202,27 @@ fn a_forgotten_chain_is_told_of() {
         run.fails(1, &["'regtest' is running here: add --chain regtest"]);
     }
     assert!(!folder.file("dev").exists());
-    // Whoever asks for another network gets it.
+    // An explicit --chain does create the other chain.
     folder.run(&["--chain", "dev", "mine", "1"]).ok();
 }
 
-/// The same once the node has stopped: the advice was to make a chain of `dev`.
+/// Without `--chain` and without a node, the error must point to the existing chain.
 #[test]
 fn a_forgotten_chain_is_told_of_without_a_node() {
     let folder = Folder::new();
     folder.run(&["--chain", "regtest", "mine", "1"]).ok();
     let run = folder.run(&["status"]);
-    run.fails(1, &["for that of 'regtest' add --chain regtest"]);
+    run.fails(
+        1,
+        &["to use the existing 'regtest' chain add --chain regtest"],
+    );
 }
 
 #[test]
 fn a_peer_is_added_once_and_removed_once_even_if_it_was_never_reached() {
     let folder = Folder::new();
     let _node = folder.up(&["--no-mine"]);
-    // Nobody listens there.
+    // Nothing listens on this port.
     let addnode = |command| folder.run(&["rpc", "addnode", "127.0.0.1:9", command]);
     addnode("remove").fails(1, &["-24"]);
     addnode("add").ok();
@@ -228,7 +236,7 @@ fn peers_are_kept_and_banned_by_hand() {
     let folder = Folder::new();
     let _node = folder.up(&["--no-mine"]);
     let peers = |words: &[&str]| folder.run(&[&["peers"], words].concat());
-    assert_eq!(peers(&["list-added"]).ok(), "no peer is kept");
+    assert_eq!(peers(&["list-added"]).ok(), "no manual peers");
     peers(&["add", "127.0.0.1:9"]).ok();
     assert!(peers(&["list-added"]).ok().contains("not connected"));
     peers(&["remove", "127.0.0.1:9"]).ok();
@@ -239,8 +247,8 @@ fn peers_are_kept_and_banned_by_hand() {
     assert_eq!(bans[0]["ban_duration"], 7_200);
     peers(&["ban", "10.0.0.0/8"]).fails(1, &["-23", "already banned"]);
     peers(&["ban", "nobody"]).fails(1, &["-30", "Invalid IP/Subnet"]);
-    peers(&["ban", "7"]).fails(1, &["no peer has the number 7"]);
-    peers(&["unban", "7"]).fails(1, &["has no number", "peers list-banned`"]);
+    peers(&["ban", "7"]).fails(1, &["no connected peer has the number 7"]);
+    peers(&["unban", "7"]).fails(1, &["cannot unban by peer number", "peers list-banned`"]);
     peers(&["unban", "10.0.0.0/8"]).ok();
     peers(&["unban", "10.0.0.0/8"]).fails(1, &["-30"]);
     peers(&["disconnect", "10.0.0.1:1"]).fails(1, &["-29"]);
@@ -261,7 +269,7 @@ fn flag_beats_environment_beats_file_beats_default() {
         folder.file("quarry.toml"),
         format!("chain = '{}'\nno-mine = true\n", spec.display()),
     )
-    .expect("a file");
+    .expect("write the file");
     assert_eq!(chain(&folder, &[]), "\"mine\"");
     folder.set("QUARRY_CHAIN", "regtest");
     assert_eq!(chain(&folder, &[]), "\"regtest\"");
@@ -270,7 +278,7 @@ fn flag_beats_environment_beats_file_beats_default() {
     assert_eq!(
         chain(&folder, &[]),
         "\"mine\"",
-        "an empty variable says nothing"
+        "an empty variable counts as unset"
     );
     for other in [
         "QUARRY_WALLET",
@@ -291,7 +299,7 @@ fn logs_can_be_json() {
     let mut node = folder.up(&["--no-mine", "--log-format", "json"]);
     node.signal("-TERM");
     node.wait();
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("the log");
+    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
     assert!(log.lines().count() >= 2, "{log}");
     for line in log.lines() {
         let event: serde_json::Value =
@@ -303,7 +311,7 @@ fn logs_can_be_json() {
     }
 }
 
-/// The node was silent, and whatever needed a wallet later failed.
+/// Otherwise the user would learn of the problem only when a later wallet call fails.
 #[test]
 fn wallets_that_cannot_be_used_are_told_at_the_start() {
     use std::os::unix::fs::PermissionsExt;
@@ -312,19 +320,20 @@ fn wallets_that_cannot_be_used_are_told_at_the_start() {
     folder.new_address();
     let wallet = folder.file("wallet.json");
     let list = folder.file("startup-wallets.json");
-    std::fs::set_permissions(&wallet, PermissionsExt::from_mode(0o644)).expect("its own");
-    std::fs::write(&list, "{").expect("a file");
+    std::fs::set_permissions(&wallet, PermissionsExt::from_mode(0o644))
+        .expect("the test owns the file");
+    std::fs::write(&list, "{").expect("write the file");
     let _node = folder.up(&["--no-mine"]);
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("the log");
+    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
     let close = format!("chmod 600 {}", wallet.display());
     assert!(log.contains(&close), "{log}");
     assert!(log.contains(&list.display().to_string()), "{log}");
-    std::fs::remove_file(&wallet).expect("its own");
+    std::fs::remove_file(&wallet).expect("the test owns the file");
     let asked = folder.run(&["rpc", "getnewaddress"]);
     assert!(asked.stderr.contains("the same --datadir"), "{asked:?}");
 }
 
-/// What lists of processes must not show comes by standard input, as with `bitcoin-cli -stdin`.
+/// As with `bitcoin-cli -stdin`, this keeps secrets out of the process list.
 #[test]
 fn r13_parameters_may_come_by_standard_input() {
     let folder = Folder::new();
@@ -341,14 +350,18 @@ fn r13_parameters_may_come_by_standard_input() {
     drop(node);
 }
 
-/// A node is asked from another folder, as from another machine, by a user that it was told of. The password is on no command line.
+/// A second data directory stands in for a remote machine. The password never appears on a command
+/// line.
 #[test]
 fn a_node_elsewhere_is_asked_by_its_users() {
     let home = Folder::new();
     let made = home.json(&["rpc-auth", "alice"]);
-    let text = |name: &str| made[name].as_str().expect("a text").to_owned();
+    let text = |name: &str| made[name].as_str().expect("a string").to_owned();
     let node = home.up(&["--no-mine", "--rpc-auth", &text("rpc-auth")]);
-    let address = node.facts["rpc"].as_str().expect("it is served").to_owned();
+    let address = node.facts["rpc"]
+        .as_str()
+        .expect("the endpoint is available")
+        .to_owned();
     let mut away = Folder::new();
     let ask = [
         "rpc",
@@ -360,7 +373,8 @@ fn a_node_elsewhere_is_asked_by_its_users() {
     ];
     away.run(&ask)
         .fails(1, &["--password-file", "QUARRY_RPC_PASSWORD"]);
-    std::fs::write(away.file("password"), text("password") + "\n").expect("a writable folder");
+    std::fs::write(away.file("password"), text("password") + "\n")
+        .expect("the directory is writable");
     let file = away.file("password").display().to_string();
     let by_file = [&ask[..], &["--password-file", &file]].concat();
     assert_eq!(away.run(&by_file).ok(), "0");

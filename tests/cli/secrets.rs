@@ -1,4 +1,5 @@
-//! Secrets stay where they belong (rows R13 and W10).
+//! Secrets do not leak into logs, output, process lists or freed memory (rows R13 and W10 of
+//! `tests/faults.md`).
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -10,23 +11,23 @@ use super::support::Folder;
 const PASSPHRASE: &str = "correct horse battery staple";
 const NEXT_PASSPHRASE: &str = "nobody knows this one either";
 const WRONG_PASSPHRASE: &str = "a wrong one tells as much";
-/// A private key of regtest, and one with a character changed.
+/// A regtest private key. `BAD_WIF` is the same key with one character changed.
 const WIF: &str = "cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcA";
 const BAD_WIF: &str = "cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcB";
 
-/// The command lines of all processes, as every user of the machine can read them.
+/// Returns the command lines of all processes, which every local user can read.
 fn command_lines() -> Vec<String> {
-    let processes = fs::read_dir("/proc").expect("Linux lists its processes");
+    let processes = fs::read_dir("/proc").expect("list /proc");
     let lines = processes.flatten().filter_map(|entry| {
-        // One that has just ended has none.
+        // The process may have exited since the listing.
         let bytes = fs::read(entry.path().join("cmdline")).ok()?;
         Some(String::from_utf8_lossy(&bytes).replace('\0', " "))
     });
     lines.collect()
 }
 
-/// A node that logs all there is, and a wallet whose secrets are used in every way: what is said and logged meanwhile has none, nor
-/// has any list of processes.
+/// Uses the wallet's secrets in many RPC calls on a node that logs at `trace`. No secret may appear
+/// in the output, the log, the metrics or the process list.
 #[test]
 fn r13_no_secret_is_logged_or_told() {
     let mut folder = Folder::new();
@@ -36,7 +37,7 @@ fn r13_no_secret_is_logged_or_told() {
     let made: serde_json::Value = serde_json::from_str(&made.ok()).expect("JSON");
     let phrase = made["recovery_phrase"]
         .as_str()
-        .expect("it was asked for")
+        .expect("--show-phrase prints the phrase")
         .to_owned();
     assert!(phrase.split(' ').count() == 12, "{phrase}");
     let mut node = folder.up(&["--no-mine", "--log-level", "trace"]);
@@ -55,7 +56,7 @@ fn r13_no_secret_is_logged_or_told() {
     assert_eq!(
         rpc("importdescriptors", &[&request]),
         0,
-        "it says what is wrong"
+        "the error is reported inside the result"
     );
     assert_eq!(rpc("getnewaddress", &[]), 0);
     assert_ne!(
@@ -81,7 +82,7 @@ fn r13_no_secret_is_logged_or_told() {
     node.signal("-INT");
     node.wait();
     let log = fs::read_to_string(folder.file("test.log")).expect("the node's log");
-    assert!(log.contains("TRACE"), "it logs all there is");
+    assert!(log.contains("TRACE"), "trace logging is enabled");
     told.push(log);
     let passphrases = [PASSPHRASE, NEXT_PASSPHRASE, WRONG_PASSPHRASE];
     for text in &told {
@@ -94,21 +95,23 @@ fn r13_no_secret_is_logged_or_told() {
     }
 }
 
-/// What is searched for is kept under it, so that the search does not find itself.
+/// The search patterns are XORed with this mask, so that the memory scan does not find the patterns
+/// themselves.
 const MASK: u8 = 0xa5;
-/// What two pieces of memory share, so that no text is cut: twelve words of at most eight letters have 107 bytes.
+/// Overlap between consecutive memory chunks, so that no match is split. A phrase of twelve words
+/// has at most 107 bytes.
 const SHARED: u64 = 128;
 
-/// How often each of some masked texts stands in memory that this process can write to.
+/// Counts the occurrences of each masked pattern in this process's writable memory.
 fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
-    let maps = fs::read_to_string("/proc/self/maps").expect("Linux lists its memory");
-    let mut memory = File::open("/proc/self/mem").expect("a process reads its own memory");
+    let maps = fs::read_to_string("/proc/self/maps").expect("read /proc/self/maps");
+    let mut memory = File::open("/proc/self/mem").expect("open /proc/self/mem");
     let mut buffer = vec![0; 1 << 20];
     let own = buffer.as_ptr() as u64..buffer.as_ptr() as u64 + buffer.len() as u64;
     let mut counts = vec![0; wanted.len()];
     for line in maps.lines().filter(|line| line.contains(" rw-p ")) {
-        let (range, _) = line.split_once(' ').expect("its form");
-        let (start, end) = range.split_once('-').expect("its form");
+        let (range, _) = line.split_once(' ').expect("valid maps line");
+        let (start, end) = range.split_once('-').expect("valid maps line");
         let number = |hex| u64::from_str_radix(hex, 16).expect("hex");
         let (mut at, end) = (number(start), number(end));
         while at < end {
@@ -139,13 +142,13 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
 
 #[test]
 fn w10_no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create a directory");
     let path = folder.path().join("wallet.json");
-    let cheap = KdfParams::new(8, 1, 1).expect("allowed");
-    // The phrase is random: what the program itself holds as text must not be found.
+    let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
+    // Use a random phrase, because a fixed one would be found among the test's own constants.
     let (entropy, phrase) = {
-        let wallet = Wallet::create_with(&path, Some("pass"), cheap).expect("a new file");
-        let phrase = wallet.recovery_phrase().expect("it is unlocked");
+        let wallet = Wallet::create_with(&path, Some("pass"), cheap).expect("create the wallet");
+        let phrase = wallet.recovery_phrase().expect("the wallet is unlocked");
         let mnemonic: Vec<u8> = phrase.bytes().map(|byte| byte ^ MASK).collect();
         let entropy = bip39::Mnemonic::parse_in_normalized(bip39::Language::English, &phrase);
         let entropy = zeroize::Zeroizing::new(entropy.expect("a phrase").to_entropy());
@@ -155,28 +158,28 @@ fn w10_no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
         )
     };
     let wanted = [entropy, phrase];
-    let mut wallet = Wallet::open(&path).expect("the file");
-    assert_eq!(count_in_memory(&wanted), [0, 0], "made and dropped");
-    wallet.unlock("pass").expect("the passphrase");
-    wallet.new_address(1).expect("an address");
+    let mut wallet = Wallet::open(&path).expect("open the wallet");
+    assert_eq!(count_in_memory(&wanted), [0, 0], "created and dropped");
+    wallet.unlock("pass").expect("correct passphrase");
+    wallet.new_address(1).expect("valid address");
     assert!(
         count_in_memory(&wanted)[0] > 0,
-        "the search finds what is there"
+        "the scan finds the entropy of an unlocked wallet"
     );
-    wallet.lock().expect("it has a passphrase");
+    wallet.lock().expect("the wallet is encrypted");
     assert_eq!(count_in_memory(&wanted), [0, 0], "locked");
-    wallet.unlock("pass").expect("the passphrase");
+    wallet.unlock("pass").expect("correct passphrase");
     drop(wallet);
     assert_eq!(count_in_memory(&wanted), [0, 0], "dropped");
 }
 
-/// Commands that make the data folder make it for its owner alone, whatever the shell lets others do.
+/// A new data directory has mode 0700, regardless of the umask.
 #[test]
 fn a_new_data_folder_is_closed_to_others() {
     use std::os::unix::fs::PermissionsExt;
     let folder = Folder::new();
     let line = "umask 0; \"$quarry\" --datadir \"$QUARRY_DATADIR/new\" network-key new";
     folder.shell(line).ok();
-    let found = fs::metadata(folder.file("new")).expect("it was made");
+    let found = fs::metadata(folder.file("new")).expect("the directory was created");
     assert_eq!(found.permissions().mode() & 0o777, 0o700);
 }

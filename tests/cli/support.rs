@@ -1,4 +1,4 @@
-//! A data folder and the program that works on it.
+//! Test harness: a temporary data directory, and `quarry` processes that use it.
 
 use std::io::{BufRead, BufReader, Write};
 use std::iter;
@@ -13,10 +13,11 @@ use tempfile::TempDir;
 
 use super::watchdog::Watchdog;
 
-/// How long a node may take to start or stop. A busy machine is slow; the node's own limits are shorter.
+/// Timeout for a node to start or stop. It is far above the node's own timeouts, to allow for a
+/// loaded machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Loopback ports that nobody else has.
+/// Flags that bind every service to an ephemeral loopback port.
 const FREE_PORTS: [&str; 6] = [
     "--listen",
     "127.0.0.1:0",
@@ -26,7 +27,7 @@ const FREE_PORTS: [&str; 6] = [
     "127.0.0.1:0",
 ];
 
-/// What a run of the program left.
+/// The exit code and output of a finished command.
 #[derive(Debug)]
 pub struct Run {
     pub status: i32,
@@ -35,14 +36,15 @@ pub struct Run {
 }
 
 impl Run {
-    /// The output, without the last line end, of a run that succeeded.
+    /// Asserts success and returns standard output without trailing whitespace.
     #[track_caller]
     pub fn ok(self) -> String {
         assert_eq!(self.status, 0, "{self:?}");
         self.stdout.trim_end().to_owned()
     }
 
-    /// Asserts that the run failed with `status`, printed no result, and named `parts` in its message.
+    /// Asserts that the command exited with `status`, printed nothing to standard output, and
+    /// printed each of `parts` to standard error.
     #[track_caller]
     pub fn fails(self, status: i32, parts: &[&str]) {
         assert_eq!(self.status, status, "{self:?}");
@@ -53,7 +55,7 @@ impl Run {
     }
 }
 
-/// A data folder.
+/// A temporary data directory, with environment variables for the commands run in it.
 pub struct Folder {
     dir: TempDir,
     variables: Vec<(&'static str, String)>,
@@ -62,12 +64,13 @@ pub struct Folder {
 impl Folder {
     pub fn new() -> Self {
         Self {
-            dir: tempfile::tempdir().expect("a temporary folder"),
+            dir: tempfile::tempdir().expect("create a temporary directory"),
             variables: Vec::new(),
         }
     }
 
-    /// A folder with a network of its own whose first block pays its first address; and its first two addresses.
+    /// Creates a data directory with a wallet and a custom network. Also returns two addresses; the
+    /// genesis block pays the first.
     pub fn with_network() -> (Self, String, String) {
         let folder = Self::new();
         let addresses = [(); 2].map(|()| folder.new_address());
@@ -78,7 +81,7 @@ impl Folder {
         (folder, a, b)
     }
 
-    /// The same folder with another environment.
+    /// Sets an environment variable for later commands.
     pub fn set(&mut self, name: &'static str, value: impl Into<String>) {
         self.variables.retain(|(other, _)| *other != name);
         self.variables.push((name, value.into()));
@@ -92,14 +95,15 @@ impl Folder {
         self.dir.path().join(name)
     }
 
-    /// The program, ready to run here.
+    /// Prepares a `quarry` command for this data directory.
     fn command(&self, words: &[&str]) -> Command {
         let mut command = self.other_program(env!("CARGO_BIN_EXE_quarry"));
         command.args(words);
         command
     }
 
-    /// Another program, ready to run here; nothing of the machine's own settings reaches a `quarry` that it runs.
+    /// Prepares any program with this data directory's environment. Inherited `QUARRY_*` variables
+    /// are removed.
     fn other_program(&self, name: &str) -> Command {
         let mut command = Command::new(name);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
@@ -110,14 +114,15 @@ impl Folder {
         command
     }
 
-    /// Has a shell run a line in which `$quarry` is the program.
+    /// Runs a shell command line, in which `$quarry` is the path of the binary.
     pub fn shell(&self, line: &str) -> Run {
         let mut shell = self.other_program("sh");
         shell.env("quarry", env!("CARGO_BIN_EXE_quarry"));
         run_to_its_end(shell.args(["-c", line]), "")
     }
 
-    /// The same on a terminal of its own, which is gone when what is returned has ended; what it shows goes to `terminal.log`.
+    /// Starts a shell command line on a new pseudo-terminal, which closes when the returned process
+    /// exits. Its output is recorded in `terminal.log`.
     #[cfg(target_os = "linux")]
     pub fn on_terminal(&self, line: &str) -> Node {
         let mut script = self.other_program("script");
@@ -149,7 +154,7 @@ impl Folder {
         let line = self.run(&["create-wallet"]).ok();
         let address = line
             .strip_prefix("New address: 1")
-            .expect("the line that tells it");
+            .expect("the output has the expected prefix");
         format!("1{address}")
     }
 
@@ -159,23 +164,23 @@ impl Folder {
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
 
-    /// What an address owns, without the line about what of it cannot be spent.
+    /// Returns the confirmed balance of an address, from the first line of `get-balance`.
     #[track_caller]
     pub fn balance(&self, address: &str) -> String {
         let said = self.run(&["get-balance", "--address", address]).ok();
         let line = said.lines().next().unwrap_or_default();
         let start = format!("Balance of '{address}': ");
         line.strip_prefix(&start)
-            .expect("the line that tells it")
+            .expect("the output has the expected prefix")
             .to_owned()
     }
 
-    /// Starts a node on free loopback ports that neither mines nor looks for others.
+    /// Starts a node on ephemeral loopback ports without mDNS, and waits until it is up.
     pub fn up(&self, more: &[&str]) -> Node {
         self.up_at(&[&FREE_PORTS, more].concat())
     }
 
-    /// The same, without waiting for it.
+    /// Like `up`, but does not wait for the node.
     pub fn start(&self, more: &[&str]) -> Node {
         self.start_at(&[&FREE_PORTS, more].concat())
     }
@@ -184,9 +189,9 @@ impl Folder {
         self.spawn(&[&["up", "--json", "--no-mdns"], more].concat())
     }
 
-    /// Starts a command that runs until it is told to stop.
+    /// Starts a long-running command. Its standard error goes to `test.log`.
     pub fn spawn(&self, words: &[&str]) -> Node {
-        let log = std::fs::File::create(self.file("test.log")).expect("a log");
+        let log = std::fs::File::create(self.file("test.log")).expect("create the log file");
         let child = self
             .command(words)
             .stdin(Stdio::null())
@@ -201,7 +206,7 @@ impl Folder {
         }
     }
 
-    /// Starts a node and waits until it says that it is up.
+    /// Starts a node with the given flags and waits for its JSON startup summary.
     pub fn up_at(&self, more: &[&str]) -> Node {
         let mut node = self.start_at(more);
         let mut text = String::new();
@@ -218,17 +223,17 @@ impl Folder {
         node
     }
 
-    /// The folder's files and their contents, without the database and what a node leaves for the next start.
+    /// Returns the paths and contents of all files, except the database and the wallet's lock file.
     pub fn snapshot(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let mut files = Vec::new();
         let mut folders = vec![self.path().to_owned()];
         while let Some(folder) = folders.pop() {
-            for entry in std::fs::read_dir(folder).expect("it can be listed") {
-                let path = entry.expect("it can be listed").path();
+            for entry in std::fs::read_dir(folder).expect("list the directory") {
+                let path = entry.expect("list the directory").path();
                 if path.is_dir() && path.file_name().is_some_and(|name| name != "db") {
                     folders.push(path);
                 } else if path.is_file() && !path.ends_with("wallet.json.lock") {
-                    let contents = std::fs::read(&path).expect("it can be read");
+                    let contents = std::fs::read(&path).expect("the read succeeds");
                     files.push((path, contents));
                 }
             }
@@ -246,15 +251,18 @@ fn run_to_its_end(command: &mut Command, input: &str) -> Run {
         .spawn()
         .expect("the program starts");
     let _watchdog = Watchdog::over(&child);
-    let mut stdin = child.stdin.take().expect("it is piped");
-    // A command that reads nothing may have ended already.
+    let mut stdin = child.stdin.take().expect("the stream is piped");
+    // A command that does not read its input may have exited already.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     let output = child.wait_with_output().expect("the program ends");
     Run {
-        status: output.status.code().expect("no signal ended it"),
-        stdout: String::from_utf8(output.stdout).expect("the output is text"),
-        stderr: String::from_utf8(output.stderr).expect("the messages are text"),
+        status: output
+            .status
+            .code()
+            .expect("the process was not killed by a signal"),
+        stdout: String::from_utf8(output.stdout).expect("stdout is UTF-8"),
+        stderr: String::from_utf8(output.stderr).expect("stderr is UTF-8"),
     }
 }
 
@@ -270,23 +278,28 @@ impl Node {
         self.child.id()
     }
 
-    /// What the explorer serves at a path.
+    /// Fetches `path` from the node's explorer.
     pub fn page(&self, path: &str) -> String {
         let explorer = self.facts["explorer"].as_str().expect("a URL");
         let page = ureq::get(format!("{explorer}{path}"));
-        // Whatever proxy the environment names.
+        // Ignore any proxy configured in the environment.
         let page = page.config().proxy(None).timeout_global(Some(PATIENCE));
-        let mut answer = page.build().call().expect("it is served");
-        answer.body_mut().read_to_string().expect("text")
+        let mut answer = page.build().call().expect("the endpoint is available");
+        answer.body_mut().read_to_string().expect("valid UTF-8")
     }
 
-    /// What it prints, as it comes, until it ends or is silent for long; once.
+    /// Streams the lines of standard output until it closes or stays silent for the timeout. Can be
+    /// called only once.
     pub fn lines(&mut self) -> impl Iterator<Item = String> + use<> {
-        let stdout = self.child.stdout.take().expect("it was not read before");
+        let stdout = self
+            .child
+            .stdout
+            .take()
+            .expect("lines() is called only once");
         let (printed, lines) = mpsc::channel();
         thread::spawn(move || {
             for line in BufReader::new(stdout).lines() {
-                if printed.send(line.expect("the output is text")).is_err() {
+                if printed.send(line.expect("stdout is UTF-8")).is_err() {
                     return;
                 }
             }
@@ -294,28 +307,30 @@ impl Node {
         iter::from_fn(move || lines.recv_timeout(PATIENCE).ok())
     }
 
-    /// Types on the terminal that it was started on.
+    /// Sends keystrokes to the process's pseudo-terminal.
     pub fn type_in(&mut self, keys: &str) {
-        let keyboard = self.child.stdin.as_mut().expect("it has a terminal");
-        keyboard.write_all(keys.as_bytes()).expect("it is read");
+        let keyboard = self.child.stdin.as_mut().expect("stdin is piped");
+        keyboard
+            .write_all(keys.as_bytes())
+            .expect("write to the terminal");
     }
 
-    /// Sends a signal by its number.
+    /// Sends a signal, named as for kill(1), such as `-TERM`.
     pub fn signal(&self, name: &str) {
         let sent = Command::new("kill")
             .args([name, &self.pid().to_string()])
             .status();
-        assert!(sent.expect("kill is there").success());
+        assert!(sent.expect("run kill").success());
     }
 
-    /// Waits for the end; its exit status, if no signal ended it.
+    /// Waits for the process to exit. Returns its exit code, or `None` if a signal killed it.
     pub fn wait(&mut self) -> Option<i32> {
         let start = Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait().expect("it is our child") {
+            if let Some(status) = self.child.try_wait().expect("poll the child process") {
                 return status.code();
             }
-            assert!(start.elapsed() < PATIENCE, "the node does not end");
+            assert!(start.elapsed() < PATIENCE, "the node did not exit in time");
             sleep(Duration::from_millis(20));
         }
     }
@@ -323,18 +338,18 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // Both fail for a node that has ended, which is as well.
+        // Errors mean that the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Waits until `done`.
+/// Polls `done` until it returns true, and panics after the timeout.
 #[track_caller]
 pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "not in time: {what}");
+        assert!(start.elapsed() < PATIENCE, "timed out waiting until {what}");
         sleep(Duration::from_millis(50));
     }
 }

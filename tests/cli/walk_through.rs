@@ -1,4 +1,4 @@
-//! The README's walk-through, line for line, without a node and with one; and what goes beyond it.
+//! The README's walk-through, with and without a running node, and related everyday use.
 
 use super::support::Folder;
 use serde_json::json;
@@ -7,7 +7,8 @@ fn is_hash(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|c| c.is_ascii_hexdigit())
 }
 
-/// Pays all that `from` has, after more than that was refused; the transaction's id.
+/// Checks that sending 51 coins fails, then sends the sender's whole balance of 50 and returns the
+/// txid.
 fn pay_50_of_50(folder: &Folder, from: &str, to: &str) -> String {
     let send = |amount| folder.run(&["send", "--from", from, "--to", to, "--amount", amount]);
     let too_much = send("51");
@@ -53,7 +54,7 @@ fn offline_line_for_line() {
     assert_eq!(folder.balance(&a), "50");
     assert_eq!(folder.balance(&b), "0");
     let txid = pay_50_of_50(&folder, &a, &b);
-    // The block that holds the payment was mined to the sender.
+    // The sender received the reward of the block that contains the transaction.
     assert_eq!(
         (folder.balance(&a), folder.balance(&b)),
         ("50".into(), "50".into())
@@ -85,7 +86,7 @@ fn online_line_for_line() {
 
     assert_eq!(folder.balance(&a), "50");
     let txid = pay_50_of_50(&folder, &a, &b);
-    // It waits, and its coins cannot be spent twice.
+    // The transaction is in the mempool, and its inputs cannot be spent again.
     assert_eq!(folder.json(&["rpc", "getrawmempool"]), json!([txid]));
     assert_eq!(folder.balance(&b), "0");
     assert_eq!(
@@ -118,12 +119,13 @@ fn online_line_for_line() {
     assert_eq!(folder.balance(&c), "0.00000001");
     assert_eq!(folder.run(&["rpc", "getblockcount"]).ok(), "2");
     drop(node);
-    // Killed, not stopped: the next command finds the stale node.json, and the chain whole.
+    // The node was killed. The next command finds a stale node.json and an intact chain.
     assert_eq!(folder.balance(&c), "0.00000001");
     assert!(folder.json(&["verify-chain"])["sound"] == true);
 }
 
-/// The blocks pay the wallet's first address, or the one that is given; one on the other, the newest is printed last.
+/// The rewards go to `--address` or else to the wallet's first address. Hashes are printed oldest
+/// first.
 #[test]
 fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     let folder = Folder::new();
@@ -133,10 +135,12 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     assert!(hashes.len() == 3 && hashes.iter().all(|hash| is_hash(hash)));
     let first = regtest(&["list-addresses"]).ok();
     let other = regtest(&["create-wallet"]).ok();
-    let other = other.strip_prefix("New address: ").expect("the line");
+    let other = other
+        .strip_prefix("New address: ")
+        .expect("the address line");
     let balance = |address: &str| regtest(&["get-balance", "--address", address]).ok();
-    // Rewards cannot be spent before they are old enough, which a balance and a refusal say.
-    let immature = "0 can be spent now, 150 immature (to be spent with 101 confirmations)";
+    // Both the balance and the failed payment explain that the coinbase outputs are immature.
+    let immature = "0 can be spent now, 150 immature (spendable at 101 confirmations)";
     assert_eq!(
         balance(&first),
         format!("Balance of '{first}': 150\n{immature}")
@@ -151,7 +155,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
         (
             1,
             "Not enough funds!\n",
-            format!("Of '{first}' {immature}.\n").as_str()
+            format!("Balance of '{first}': {immature}.\n").as_str()
         )
     );
 
@@ -163,7 +167,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     hashes.extend(
         blocks
             .iter()
-            .map(|hash| hash.as_str().expect("text").to_owned()),
+            .map(|hash| hash.as_str().expect("valid UTF-8").to_owned()),
     );
     let start = format!("Balance of '{other}': 1000\n0 can be spent now, 1000 immature");
     assert!(balance(other).starts_with(&start));
@@ -186,7 +190,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     assert_eq!(verified["sound"], true);
 }
 
-/// `quarry mine 101 | head -n 1` once stopped after some twenty blocks, with status 0.
+/// `quarry mine 101 | head -n 1` must still mine all blocks.
 #[test]
 fn all_blocks_are_mined_whoever_reads_their_hashes() {
     let folder = Folder::new();
@@ -197,16 +201,16 @@ fn all_blocks_are_mined_whoever_reads_their_hashes() {
     assert_eq!(status["height"], 500);
 }
 
-/// On a chain that ends in the present, blocks can be dated ahead of the clock only as far as the network allows: `quarry mine
-/// 50000` once stopped on the way and gave the reason alone.
+/// Block timestamps may be at most `max_future_drift` ahead of the clock, which limits how many
+/// blocks can be mined at once. The error must give the number mined and the command for the rest.
 #[test]
 fn blocks_are_counted_and_the_rest_explained_where_there_is_no_room_for_all() {
     let folder = Folder::new();
     let regtest = folder.run(&["--chain", "regtest", "chain", "show"]).ok();
-    let impatient = regtest
-        .replacen("name = \"regtest\"", "name = \"impatient\"", 1)
+    let short_drift = regtest
+        .replacen("name = \"regtest\"", "name = \"short-drift\"", 1)
         .replacen("max_future_drift = 7200", "max_future_drift = 20", 1);
-    std::fs::write(folder.file("network.toml"), impatient).expect("a file");
+    std::fs::write(folder.file("network.toml"), short_drift).expect("write the file");
     folder.run(&["mine", "500"]).ok();
 
     let run = folder.run(&["mine", "500", "--json"]);
@@ -258,7 +262,8 @@ fn verbs_go_by_letter_and_every_answer_has_a_json_form() {
     assert!(refused.stdout.contains("Not enough funds!"));
 }
 
-/// Bitcoin Core writes blocks as they come. One that comes before its parent is read again when that was taken.
+/// Bitcoin Core stores blocks in download order. A block that precedes its parent is reread after
+/// the parent is imported.
 #[test]
 fn a_file_may_hold_its_blocks_in_any_order() {
     let (folder, a, b) = Folder::with_network();
@@ -268,9 +273,9 @@ fn a_file_may_hold_its_blocks_in_any_order() {
             .ok();
     }
     let path = folder.file("blocks.dat");
-    let file = path.to_str().expect("text");
+    let file = path.to_str().expect("valid UTF-8");
     folder.run(&["export-blocks", file]).ok();
-    let bytes = std::fs::read(&path).expect("it is there");
+    let bytes = std::fs::read(&path).expect("the path exists");
     let (mut rest, mut records) = (&bytes[..], Vec::new());
     while let Some(length) = rest.get(4..8) {
         let length = u32::from_le_bytes(length.try_into().expect("4 bytes"));
@@ -280,14 +285,14 @@ fn a_file_may_hold_its_blocks_in_any_order() {
     }
     assert_eq!(records.len(), 5);
     let spec = folder.file("network.toml");
-    let spec = spec.to_str().expect("text");
+    let spec = spec.to_str().expect("valid UTF-8");
     let orders = [[4, 3, 2, 1, 0], [2, 4, 1, 3, 0], [0, 3, 2, 4, 1]];
     for (with_node, order) in [false, true, false].into_iter().zip(orders) {
         let file = folder.file("shuffled.dat");
-        std::fs::write(&file, order.map(|index| records[index]).concat()).expect("written");
+        std::fs::write(&file, order.map(|index| records[index]).concat()).expect("write the file");
         let other = Folder::new();
         let node = with_node.then(|| other.up(&["--chain", spec, "--no-mine"]));
-        let file = file.to_str().expect("text");
+        let file = file.to_str().expect("valid UTF-8");
         let imported = other.json(&["--chain", spec, "import-blocks", file]);
         assert_eq!(
             (&imported["new"], &imported["known"], &imported["height"]),
@@ -305,7 +310,7 @@ fn blocks_go_into_a_file_and_into_another_folder() {
         .run(&["send", "--from", &a, "--to", &b, "--amount", "7"])
         .ok();
     let file = folder.file("blocks.dat");
-    let file = file.to_str().expect("text");
+    let file = file.to_str().expect("valid UTF-8");
     assert!(
         folder
             .run(&["export-blocks", file])
@@ -314,11 +319,11 @@ fn blocks_go_into_a_file_and_into_another_folder() {
     );
     folder
         .run(&["export-blocks", file])
-        .fails(1, &["blocks.dat exists already", "--force"]);
+        .fails(1, &["blocks.dat already exists", "--force"]);
 
     let other = Folder::new();
     let spec = folder.file("network.toml");
-    let spec = spec.to_str().expect("text");
+    let spec = spec.to_str().expect("valid UTF-8");
     let imported = other.json(&["--chain", spec, "import-blocks", file]);
     assert_eq!(
         (&imported["new"], &imported["known"]),
@@ -328,7 +333,7 @@ fn blocks_go_into_a_file_and_into_another_folder() {
         other.json(&["--chain", spec, "status"])["tip"],
         folder.json(&["status"])["tip"]
     );
-    // A node takes them as well.
+    // The import also works through a running node.
     let third = Folder::new();
     let node = third.up(&["--chain", spec, "--no-mine"]);
     let imported = third.json(&["--chain", spec, "import-blocks", file]);
@@ -346,13 +351,13 @@ fn blocks_go_into_a_file_and_into_another_folder() {
             "--chain",
             spec,
             "export-blocks",
-            exported.to_str().expect("text"),
+            exported.to_str().expect("valid UTF-8"),
         ])
         .ok();
     drop(node);
     assert_eq!(
-        std::fs::read(exported).expect("it is there"),
-        std::fs::read(file).expect("it is there")
+        std::fs::read(exported).expect("the path exists"),
+        std::fs::read(file).expect("the path exists")
     );
 }
 
@@ -364,7 +369,7 @@ fn a_wallet_is_restored_from_its_phrase() {
         .ok();
     let phrase = folder.run(&["wallet", "phrase"]).ok();
     assert_eq!(phrase.split(' ').count(), 12);
-    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("it moves");
+    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("rename the file");
     folder
         .run_with_input(&["restore-wallet"], &phrase.replacen(' ', " x", 1))
         .fails(1, &["word 2"]);
@@ -377,7 +382,8 @@ fn a_wallet_is_restored_from_its_phrase() {
         .fails(1, &["already"]);
 }
 
-/// What the newest addresses had was left out without a word, until a node ran.
+/// The newest addresses are recorded only in the journal. Without it, `get-balance` must rediscover
+/// them from the chain.
 #[test]
 fn a_wallet_without_its_log_has_the_same_balance() {
     let (folder, a, b) = Folder::with_network();
@@ -385,7 +391,7 @@ fn a_wallet_without_its_log_has_the_same_balance() {
         .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
         .ok();
     let whole = folder.run(&["get-balance"]).ok();
-    std::fs::remove_file(folder.file("wallet.json.sent")).expect("it is ours");
+    std::fs::remove_file(folder.file("wallet.json.sent")).expect("the test owns the file");
     assert_eq!(folder.run(&["list-addresses"]).ok(), a);
     assert_eq!(folder.run(&["get-balance"]).ok(), whole);
 }
@@ -395,30 +401,31 @@ fn a_wallet_is_restored_before_there_is_a_chain() {
     let folder = Folder::new();
     folder.new_address();
     let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::remove_file(folder.file("wallet.json")).expect("it is ours");
+    std::fs::remove_file(folder.file("wallet.json")).expect("the test owns the file");
     let restored = folder.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(
-        restored.contains("There is no chain here yet"),
+        restored.contains("There is no local chain yet"),
         "{restored}"
     );
 }
 
-/// It once told of the chain alone, and the wallet had no address from which a node could go on.
+/// The error must say that the restore succeeded, and the wallet must have an address from which a
+/// node can continue the scan.
 #[test]
 fn a_wallet_is_restored_beside_a_damaged_chain() {
     let (folder, a, b) = Folder::with_network();
     let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::remove_file(folder.file("wallet.json")).expect("it is ours");
-    std::fs::write(folder.file("mine/db/CURRENT"), "").expect("written");
+    std::fs::remove_file(folder.file("wallet.json")).expect("the test owns the file");
+    std::fs::write(folder.file("mine/db/CURRENT"), "").expect("write the file");
     folder
         .run_with_input(&["restore-wallet"], &phrase)
         .fails(1, &["the wallet is restored"]);
-    // Its log was left, and tells of the second one.
+    // The journal was not deleted, and it records the second address.
     let listed = folder.run(&["list-addresses"]).ok();
     assert_eq!(listed, format!("{a}\n{b}"));
 }
 
-/// An address whose coins are all spent is as used as any other.
+/// An address whose coins are all spent still counts as used.
 #[test]
 fn a_wallet_is_restored_beside_a_running_node() {
     let (folder, a, b) = Folder::with_network();
@@ -431,13 +438,13 @@ fn a_wallet_is_restored_beside_a_running_node() {
     }
     assert_eq!(folder.balance(&b), "0");
     let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("it moves");
+    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("rename the file");
     let restored = folder.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(restored.contains("2 used addresses"), "{restored}");
     assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
 }
 
-/// Each command locks the wallet when it is done, perhaps before the other one has paid.
+/// Each `send` relocks the wallet when it finishes, possibly before the other has paid.
 #[test]
 fn w04_two_payments_from_a_locked_wallet_at_a_time_both_succeed() {
     let mut folder = Folder::new();
@@ -449,6 +456,6 @@ fn w04_two_payments_from_a_locked_wallet_at_a_time_both_succeed() {
     std::thread::scope(|scope| {
         let other = scope.spawn(send);
         send().ok();
-        other.join().expect("it does not panic").ok();
+        other.join().expect("the thread does not panic").ok();
     });
 }

@@ -1,14 +1,14 @@
-//! What `quarry --help` shows: the commands in groups.
+//! Groups the commands in `quarry --help` under headings.
 //!
-//! clap writes one list of commands; its entries are put into groups here, so what an entry says is still said once, at the
-//! command.
+//! clap renders a single list of commands. This module rearranges the rendered entries, so that
+//! each description is still written only once, on its command.
 
 use clap::Command;
 
-/// Every command is in one of them.
+/// Help headings and their commands. Every command must be in exactly one group.
 const GROUPS: [(&str, &[&str]); 5] = [
     (
-        "First steps",
+        "Getting started",
         &[
             "network",
             "up",
@@ -53,7 +53,7 @@ const TEMPLATE: &str = "{about-with-newline}
 {before-help}Options:
 {options}{after-help}";
 
-/// The same command with its list in groups.
+/// Replaces the flat command list in the help of `command` with the grouped list.
 pub(super) fn grouped(command: Command) -> Command {
     let mut list = command.clone().help_template("{subcommands}");
     let list = list.render_help().ansi().to_string();
@@ -71,7 +71,8 @@ pub(super) fn grouped(command: Command) -> Command {
         .help_template(TEMPLATE)
 }
 
-/// The entries of a list, of one line or several: what goes on is indented further.
+/// Splits clap's rendered list into entries. Continuation lines are indented more than the first
+/// line of an entry.
 fn entries(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for line in list.lines() {
@@ -101,7 +102,10 @@ mod tests {
             let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
             let shown = words(&help);
             for listed in Args::command().get_subcommands() {
-                let about = listed.get_about().expect("each has one").to_string();
+                let about = listed
+                    .get_about()
+                    .expect("every command has a description")
+                    .to_string();
                 let entry = words(&format!("{} {about}", listed.get_name()));
                 assert_eq!(shown.matches(&entry).count(), 1, "{entry}\n{help}");
             }

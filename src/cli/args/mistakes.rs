@@ -1,4 +1,4 @@
-//! What is said to whoever mistyped a command, or left it out.
+//! Suggestions for a mistyped, misplaced or missing command.
 
 use std::ffi::OsString;
 
@@ -7,16 +7,18 @@ use clap::{ArgMatches, Command, Error};
 
 use crate::rpc::openrpc;
 
-/// `network heal`. Alone it is no command, and would be taken for the beginning of `health`.
+/// The subcommand of `network heal`. At the top level, clap would accept it as a prefix of
+/// `health`.
 const HEAL: &str = "heal";
 
-/// The same command, for which `heal` is a word of its own.
+/// Adds a hidden top-level `heal` command, so that `quarry heal` does not run `health`.
 pub(super) fn prepared(command: Command) -> Command {
-    let about = "There is `quarry network heal`: it connects the nodes of a network again";
+    let about = "Use `quarry network heal` to reconnect the nodes of a local network";
     command.subcommand(Command::new(HEAL).about(about).hide(true))
 }
 
-/// What is wrong with arguments that name a command of [`prepared`] alone.
+/// Returns an "unknown command" error if the arguments name the hidden command that [`prepared`]
+/// adds.
 pub(super) fn misplaced(matches: &ArgMatches, command: &mut Command) -> Option<Error> {
     let word = matches.subcommand_name().filter(|name| *name == HEAL)?;
     let mut error = Error::new(ErrorKind::InvalidSubcommand).with_cmd(command);
@@ -27,8 +29,9 @@ pub(super) fn misplaced(matches: &ArgMatches, command: &mut Command) -> Option<E
     Some(explained(error, command))
 }
 
-/// The help, for whoever names no command, or one that needs another word such as `wallet`, and says nothing else. clap shows it
-/// only where no variable such as `QUARRY_DATADIR` is set: it takes that for something said.
+/// Returns the help if the arguments lack a required subcommand and contain no flag, as in `quarry`
+/// or `quarry wallet`. clap does this itself only if no variable such as `QUARRY_DATADIR` is set,
+/// because it counts variables as arguments.
 pub(super) fn help_instead(
     error: &Error,
     arguments: &[OsString],
@@ -40,16 +43,17 @@ pub(super) fn help_instead(
     }
     let asked = [arguments, &["-h".into()]].concat();
     let help = command.try_get_matches_from_mut(asked).err()?.render();
-    // Who did not ask for it gets it as a mistake, which only clap itself can make of it.
+    // Unrequested help is a usage error (standard error, status 2). Only clap's parser can
+    // construct that kind of error.
     let silent = Command::new("quarry").arg_required_else_help(true);
     let answer = silent.override_help(help).try_get_matches_from(["quarry"]);
     answer.err()
 }
 
-/// The same error, with suggestions that help: no letters and prefixes, which clap knows as aliases, but commands that are
-/// found elsewhere.
+/// Improves the suggestions in `error`: removes aliases (single letters and prefixes), and points
+/// to `quarry network` or `quarry rpc` if the unknown word belongs there.
 pub(super) fn explained(mut error: Error, command: &Command) -> Error {
-    // Where no command is given, but a flag: every name with all its aliases.
+    // After a flag without a command, clap would list every command with all its aliases.
     error.remove(ContextKind::ValidSubcommand);
     if error.kind() != ErrorKind::InvalidSubcommand {
         return error;
@@ -72,13 +76,13 @@ pub(super) fn explained(mut error: Error, command: &Command) -> Error {
         _ => None,
     };
     if let Some(line) = elsewhere {
-        let tip = format!("there is '{line}'").into();
+        let tip = format!("did you mean '{line}'?").into();
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
     error
 }
 
-/// Whether a command, here or below, has this name.
+/// Returns true if `name` is the full name of a visible subcommand at any depth.
 fn is_name(command: &Command, name: &str) -> bool {
     let mut shown = command
         .get_subcommands()

@@ -1,8 +1,9 @@
-//! The command line: what can be said, as types. Nothing here acts.
+//! Command-line syntax, defined with clap. Doc comments on commands and flags are the help text.
 //!
-//! A command is found by its name, by a unique prefix of it, and the first seven by their first letter (an exact
-//! letter beats the prefixes: `s` is `send`, although `status` begins with it too).
+//! A command is selected by its name or a unique prefix. The most common commands also have their
+//! first letter as an alias, which takes priority over prefixes: `s` is `send`, not `status`.
 
+mod examples;
 mod help;
 mod mistakes;
 mod network;
@@ -28,7 +29,7 @@ pub(in crate::cli) use network::{NODES, NetworkArgs, NetworkCommand};
 pub(in crate::cli) use peers::{PeersArgs, PeersCommand};
 pub(in crate::cli) use rpc::{RpcArgs, RpcAuthArgs};
 
-/// A private proof-of-work payment network in one binary, in Bitcoin's own formats.
+/// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
 #[command(
     name = "quarry",
@@ -36,12 +37,14 @@ pub(in crate::cli) use rpc::{RpcArgs, RpcAuthArgs};
     infer_subcommands = true,
     arg_required_else_help = true
 )]
-#[command(
-    after_help = "`quarry COMMAND --help` says everything about a command.\n\
-    Commands go by their name or a unique prefix; u, s, c, l, g, i and p are up, send, create-wallet, list-addresses, \
-    get-balance, init-blockchain and print-blockchain.\n\
-    Settings come from flags, then QUARRY_… variables, then <datadir>/quarry.toml, then defaults."
-)]
+#[command(after_help = "Examples:
+  quarry network           Run three mining nodes on this machine
+  quarry up                Run a single node
+  quarry send --help       Show the options of a command
+
+Commands can be shortened to a unique prefix. The letters u, s, c, l, g, i and p stand for up, send, \
+create-wallet, list-addresses, get-balance, init-blockchain and print-blockchain.
+Flags override QUARRY_* environment variables, which override quarry.toml in the data directory.")]
 pub(in crate::cli) struct Args {
     #[command(flatten)]
     pub(in crate::cli) global: GlobalArgs,
@@ -50,10 +53,10 @@ pub(in crate::cli) struct Args {
 }
 
 impl Args {
-    /// Reads the program's arguments, its name first.
+    /// Parses `arguments`, which start with the program name.
     ///
     /// # Errors
-    /// What is to be shown instead: help, the version, or what is wrong.
+    /// A usage error, or the help or version text to print instead of running a command.
     pub(in crate::cli) fn read(
         arguments: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, clap::Error> {
@@ -73,7 +76,7 @@ impl Args {
     }
 }
 
-/// The same command, where a variable that is set to nothing says nothing: compose files often have those.
+/// Makes `command` ignore empty environment variables, which Docker Compose files often set.
 fn without_empty_variables(command: clap::Command) -> clap::Command {
     let is_empty = |arg: &Arg| {
         let value = arg.get_env().and_then(env::var_os);
@@ -86,14 +89,16 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// Flags that stand before or after any command.
+/// Flags that are accepted before or after any command.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Global options")]
 pub(in crate::cli) struct GlobalArgs {
-    /// Folder of settings, wallets and chains [default: the platform's, such as ~/.local/share/quarry]
+    /// Data directory for settings, wallets and chains [default: per platform, such as
+    /// ~/.local/share/quarry]
     #[arg(long, global = true, env = "QUARRY_DATADIR", value_name = "DIR")]
     pub(in crate::cli) datadir: Option<PathBuf>,
-    /// Network: a built-in one, or the file that `quarry chain show` printed [default: the data folder's own, else dev]
+    /// Network to use: built-in, or a chain spec file from `quarry chain show` [default:
+    /// network.toml in the data directory, else dev]
     #[arg(
         long,
         global = true,
@@ -101,17 +106,17 @@ pub(in crate::cli) struct GlobalArgs {
         value_name = "dev|regtest|FILE"
     )]
     pub(in crate::cli) chain: Option<String>,
-    /// Name of the wallet, if it is not the data folder's default one
+    /// Use the named wallet instead of the default wallet
     #[arg(long, global = true, env = "QUARRY_WALLET", value_name = "NAME")]
     pub(in crate::cli) wallet: Option<String>,
     /// Print results as JSON
     #[arg(long, global = true)]
     pub(in crate::cli) json: bool,
-    /// What is logged: error, warn, info, debug, trace, or directives such as info,quarry::network=debug
-    /// [default: warn; info for a node without a terminal]
+    /// Log level (error, warn, info, debug, trace) or filter directives such as
+    /// info,quarry::network=debug [default: warn; info for a node without a terminal]
     #[arg(long, global = true, env = "QUARRY_LOG_LEVEL", value_name = "LEVEL")]
     pub(in crate::cli) log_level: Option<String>,
-    /// Form of the log lines on standard error [default: text]
+    /// Format of the log on standard error [default: text]
     #[arg(
         long,
         global = true,
@@ -120,10 +125,10 @@ pub(in crate::cli) struct GlobalArgs {
         value_name = "FORMAT"
     )]
     pub(in crate::cli) log_format: Option<LogFormat>,
-    /// Settings file [default: quarry.toml in the data folder]
+    /// Configuration file [default: quarry.toml in the data directory]
     #[arg(long, global = true, env = "QUARRY_CONFIG", value_name = "FILE")]
     pub(in crate::cli) config: Option<PathBuf>,
-    /// File whose first line is the wallet's passphrase (or set QUARRY_PASSPHRASE)
+    /// Read the wallet passphrase from the first line of this file (or set QUARRY_PASSPHRASE)
     #[arg(
         long,
         global = true,
@@ -133,76 +138,88 @@ pub(in crate::cli) struct GlobalArgs {
     pub(in crate::cli) passphrase_file: Option<PathBuf>,
 }
 
-/// The commands.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum Command {
-    /// Make the wallet if there is none, and a new address in it
-    #[command(alias = "c")]
+    /// Generate a new address, and create the wallet if it does not exist
+    #[command(alias = "c", after_help = examples::CREATE_WALLET)]
     CreateWallet(CreateWalletArgs),
-    /// Print the wallet's addresses, one a line
-    #[command(alias = "l")]
+    /// List the wallet's addresses
+    #[command(alias = "l", after_help = examples::LIST_ADDRESSES)]
     ListAddresses,
-    /// Make a new network whose first block pays an address; it becomes the data folder's own
-    #[command(alias = "i")]
+    /// Create a custom network and make it the data directory's default
+    #[command(alias = "i", after_help = examples::INIT_BLOCKCHAIN)]
     InitBlockchain(InitArgs),
-    /// Print the hashes of all blocks, the newest first
-    #[command(alias = "p")]
+    /// Print the active chain, from the tip to the genesis block
+    #[command(alias = "p", after_help = examples::PRINT_BLOCKCHAIN)]
     PrintBlockchain(PrintArgs),
-    /// Print what the wallet, or any address, owns
-    #[command(alias = "g")]
+    /// Show the balance of the wallet or of any address
+    #[command(alias = "g", after_help = examples::GET_BALANCE)]
     GetBalance(BalanceArgs),
-    /// Pay from an address of the wallet
-    #[command(alias = "s")]
+    /// Send coins from a wallet address
+    #[command(alias = "s", after_help = examples::SEND)]
     Send(SendArgs),
-    /// Run a node: connect, follow the chain, mine
-    #[command(alias = "u")]
+    /// Run a node: connect to peers, sync the chain and mine
+    #[command(alias = "u", after_help = examples::UP)]
     Up(Box<Settings>),
-    /// Run a whole network of nodes on this machine, and cut or heal it
-    // Its prefixes would be those of `network-key`, too.
-    #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"])]
+    /// Run a network of nodes on this machine; partition or reconnect it
+    // Without the aliases, these prefixes would also match `network-key`.
+    #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"], after_help = examples::NETWORK)]
     Network(NetworkArgs),
-    /// Mine blocks now, through the running node or without one
+    /// Mine blocks on demand, with or without a running node
     // Without the alias, `m` would also be a prefix of `man`.
-    #[command(alias = "m")]
+    #[command(alias = "m", after_help = examples::MINE)]
     Mine(MineArgs),
-    /// Ask the running node through its JSON-RPC, as bitcoin-cli does
+    /// Call a JSON-RPC method of the running node, like bitcoin-cli
+    #[command(after_help = examples::RPC)]
     Rpc(RpcArgs),
-    /// Make a user with a new password for the JSON-RPC, for `up --rpc-auth`
+    /// Generate RPC credentials for `up --rpc-auth`
+    #[command(after_help = examples::RPC_AUTH)]
     RpcAuth(RpcAuthArgs),
-    /// Print how the node is doing, or without one the chain
+    /// Show node status (or the stored chain, if no node is running)
+    #[command(after_help = examples::STATUS)]
     Status,
-    /// Print the running node's peers; add, remove or ban some
+    /// List, add, disconnect or ban peers of the running node
+    #[command(after_help = examples::PEERS)]
     Peers(PeersArgs),
-    /// Take in blocks from a file in the format of Bitcoin's block files
+    /// Import blocks from a file in Bitcoin Core's blk*.dat format
+    #[command(after_help = examples::IMPORT_BLOCKS)]
     ImportBlocks(ImportArgs),
-    /// Write the best chain into a file in the format of Bitcoin's block files
+    /// Export the active chain to a file in Bitcoin Core's blk*.dat format
+    #[command(after_help = examples::EXPORT_BLOCKS)]
     ExportBlocks(ExportArgs),
-    /// Check that the stored coins and indexes are what the blocks lead to
+    /// Check the stored UTXO set and indexes against the blocks
+    #[command(after_help = examples::VERIFY_CHAIN)]
     VerifyChain(VerifyArgs),
-    /// Build the chain's database anew from the stored blocks
+    /// Rebuild the chain database from the stored blocks
     ///
-    /// Every header and block that can be read is judged again; coins, undo data and indexes are made anew. An interrupted
-    /// reindex goes on when it is called again, and until then no node starts on the folder. What cannot be read comes from
-    /// peers at the next `quarry up`. The wallet is not touched.
+    /// Revalidates every readable header and block, and rebuilds the UTXO set, undo data and
+    /// indexes. Run the command again to resume an interrupted reindex; no node can start until it
+    /// has finished. The next `quarry up` downloads unreadable blocks from peers. Wallets are not
+    /// modified.
+    #[command(after_help = examples::REINDEX)]
     Reindex(ReindexArgs),
-    /// Measure how fast this machine mines, with each way of hashing that it has
+    /// Measure the hash rate of each mining kernel that this CPU supports
+    #[command(after_help = examples::BENCH_MINER)]
     BenchMiner(BenchMinerArgs),
-    /// Say what is wrong with the data folder, and the command that mends it
+    /// Check the data directory for problems and suggest fixes
+    #[command(after_help = examples::DOCTOR)]
     Doctor,
-    /// The network's parameters, as a file for other nodes
-    #[command(subcommand)]
+    /// Show the chain spec, which other nodes need to join this network
+    #[command(subcommand, after_help = examples::CHAIN)]
     Chain(ChainCommand),
-    /// Make the wallet again from its recovery phrase (asked for, or read from standard input)
+    /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
+    #[command(after_help = examples::RESTORE_WALLET)]
     RestoreWallet(RestoreArgs),
-    /// The wallet's recovery phrase and passphrase
-    #[command(subcommand)]
+    /// Show the recovery phrase or change the passphrase
+    #[command(subcommand, after_help = examples::WALLET)]
     Wallet(WalletCommand),
-    /// The key of a closed network, for `up --network-key-file`
-    #[command(subcommand)]
+    /// Generate the pre-shared key of a private network, for `up --network-key-file`
+    #[command(subcommand, after_help = examples::NETWORK_KEY)]
     NetworkKey(NetworkKeyCommand),
-    /// Succeed if the node of the data folder is healthy (for container health checks)
-    // Its prefix would be that of a misplaced `heal`, too.
-    #[command(alias = "hea")]
+    /// Exit with status 0 if the node responds (for container health checks)
+    // Without the alias, `hea` would also match the hidden `heal` command.
+    #[command(alias = "hea", after_help = examples::HEALTH)]
     Health,
     /// Print a shell completion script
     #[command(after_help = "Example:\n  source <(quarry completions bash)")]
@@ -221,27 +238,27 @@ pub(in crate::cli) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct CreateWalletArgs {
-    /// Ask for a passphrase that encrypts the new wallet
+    /// Encrypt the new wallet, prompting for a passphrase
     #[arg(long)]
     pub(in crate::cli) encrypt: bool,
-    /// Also print the words that restore the wallet
+    /// Also print the wallet's recovery phrase
     #[arg(long)]
     pub(in crate::cli) show_phrase: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct RestoreArgs {
-    /// Ask for a passphrase that encrypts the wallet
+    /// Encrypt the restored wallet, prompting for a passphrase
     #[arg(long)]
     pub(in crate::cli) encrypt: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct InitArgs {
-    /// Who gets the coins of the first block
+    /// Address that receives the genesis block reward
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) address: String,
-    /// Name of the network: a-z, 0-9 and - [default: mine]
+    /// Network name, using a-z, 0-9 and - [default: mine]
     #[arg(long, default_value = "mine", hide_default_value = true)]
     pub(in crate::cli) name: String,
 }
@@ -264,35 +281,37 @@ fn yes_or_no(text: &str) -> Result<bool, &'static str> {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct BalanceArgs {
-    /// Any address of the network [default: all of the wallet's together]
+    /// Any address on this network [default: all wallet addresses]
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) address: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SendArgs {
-    /// Who pays: an address of the wallet; change returns to it
+    /// Wallet address to spend from; it also receives the change
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) from: String,
-    /// Who is paid
+    /// Recipient address
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) to: String,
-    /// Coins, with at most 8 decimals
+    /// Amount in coins, with at most 8 decimals
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
     pub(in crate::cli) amount: Amount,
-    /// Fee in base units (0.00000001 coins) a byte
-    #[arg(long, value_name = "UNITS", default_value_t = 0, value_parser = fee_rate)]
+    /// Fee rate in satoshis per byte (1 satoshi = 0.00000001 coins)
+    #[arg(long, value_name = "SAT/B", default_value_t = 0, value_parser = fee_rate)]
     pub(in crate::cli) fee_rate: u64,
 }
 
 fn fee_rate(text: &str) -> Result<u64, String> {
     text.parse()
-        .map_err(|_| "expected a whole number of base units a byte, such as 0 or 1".to_owned())
+        .map_err(|_| "expected a whole number of satoshis per byte, such as 0 or 1".to_owned())
 }
 
 fn positive_amount(text: &str) -> Result<Amount, String> {
     match text.parse() {
-        Ok(Amount::ZERO) => Err("the amount is 0: the smallest is 0.00000001".to_owned()),
+        Ok(Amount::ZERO) => {
+            Err("the amount must be positive: the minimum is 0.00000001".to_owned())
+        }
         Ok(amount) => Ok(amount),
         Err(error) => Err(format!("{error}")),
     }
@@ -300,92 +319,94 @@ fn positive_amount(text: &str) -> Result<Amount, String> {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct MineArgs {
-    /// How many blocks
+    /// Number of blocks to mine
     #[arg(value_name = "N", value_parser = one_or_more::<NonZeroU32>)]
     pub(in crate::cli) count: NonZeroU32,
-    /// Who is paid for them [default: the wallet's first address; the wallet is made if there is none]
+    /// Address that receives the block rewards [default: the wallet's first address; creates the
+    /// wallet if necessary]
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) address: Option<String>,
 }
 
-/// A number of things of which there must be one. What the standard library says of a 0 is meant for programmers.
+/// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.
 fn one_or_more<N: FromStr>(text: &str) -> Result<N, String> {
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
     let wrong = match is_number && text.bytes().any(|byte| byte != b'0') {
         true => "the number is too large",
-        false => "expected a whole number from 1 on",
+        false => "expected a positive whole number",
     };
     text.parse().map_err(|_| wrong.to_owned())
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ImportArgs {
-    /// The block file
+    /// Block file to read
     pub(in crate::cli) file: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ExportArgs {
-    /// The block file to write
+    /// Block file to write
     pub(in crate::cli) file: PathBuf,
-    /// Replace a file that exists
+    /// Overwrite the file if it exists
     #[arg(long)]
     pub(in crate::cli) force: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct VerifyArgs {
-    /// Also apply every rule to every block again, signatures too (needs room for a second database)
+    /// Also revalidate every block, including signatures (needs disk space for a second database)
     #[arg(long)]
     pub(in crate::cli) full: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ReindexArgs {
-    /// Take what can be read from the files of a database that cannot be opened; the old one is kept beside
+    /// Recover the readable data of a database that no longer opens; the old database is kept
     #[arg(long)]
     pub(in crate::cli) salvage: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct BenchMinerArgs {
-    /// Threads that mine together [default: all cores]
+    /// Number of mining threads [default: all cores]
     #[arg(long, value_name = "N")]
     pub(in crate::cli) threads: Option<ThreadCount>,
-    /// How often each kernel is measured; the median counts
+    /// Measurements per kernel; the median is reported
     #[arg(long, value_name = "N", default_value = "9", value_parser = one_or_more::<NonZeroUsize>)]
     pub(in crate::cli) rounds: NonZeroUsize,
-    /// Divide by the threads' processor time instead of the time of day: on a busy machine, what an idle one would reach
+    /// Measure CPU time instead of wall-clock time, to estimate the idle hash rate on a busy
+    /// machine
     #[arg(long)]
     pub(in crate::cli) cpu_time: bool,
 }
 
-/// What can be asked of a network's parameters.
+/// Subcommands of `chain`.
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(in crate::cli) enum ChainCommand {
-    /// Print the spec as TOML, the form that --chain takes, and the chain id
+    /// Print the chain ID and the chain spec, as TOML that --chain accepts
     Show,
 }
 
-/// What can be done with the key of a closed network.
+/// Subcommands of `network-key`.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum NetworkKeyCommand {
-    /// Make a key, in a new file that only you can read, and print where it is
+    /// Write a new key to a file that only you can read, and print its path
     New {
-        /// The file [default: network.key in the data folder]
+        /// Key file to create [default: network.key in the data directory]
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
 }
 
-/// What can be done with the wallet's secrets.
+/// Subcommands of `wallet`.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum WalletCommand {
-    /// Print the words that restore the wallet: whoever reads them owns its coins
+    /// Print the recovery phrase; anyone who sees it can spend the wallet's coins
     Phrase,
     /// Set, change or remove the passphrase
     Passphrase {
-        /// Store the wallet without a passphrase
+        /// Remove the passphrase and store the wallet unencrypted
         #[arg(long)]
         remove: bool,
     },

@@ -6,53 +6,53 @@ use clap::Subcommand;
 
 use super::one_or_more;
 
-/// `peers`, alone or with what to do.
+/// Arguments of `peers`. Without a subcommand, it lists the connected peers.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct PeersArgs {
     #[command(subcommand)]
     pub(in crate::cli) command: Option<PeersCommand>,
 }
 
-/// What can be done with peers. A connected peer is meant by its number or its id.
+/// Subcommands of `peers`. A connected peer is identified by its number or its peer ID.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum PeersCommand {
-    /// Keep a connection to a peer, until the node stops (`up --peer` keeps it for longer)
+    /// Add a manual peer until the node stops (use `up --peer` to add it at every start)
     Add {
-        /// host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667
+        /// host:port, or a multiaddr such as /ip4/10.0.0.7/tcp/7667
         address: String,
     },
-    /// Forget a peer that is kept, and disconnect from it
+    /// Remove a manual peer and disconnect from it
     Remove {
-        /// As it was given
+        /// The address with which the peer was added
         address: String,
     },
-    /// Dial a peer once, now
+    /// Dial a peer once
     Try {
-        /// host:port, or a multiaddress
+        /// host:port, or a multiaddr
         address: String,
     },
-    /// Print the peers that are kept
+    /// List the manual peers
     ListAdded,
     /// Disconnect from a peer
     Disconnect {
-        /// Number, id or address
+        /// Peer number, peer ID or address
         peer: String,
     },
-    /// Refuse connections with a peer, an address or a range of addresses
+    /// Ban a peer, an IP address or a subnet
     Ban {
-        /// Number or id of a peer, 10.0.0.7, or 10.0.0.0/8
+        /// Peer number, peer ID, IP address (10.0.0.7) or subnet (10.0.0.0/8)
         target: String,
-        /// For so many hours
+        /// Ban duration in hours
         #[arg(long, value_name = "N", default_value = "24", value_parser = one_or_more::<NonZeroU64>)]
         hours: NonZeroU64,
     },
-    /// End a ban
+    /// Remove a ban
     Unban {
-        /// Id, address or range, as `list-banned` prints it
+        /// Peer ID, IP address or subnet, as shown by `list-banned`
         target: String,
     },
-    /// Print the bans
+    /// List the bans
     ListBanned,
-    /// End all bans
+    /// Remove all bans
     ClearBanned,
 }

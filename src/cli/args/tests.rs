@@ -1,7 +1,7 @@
-//! Which commands names and letters mean, and what is said of mistakes.
+//! Tests of command names, aliases, suggestions and value errors.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::*;
 
@@ -52,20 +52,20 @@ fn verbs_go_by_name_prefix_or_first_letter() {
     assert_eq!(name(&["network-k", "new"]), "NetworkKey");
     assert!(
         Args::try_parse_from(["quarry", "res"]).is_ok(),
-        "restore-wallet is the only one"
+        "the prefix matches only restore-wallet"
     );
     assert!(
         Args::try_parse_from(["quarry", "r"]).is_err(),
-        "rpc, reindex or restore-wallet"
+        "the prefix is ambiguous: rpc, reindex or restore-wallet"
     );
 }
 
-/// Aliases such as `n` and `ne` were once suggested, and nothing for what is found below another command.
+/// Suggestions omit aliases such as `n` and `ne`, and include nested commands and RPC methods.
 #[test]
 fn a_mistyped_command_is_told_what_was_probably_meant() {
     let said = |words: &[&str]| {
         let words = ["quarry"].iter().chain(words).map(Into::into);
-        let error = Args::read(words).expect_err("there is no such command");
+        let error = Args::read(words).expect_err("the command is unknown");
         assert_eq!(error.exit_code(), 2);
         error.to_string()
     };
@@ -83,7 +83,7 @@ fn a_mistyped_command_is_told_what_was_probably_meant() {
         ("getblockcount", "'quarry rpc getblockcount'"),
         ("stop", "'quarry rpc stop'"),
         ("cut", "'quarry network cut'"),
-        // It once asked for the health of a node.
+        // Must not be parsed as a prefix of `health`.
         ("heal", "'quarry network heal'"),
     ] {
         let said = said(&[word]);
@@ -91,9 +91,12 @@ fn a_mistyped_command_is_told_what_was_probably_meant() {
     }
     for prefix in ["hea", "healt"] {
         let args = Args::read(["quarry", prefix].map(Into::into));
-        assert!(matches!(args.expect("unique").command, Command::Health));
+        assert!(matches!(
+            args.expect("unambiguous prefix").command,
+            Command::Health
+        ));
     }
-    assert!(!said(&["nonsense"]).contains("there is '"));
+    assert!(!said(&["nonsense"]).contains("did you mean '"));
 }
 
 #[test]
@@ -116,7 +119,7 @@ fn global_flags_stand_before_or_after() {
             "--json",
         ],
     ] {
-        let args = Args::try_parse_from(words).expect("good");
+        let args = Args::try_parse_from(words).expect("valid arguments");
         assert!(args.global.json && args.global.datadir == Some("x".into()));
         let Command::Rpc(rpc) = args.command else {
             panic!("rpc")
@@ -133,7 +136,7 @@ fn numbers_are_refused_with_what_would_be_right() {
     for (words, says) in [
         (
             [&send[..], &["--fee-rate", "0.5"]].concat(),
-            "whole number of base units",
+            "whole number of satoshis",
         ),
         (
             vec!["quarry", "up", "--threads", "0"],
@@ -151,14 +154,14 @@ fn numbers_are_refused_with_what_would_be_right() {
             vec!["quarry", "up", "--miner-nice", "20"],
             "0 (like any program) to 19",
         ),
-        (vec!["quarry", "mine", "0"], "whole number from 1 on"),
+        (vec!["quarry", "mine", "0"], "positive whole number"),
         (
             vec!["quarry", "peers", "ban", "1", "--hours", "0"],
-            "whole number from 1 on",
+            "positive whole number",
         ),
         (
             vec!["quarry", "bench-miner", "--rounds", "0"],
-            "whole number from 1 on",
+            "positive whole number",
         ),
         (
             vec!["quarry", "up", "--peer", "nowhere"],
@@ -174,7 +177,7 @@ fn numbers_are_refused_with_what_would_be_right() {
         ),
         (
             vec!["quarry", "up", "--allow-host", "a b"],
-            "name of a host alone",
+            "plain host name",
         ),
     ] {
         let error = Args::try_parse_from(words).unwrap_err();
@@ -186,8 +189,8 @@ fn numbers_are_refused_with_what_would_be_right() {
 #[test]
 fn amounts_are_refused_with_what_would_be_right() {
     for (amount, says) in [
-        ("0", "smallest is 0.00000001"),
-        ("0.0", "smallest is 0.00000001"),
+        ("0", "minimum is 0.00000001"),
+        ("0.0", "minimum is 0.00000001"),
         ("-5", "negative"),
         ("0.123456789", "8 decimals"),
         ("21000001", "at most 21000000"),
@@ -202,7 +205,8 @@ fn amounts_are_refused_with_what_would_be_right() {
     }
 }
 
-/// The first word of a command line, without the program's name, that is neither a command nor a flag of the one before it.
+/// Returns the first word of `typed` (a command line without the program name) that is neither a
+/// subcommand nor a flag of the preceding command.
 fn unknown_word<'a>(mut command: &clap::Command, typed: &'a str) -> Option<&'a str> {
     let mut words = typed.split_whitespace().peekable();
     while let Some(word) = words.next() {
@@ -227,6 +231,35 @@ fn unknown_word<'a>(mut command: &clap::Command, typed: &'a str) -> Option<&'a s
     None
 }
 
+/// Returns the Markdown files in `dir` and all its subdirectories.
+fn markdown_files(dir: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).expect("list the directory") {
+        let path = entry.expect("list the directory").path();
+        if path.is_dir() {
+            files.extend(markdown_files(&path));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            files.push(path);
+        }
+    }
+    files
+}
+
+#[test]
+fn examples_in_the_help_use_existing_commands_and_flags() {
+    let mut command = Args::command();
+    command.build();
+    for subcommand in Args::command().get_subcommands() {
+        let name = subcommand.get_name();
+        let examples = subcommand.get_after_help().expect(name).to_string();
+        assert!(examples.contains(name), "{name} has no example");
+        for line in examples.lines() {
+            let typed = line.strip_prefix("  quarry ").unwrap_or_default();
+            assert_eq!(unknown_word(&command, typed), None, "{line}");
+        }
+    }
+}
+
 #[test]
 fn documents_tell_to_type_what_can_be_typed() {
     let mut command = Args::command();
@@ -237,11 +270,11 @@ fn documents_tell_to_type_what_can_be_typed() {
     );
     assert_eq!(unknown_word(&command, "--chain dev heal"), Some("heal"));
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let documents = fs::read_dir(root.join("docs")).expect("it is there");
-    let documents = documents.map(|entry| entry.expect("it can be listed").path());
-    let documents = documents.filter(|path| path.is_file());
-    for path in documents.chain([root.join("README.md")]) {
-        let text = fs::read_to_string(&path).expect("a text");
+    for path in markdown_files(&root.join("docs"))
+        .into_iter()
+        .chain([root.join("README.md")])
+    {
+        let text = fs::read_to_string(&path).expect("read the document");
         let typed = ["$ quarry ", "`quarry "].map(|start| text.split(start).skip(1));
         for typed in typed.into_iter().flatten() {
             let line = typed.split(['`', '#', '\n']).next().unwrap_or_default();

@@ -1,13 +1,14 @@
-//! The usage line that a mistake is told with.
+//! The usage line in error messages.
 //!
-//! There clap lists what was given as if it were required, and takes a variable of the environment for given: `--datadir` for
-//! whoever has set `QUARRY_DATADIR`. So each command gets the line of its help for mistakes too.
+//! In errors, clap lists the supplied arguments as if they were required, including those set by
+//! environment variables: `--datadir` appears whenever `QUARRY_DATADIR` is set. To avoid that,
+//! errors reuse the usage line of the help.
 
 use clap::Command;
 
-/// The same command, with one usage line for help and mistakes; so are those below it.
+/// Makes `command` and all its subcommands use the same usage line in help and in errors.
 pub(super) fn fixed(command: Command) -> Command {
-    // Names and global flags come to the commands below only when all is built.
+    // Subcommands get their full names and the global flags only when the command is built.
     let mut built = command.clone();
     built.build();
     fix(command, &mut built)
@@ -20,7 +21,7 @@ fn fix(command: Command, built: &mut Command) -> Command {
             Some(built) => fix(below, built),
             None => below,
         });
-    // Its first word is the heading, which clap adds again.
+    // Drop the "Usage:" heading, which clap adds again.
     match line.split_once(' ') {
         Some((_, usage)) => command.override_usage(usage.to_owned()),
         None => command,

@@ -1,4 +1,4 @@
-//! The JSON form of a block that `print-blockchain --full` prints.
+//! The JSON format of blocks in `print-blockchain --full`.
 
 pub(super) mod pychain;
 
@@ -9,7 +9,7 @@ use super::output::coins;
 use crate::keys::parse_script_sig;
 use crate::primitives::{self, BlockHash, MerkleRoot, Txid};
 
-/// A block.
+/// A block with its height, ready to be serialized.
 #[derive(Serialize)]
 pub(super) struct Block {
     timestamp: u32,
@@ -40,13 +40,13 @@ struct Input {
 
 #[derive(Serialize)]
 struct Output {
-    /// Coins.
+    /// Amount in coins, not satoshis.
     value: Value,
     pub_key_hash: Option<String>,
 }
 
 impl Block {
-    /// The form of `block`, which is at `height`.
+    /// Converts `block`, which is at `height`.
     pub(super) fn new(block: &primitives::Block, height: u32) -> Self {
         let header = &block.header;
         Self {
@@ -79,7 +79,7 @@ impl Transaction {
 }
 
 impl Input {
-    /// A coinbase spends nothing: it has no txid, output -1, and its data in place of the key.
+    /// A coinbase input is shown with an empty txid, output index -1 and its script as `pub_key`.
     fn new(input: &primitives::TxIn, coinbase: bool) -> Self {
         let script = hex::encode(input.script_sig.as_bytes());
         if coinbase {
@@ -90,7 +90,7 @@ impl Input {
                 pub_key: script,
             };
         }
-        // Every input of a stored block has this form.
+        // Consensus requires every non-coinbase input to be a P2PKH spend, so this parses.
         let (signature, pub_key) = match parse_script_sig(&input.script_sig) {
             Ok((signature, key)) => (hex::encode(signature.to_der()), hex::encode(key.to_bytes())),
             Err(_) => (script, String::new()),

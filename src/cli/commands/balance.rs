@@ -1,4 +1,4 @@
-//! `get-balance`.
+//! The `get-balance` command.
 
 use std::collections::HashSet;
 
@@ -13,11 +13,11 @@ use super::super::output::coins;
 use super::super::wallet_access;
 use crate::keys::Address;
 
-/// So often the addresses of a wallet are asked anew because a block came meanwhile.
+/// Maximum number of attempts to read all address balances at the same chain tip.
 const MAX_TRIES: u32 = 10;
 
-/// Prints the sum of the confirmed coins of an address, or of the wallet's, and a second line where not all of it can be spent
-/// or something waits.
+/// Prints the confirmed balance of an address or of the wallet. A second line breaks it down if
+/// some coins are immature or involved in unconfirmed transactions.
 pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     let address = match &args.address {
         Some(text) => Some(context.address("--address", text)?),
@@ -32,7 +32,8 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     if let Some(wallet) = wallet {
         let coin_type = context.spec.coin_type;
         owners.extend(wallet.addresses(coin_type).iter().map(|owned| owned.hash));
-        // Those of a log that was lost, or that another copy of the wallet handed out.
+        // Include used addresses that the wallet has no record of, because its journal was lost or
+        // another copy of the wallet revealed them.
         owners.extend(search_used(context, &access, |is_used| {
             wallet.undiscovered(coin_type, is_used)
         })?);
@@ -46,7 +47,8 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
             funds = funds.plus(&more)?;
         }
         tries += 1;
-        // A block that comes in between can move coins from an address that was asked to one that was not.
+        // A new block can move coins between addresses while they are queried one by one, so retry
+        // if the tip has changed.
         if tries == MAX_TRIES || access.tip()? == tip {
             break funds;
         }

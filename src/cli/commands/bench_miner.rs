@@ -1,4 +1,4 @@
-//! `bench-miner`: how fast this machine searches for blocks.
+//! The `bench-miner` command: measures the hash rate of each mining kernel.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use super::super::error::CliResult;
 use super::super::text;
 use crate::node::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
 
-/// How long each measurement lasts: long beside a turn of the scheduler.
+/// Duration of one measurement. It must be much longer than a scheduler time slice.
 const SAMPLE: Duration = Duration::from_millis(100);
 
-/// Prints a line for each kernel; the factor compares it with the `sha2` crate, which is the first.
+/// Prints one row per kernel, with its speedup over the first kernel (the `sha2` crate).
 pub(super) fn run(context: &Context, args: &BenchMinerArgs) -> CliResult {
     let threads = args.threads.unwrap_or_else(ThreadCount::all_cores);
     let base = match args.cpu_time {
@@ -42,7 +42,8 @@ pub(super) fn run(context: &Context, args: &BenchMinerArgs) -> CliResult {
     )
 }
 
-/// What each of all threads reaches of what one alone does.
+/// Parallel efficiency: the per-thread hash rate with all threads, divided by the single-thread
+/// rate.
 fn scaling(speed: &KernelSpeed, threads: usize) -> f64 {
     speed.all_threads / (speed.one_thread * threads as f64)
 }

@@ -1,4 +1,4 @@
-//! `import-blocks` and `export-blocks`: Bitcoin's block files.
+//! The `import-blocks` and `export-blocks` commands, which use Bitcoin Core's block file format.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::{self, File};
@@ -18,18 +18,21 @@ use crate::os::files::{NewFile, Readers};
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
 use crate::rpc::Client;
 
-/// Parents that blocks wait for at most: Bitcoin Core's files are out of order by less than this.
+/// Maximum number of missing parent blocks during an import. Bitcoin Core's block files are out of
+/// order by fewer blocks than this.
 const MAX_WAITING: usize = 2048;
 
-/// Blocks that are under way to the database at most, together with [`MAX_BYTES_UNDER_WAY`]: enough for it to write many at once.
+/// Maximum number of blocks submitted to the chain writer and not yet processed. It is large enough
+/// for the writer to batch many blocks per write.
 const MAX_UNDER_WAY: usize = 2048;
-/// Bytes of such blocks; decoded they take about four times as much memory.
+/// Maximum serialized size of the blocks in flight. Decoded, they use about four times as much
+/// memory.
 const MAX_BYTES_UNDER_WAY: usize = 24 << 20;
 
-/// Length of the buffers of block files, in bytes.
+/// Size in bytes of the read and write buffers for block files.
 const BUFFER: usize = 1 << 20;
 
-/// Takes in the blocks of a file.
+/// Imports all blocks of a block file.
 pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let shown = args.file.display();
     let file = File::open(&args.file).or_fail_to(format!("open {shown}"))?;
@@ -37,7 +40,8 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let spec = &context.spec;
     let input = BufReader::with_capacity(BUFFER, file);
     let mut reader = BlockFileReader::new(input, spec.magic(), spec.max_block_size);
-    // A file that does not even begin as it must changes nothing, not even by making a chain.
+    // Read the first record before opening the chain, so that an invalid file does not create a
+    // database.
     let mut offset = reader.offset();
     let mut next = reader
         .next_prepared(spec)
@@ -77,17 +81,17 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let Count { new, known } = count;
     context.out.show(
         || json!({ "new": new, "known": known, "without_parent": orphans, "height": height, "tip": tip }),
-        || format!("Imported {new} blocks ({known} were known already). The tip is {tip} at height {height}."),
+        || format!("Imported {new} blocks ({known} already known). The tip is {tip} at height {height}."),
     )?;
     match orphans {
         0 => Ok(()),
         _ => Err(CliError::Failure(format!(
-            "{orphans} blocks of {shown} were left out: their parents are neither in the file nor in the chain"
+            "{orphans} blocks in {shown} were skipped: their parents are neither in the file nor in the chain"
         ))),
     }
 }
 
-/// How many blocks were taken.
+/// Numbers of new and already known blocks.
 #[derive(Debug, Default)]
 struct Count {
     new: u64,
@@ -95,7 +99,7 @@ struct Count {
 }
 
 impl Count {
-    /// Counts a block; true for one that was not taken, because its parent is missing.
+    /// Counts a block. Returns true, without counting it, if its parent is unknown.
     fn add(&mut self, outcome: Submitted) -> bool {
         match outcome {
             Submitted::New => self.new += 1,
@@ -106,22 +110,23 @@ impl Count {
     }
 }
 
-/// An import that goes on.
+/// State of an import in progress.
 struct Import<'a> {
     access: Access,
     file: &'a Path,
     spec: &'a ChainSpec,
-    /// Where in the file blocks are whose parent is still to come, by that parent. They are read again then.
+    /// File offsets of blocks whose parent has not been seen yet, keyed by the parent's hash. The
+    /// blocks are read again once the parent is imported.
     waiting: HashMap<BlockHash, Vec<u64>>,
-    /// Blocks that were sent to the database, oldest first.
+    /// Blocks submitted to the chain writer and not yet processed, oldest first.
     under_way: VecDeque<Sent>,
     bytes_under_way: usize,
-    /// Their hashes.
+    /// Hashes of the blocks in flight.
     sent: HashSet<BlockHash>,
     count: Count,
 }
 
-/// A block that was sent.
+/// A block submitted to the chain writer, with the handle for its result.
 struct Sent {
     hash: BlockHash,
     bytes: usize,
@@ -129,7 +134,7 @@ struct Sent {
 }
 
 impl Import<'_> {
-    /// Takes a block, and those that waited for it.
+    /// Imports `block` and then any descendants that came earlier in the file.
     fn take(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
         let mut ready = Vec::new();
         let mut next = Some((block, offset));
@@ -141,7 +146,7 @@ impl Import<'_> {
                 self.waiting.entry(parent).or_default().push(offset);
             } else {
                 return Err(CliError::Failure(format!(
-                    "more than {MAX_WAITING} blocks have no parent, the last is {hash}"
+                    "more than {MAX_WAITING} blocks have an unknown parent, most recently {hash}"
                 )));
             }
             next = match ready.pop() {
@@ -152,13 +157,13 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// The block at a place of the file that was read before.
+    /// Rereads the block at `offset` in the file.
     fn read_again(&self, offset: u64) -> CliResult<PreparedBlock> {
-        let what = || format!("read the block at byte {offset} again");
-        // A pipe would wait for somebody else to write.
+        let what = || format!("reread the block at byte {offset}");
+        // Reopening a pipe would block until another process writes to it.
         if !fs::metadata(self.file).is_ok_and(|found| found.is_file()) {
             return Err(CliError::failure(
-                "its blocks are not in order: such can be read from a plain file only",
+                "the blocks are out of order, which is supported only for regular files",
             ));
         }
         let mut file = File::open(self.file).or_fail_to(what())?;
@@ -167,10 +172,10 @@ impl Import<'_> {
         let mut reader =
             BlockFileReader::new(BufReader::new(file), spec.magic(), spec.max_block_size);
         let block = reader.next_prepared(spec).or_fail_to(what())?;
-        block.ok_or_else(|| CliError::Failure(format!("cannot {}: it is gone", what())))
+        block.ok_or_else(|| CliError::Failure(format!("cannot {}: unexpected end of file", what())))
     }
 
-    /// Submits a block to the node, or sends it to the database; false where its parent is not known.
+    /// Submits a block over RPC or to the chain writer. Returns false if its parent is unknown.
     fn submit(&mut self, block: PreparedBlock) -> CliResult<bool> {
         let (hash, parent) = (block.hash(), block.block().header.prev_block);
         let bytes = block.raw_len();
@@ -184,14 +189,14 @@ impl Import<'_> {
                 if !is_first && !self.sent.contains(&parent) && !chain.knows(&parent) {
                     return Ok(false);
                 }
-                // The end of the import waits for the disk, once for all.
+                // No fsync per block: closing the chain syncs once at the end of the import.
                 let sent = chain.send(block.followed());
-                sent.or_fail_to(format!("take block {hash}"))
+                sent.or_fail_to(format!("import block {hash}"))
             }
         };
         let answer = match answer {
             Ok(answer) => answer,
-            // The chain has ended; why, the answers to earlier blocks tell.
+            // The chain writer has stopped. The results of earlier blocks hold the cause.
             Err(ended) => {
                 while !self.under_way.is_empty() {
                     self.await_oldest()?;
@@ -212,7 +217,7 @@ impl Import<'_> {
         Ok(true)
     }
 
-    /// Waits for the answer to the block that was sent first.
+    /// Waits for the validation result of the oldest block in flight.
     fn await_oldest(&mut self) -> CliResult {
         let Some(Sent {
             hash,
@@ -224,17 +229,18 @@ impl Import<'_> {
         };
         self.bytes_under_way -= bytes;
         self.sent.remove(&hash);
-        let outcome = answer.wait().or_fail_to(format!("take block {hash}"))?;
+        let outcome = answer.wait().or_fail_to(format!("import block {hash}"))?;
         match self.count.add(outcome) {
             true => Err(CliError::Failure(format!(
-                "block {hash} does not lead to the first block of network '{}'",
+                "block {hash} does not descend from the genesis block of network '{}'",
                 self.spec.name
             ))),
             false => Ok(()),
         }
     }
 
-    /// What was imported stays, and so does what is under way: each block is valid by itself.
+    /// Waits for the blocks in flight and adds the block counts to `error`. Nothing is rolled back,
+    /// because every imported block is valid regardless of the rest of the file.
     fn explain(&mut self, error: CliError, file: &str) -> CliError {
         while let Some(sent) = self.under_way.pop_front() {
             if let Ok(outcome) = sent.answer.wait() {
@@ -250,7 +256,7 @@ impl Import<'_> {
     }
 }
 
-/// BIP22's answers: null for a new block, else the reason.
+/// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
     let answer = client
         .call("submitblock", json!([hex::encode(block.to_bytes())]))
@@ -261,23 +267,23 @@ fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
         _ => Err(CliError::Failure(format!(
-            "block {} was refused: {answer}",
+            "block {} was rejected: {answer}",
             block.hash()
         ))),
     }
 }
 
-/// Writes the best chain, from the first block on.
+/// Writes the active chain to a block file, starting with the genesis block.
 pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let shown = args.file.display();
     if is_file_to_replace(&args.file)? && !args.force {
         return Err(CliError::Failure(format!(
-            "{shown} exists already; choose another name, or replace it with --force"
+            "{shown} already exists; choose another name, or overwrite it with --force"
         )));
     }
     let access = Access::find(context, Missing::Refuse)?;
     let (height, _) = access.tip()?;
-    // An interrupted export leaves an older file as it was.
+    // The file is replaced atomically, so an interrupted export leaves an existing file intact.
     let file = NewFile::create(&args.file, Readers::AsUsual);
     let file = file.or_fail_to(format!("write {shown}"))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
@@ -306,28 +312,30 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     )
 }
 
-/// Whether there is a plain file at a path. Anything else that is there is never replaced: not a link, a device or a pipe.
+/// Returns true if `path` is a regular file and false if nothing is there. Fails for anything else,
+/// so that an export never replaces a symbolic link, directory, device or pipe.
 fn is_file_to_replace(path: &Path) -> CliResult<bool> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_file() => Ok(true),
         Ok(found) => Err(CliError::Failure(format!(
-            "{} is {}; blocks are written to plain files only",
+            "{} is {}; blocks can be exported only to a regular file",
             path.display(),
             match found.file_type() {
                 kind if kind.is_symlink() => "a symbolic link",
-                kind if kind.is_dir() => "a folder",
+                kind if kind.is_dir() => "a directory",
                 _ => "a device, a pipe or a socket",
             }
         ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error).or_fail_to(format!("look at {}", path.display())),
+        Err(error) => Err(error).or_fail_to(format!("inspect {}", path.display())),
     }
 }
 
-/// A running node's chain may be reorganised during an export; the file must hold one chain.
+/// Checks that the serialized block `raw` is a child of `parent`. A running node may reorganise
+/// during an export, and the file must not mix two branches.
 fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult {
     let header = raw.get(..HEADER_LEN).unwrap_or(raw);
-    let header = BlockHeader::from_bytes(header).or_fail_to("read a block of the node")?;
+    let header = BlockHeader::from_bytes(header).or_fail_to("decode a block header")?;
     match header.prev_block == *parent {
         true => Ok(()),
         false => Err(CliError::failure(
@@ -342,21 +350,21 @@ mod tests {
 
     #[test]
     fn only_plain_files_are_replaced() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create a directory");
         let at = |name: &str| folder.path().join(name);
-        assert!(!is_file_to_replace(&at("nothing")).expect("nothing is in the way"));
-        fs::write(at("file"), "").expect("a file");
-        assert!(is_file_to_replace(&at("file")).expect("a plain file"));
+        assert!(!is_file_to_replace(&at("nothing")).expect("a missing path is allowed"));
+        fs::write(at("file"), "").expect("write the file");
+        assert!(is_file_to_replace(&at("file")).expect("a regular file is allowed"));
         let error = is_file_to_replace(folder.path()).unwrap_err().to_string();
-        assert!(error.contains("is a folder"), "{error}");
+        assert!(error.contains("is a directory"), "{error}");
     }
 
     #[cfg(unix)]
     #[test]
     fn links_and_devices_are_not_replaced() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create a directory");
         let link = folder.path().join("link");
-        std::os::unix::fs::symlink("nowhere", &link).expect("a link");
+        std::os::unix::fs::symlink("nowhere", &link).expect("create a symlink");
         let error = is_file_to_replace(&link).unwrap_err().to_string();
         assert!(error.contains("is a symbolic link"), "{error}");
         let error = is_file_to_replace(Path::new("/dev/null")).unwrap_err();

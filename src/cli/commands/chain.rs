@@ -1,4 +1,4 @@
-//! `chain show`.
+//! The `chain show` command.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::super::args::ChainCommand;
 use super::super::context::Context;
 use super::super::error::CliResult;
 
-/// Prints the spec in the form that `--chain` takes; the rest stands in comments.
+/// Prints the chain spec as TOML that `--chain` accepts. Derived values are printed as comments.
 pub(super) fn run(context: &Context, command: ChainCommand) -> CliResult {
     let ChainCommand::Show = command;
     let spec = &context.spec;
@@ -28,7 +28,7 @@ pub(super) fn run(context: &Context, command: ChainCommand) -> CliResult {
         || {
             let toml = spec.to_toml();
             format!(
-                "# chain id: {id}\n# genesis block: {genesis}\n# magic of block files: {magic}\n{}",
+                "# chain id: {id}\n# genesis block: {genesis}\n# block file magic: {magic}\n{}",
                 toml.trim_end()
             )
         },

@@ -1,4 +1,4 @@
-//! `doctor`.
+//! The `doctor` command.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +10,8 @@ use super::super::progress;
 use crate::node::{self, Diagnosis, Level, Settings};
 use crate::wallet::wallet_file;
 
-/// Tells what is wrong with the data folder. It works where settings and spec are damaged, so it reads neither beforehand.
+/// Diagnoses the data directory. It must work with an invalid configuration file or chain spec, so
+/// it does not build a `Context`.
 pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let out = Output::new(global.json);
     let folder = folder_of(global)?;
@@ -20,9 +21,9 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let choice = chosen_chain(global).or(settings.chain);
     let chosen = chosen_flags(global);
     let wallet = global.wallet.as_deref();
-    // A name that none can have is a wrong call.
+    // An invalid wallet name is a usage error, not a finding.
     wallet_file(folder.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
-    let spinner = progress::spinner("Looking");
+    let spinner = progress::spinner("Checking");
     let diagnosis = node::diagnose(
         &folder,
         choice.as_deref(),
@@ -80,7 +81,14 @@ fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
     let mut lines: Vec<_> = diagnosis
         .facts
         .iter()
-        .map(|(name, value)| format!("{name:<12} {value}"))
+        .map(|(name, value)| {
+            let label = if *name == node::DATADIR_FACT {
+                "Data dir"
+            } else {
+                *name
+            };
+            format!("{label:<12} {value}")
+        })
         .collect();
     for finding in &diagnosis.findings {
         lines.push(String::new());
@@ -91,20 +99,20 @@ fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
         ));
         lines.push(format!("  why   {}", finding.why));
         if let Some(mend) = &finding.mend {
-            lines.push(format!("  mend  {mend}"));
+            lines.push(format!("  fix   {mend}"));
         }
     }
     let next = match (diagnosis.is_sound(), diagnosis.has_chain) {
         (true, true) => Some(format!(
-            "No problem was found. {} applies every rule to every block again:\n  {verify}",
+            "No problems found. To revalidate every block, {}run:\n  {verify}",
             match diagnosis.is_used {
-                true => "Once the node is stopped, this",
-                false => "This",
+                true => "stop the node and ",
+                false => "",
             }
         )),
-        // Of what is not there nothing can be said.
+        // There is no chain to verify.
         (true, false) => None,
-        (false, _) => Some("After mending, call doctor again.".to_owned()),
+        (false, _) => Some("Apply the fixes, then run doctor again.".to_owned()),
     };
     lines.extend(next.into_iter().flat_map(|next| [String::new(), next]));
     lines.join("\n")

@@ -1,4 +1,4 @@
-//! `health`: for the health checks of containers.
+//! The `health` command, for container health checks.
 
 use std::fs;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use super::super::error::{CliError, CliResult, Context as _};
 use crate::node::Endpoints;
 use crate::rpc::NodeFile;
 
-/// How long the node may take to answer; below the five seconds that a container's check has.
+/// Request timeout. It is below the 5 s timeout of the Dockerfile's `HEALTHCHECK`.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// Succeeds if the node's `/healthy` answers so.
+/// Succeeds if the node's `/healthy` endpoint returns a success status.
 pub(super) fn run(context: &Context) -> CliResult {
     let unhealthy = |reason: String| CliError::Failure(format!("not healthy: {reason}"));
     let explorer = find(context)?
@@ -36,8 +36,9 @@ pub(super) fn run(context: &Context) -> CliResult {
     }
 }
 
-/// The node of the network that is meant, or, if none was named, whichever the data folder has: the check of an image does not
-/// know the arguments of a container, such as `--chain regtest up`.
+/// Returns the `node.json` of the selected network or, if none was selected, of any network in the
+/// data directory. An image's health check does not see the container's arguments, such as `--chain
+/// regtest up`.
 fn find(context: &Context) -> CliResult<Option<NodeFile>> {
     let folder = context.network();
     let node = NodeFile::read(folder.path());

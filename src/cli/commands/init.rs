@@ -1,4 +1,4 @@
-//! `init-blockchain`: a network of one's own.
+//! The `init-blockchain` command: creates a custom network.
 
 use std::fs;
 
@@ -15,35 +15,36 @@ use crate::node::{DataFolder, OfflineChain, Settings};
 use crate::os::files::{make_folder, make_new_folder};
 use crate::primitives::unix_now;
 
-/// Makes the network, writes its spec into the data folder, and its first block into the database.
+/// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
     let (folder, settings) = context::folder_and_settings(global, Settings::default())?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
-            "the network '{chain}' was chosen by --chain, QUARRY_CHAIN or quarry.toml: init-blockchain makes one of its own; leave that out, and name the new one with --name"
+            "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
         )));
     }
-    // A new network has the version bytes of `dev`.
+    // A new network uses the address version of `dev`.
     let version = ChainSpec::dev().address_version;
     let address = Address::parse(&args.address, version).or_bad("--address")?;
     check_network_name(&args.name).or_bad("--name")?;
     check_vacant(&folder, &args.name)?;
 
-    let time = u32::try_from(unix_now()).or_fail_to("use this computer's clock")?;
-    let spinner = progress::spinner("Searching the first block");
+    let time = u32::try_from(unix_now()).or_fail_to("use the system time as a block timestamp")?;
+    let spinner = progress::spinner("Mining the genesis block");
     let spec = ChainSpec::new_network(&args.name, address.pubkey_hash(), time);
     spinner.finish_and_clear();
-    // Another command may have made one during the search.
+    // Another process may have created a network while the genesis block was being mined.
     check_vacant(&folder, &args.name)?;
 
     let (file, network) = (folder.spec_file(), folder.network(&spec));
-    // Whoever makes its folder makes the network: another command may be at it.
+    // Creating the network directory is exclusive, so only one of two concurrent commands proceeds.
     make_folder(folder.path())
         .and_then(|()| make_new_folder(network.path()))
-        .or_fail_to(format!("make the folder {}", network.path().display()))?;
+        .or_fail_to(format!("create directory {}", network.path().display()))?;
     if let Err(error) = write(&folder, &spec) {
-        // Half a network would only be in the way of the next try; there was none before.
+        // A partial network would block the next attempt. Neither path existed before, so removing
+        // them is safe.
         let _ = fs::remove_file(&file);
         let _ = fs::remove_dir_all(network.path());
         return Err(error);
@@ -62,7 +63,7 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     )
 }
 
-/// Writes the spec, and the first block into the database.
+/// Writes the chain spec, and creates the database with the genesis block.
 fn write(folder: &DataFolder, spec: &ChainSpec) -> CliResult {
     let (network, file) = (folder.network(spec), folder.spec_file());
     folder
@@ -78,18 +79,18 @@ fn check_vacant(folder: &DataFolder, name: &str) -> CliResult {
     for path in [spec, network] {
         if path.exists() {
             return Err(CliError::Failure(format!(
-                "{} has a network of its own already ({} exists): use another --datadir",
+                "{} already has a custom network ({} exists): use another --datadir",
                 folder.path().display(),
                 path.display()
             )));
         }
     }
-    // What commands without --chain see until now.
+    // Commands without --chain use `dev` so far. A custom network would hide its chain.
     let seen = ChainSpec::dev();
     let network = folder.network(&seen);
     if network.has_chain() || network.node_file().exists() {
         return Err(CliError::Failure(format!(
-            "{} has a chain of network '{}' already; commands without --chain would not see it any more: use another --datadir",
+            "{} already has a '{}' chain, which a new default network would hide: use another --datadir",
             folder.path().display(),
             seen.name
         )));

@@ -1,7 +1,7 @@
-//! `mine`: blocks now, for networks on which they are easy, and for those who can wait.
+//! The `mine` command: mines blocks on demand. It is fast only at low difficulty.
 //!
-//! A running node finds them and takes what waits in its mempool. Without one they are found here, and hold nothing else than
-//! their rewards.
+//! A running node mines the blocks and includes its mempool transactions. Without a node, this
+//! process mines blocks that contain only a coinbase transaction.
 
 use std::time::{Duration, Instant};
 
@@ -15,12 +15,13 @@ use super::super::progress;
 use super::super::wallet_access;
 use crate::primitives::BlockHash;
 
-/// How long a part of the blocks may take before the next part is made smaller: progress is told after each.
+/// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
+/// after a faster batch and halves after a slower one.
 const PART_TIME: Duration = Duration::from_millis(500);
-/// Blocks in a part at most, so that a node's answer stays small.
+/// Maximum number of blocks per batch, which bounds the size of the RPC response.
 const MAX_PART: u32 = 10_000;
 
-/// Mines, and prints the hash of each block.
+/// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     let known = match &args.address {
         Some(text) => Some(context.address("--address", text)?.pubkey_hash()),
@@ -30,7 +31,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     let access = Access::find(context, Missing::Make)?;
     let payout = match known {
         Some(payout) => payout,
-        // Makes the default wallet if there is none, so not before it is sure that there is a chain.
+        // This may create the default wallet, so it comes after the chain has been opened
+        // successfully.
         None => wallet_access::payout(context)?,
     };
     let address = context.address_of(payout).to_string();
@@ -53,7 +55,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     ended.map_err(|error| error.map_message(|why| explain(context, args, hashes.len(), &why)))
 }
 
-/// How many blocks there are, why there are no more, and how to go on.
+/// Formats the error for a run that stopped early: the blocks mined, the reason, and the command
+/// that mines the rest.
 fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> String {
     if mined == 0 {
         return format!("no block was mined: {why}");
@@ -64,11 +67,14 @@ fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> Strin
         rest += &format!(" --address {address}");
     }
     let rest = context.wallet_command(&rest);
-    format!("only {mined} of {wanted} blocks were mined: {why}\nlater, go on with\n  {rest}")
+    format!(
+        "only {mined} of {wanted} blocks were mined: {why}\nto mine the rest later, run\n  {rest}"
+    )
 }
 
-/// Mines part by part, by a function that is told how many blocks follow, and adds them to `hashes`. Each part is printed at
-/// once, so that a command which is interrupted has told nearly all that it mined.
+/// Mines `count` blocks in batches and appends their hashes to `hashes`. `mine` receives the batch
+/// size and the number of blocks remaining after the batch. Each batch is printed immediately, so
+/// an interrupted command has reported nearly all of its blocks.
 fn in_parts(
     context: &Context,
     count: u32,
@@ -89,7 +95,7 @@ fn in_parts(
         bar.inc(mined.len() as u64);
         if !context.out.is_json() {
             match bar.suspend(|| mined.iter().try_for_each(|hash| context.out.line(hash))) {
-                // As behind `| head`: the blocks are wanted all the same.
+                // Keep mining if the reader has closed the pipe, as in `quarry mine 101 | head`.
                 Err(CliError::PipeClosed) => {}
                 told => told?,
             }

@@ -1,4 +1,4 @@
-//! The commands, one file for each that is more than a line, and their dispatch.
+//! Command implementations and their dispatch.
 
 mod balance;
 mod bench_miner;
@@ -26,7 +26,7 @@ use super::error::CliResult;
 use super::{network, up};
 use crate::node::Settings;
 
-/// Runs the command.
+/// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
     let Args { global, command } = args;
     let own = match &command {

@@ -1,4 +1,4 @@
-//! `network-key`: the pre-shared key of a closed network.
+//! The `network-key` command: generates the pre-shared key (libp2p `pnet`) of a private network.
 
 use serde_json::json;
 
@@ -8,14 +8,15 @@ use super::super::error::{CliResult, Context as _};
 use crate::node::create_network_key;
 use crate::os::files::make_folder;
 
-/// Makes the key, and tells where it is; the key itself is shown nowhere.
+/// Writes a new key file and prints its path. The key itself is never printed.
 pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
     let NetworkKeyCommand::New { out } = command;
     let path = match out {
         Some(path) => path.clone(),
         None => {
             let folder = context.folder.path();
-            make_folder(folder).or_fail_to(format_args!("make the folder {}", folder.display()))?;
+            make_folder(folder)
+                .or_fail_to(format_args!("create directory {}", folder.display()))?;
             folder.join("network.key")
         }
     };

@@ -1,4 +1,4 @@
-//! `peers`.
+//! The `peers` command.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use super::super::text;
 use crate::primitives::unix_now;
 use crate::rpc::Client;
 
-/// Prints the running node's peers, or does with them what the command says.
+/// Runs a `peers` subcommand or, without one, lists the connected peers.
 pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResult {
     let client = running_node(context)?;
     let Some(command) = command else {
@@ -20,15 +20,15 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
     let done = match command {
         PeersCommand::Add { address } => {
             node(address, "add")?;
-            format!("{address} is kept from now on")
+            format!("added {address} as a manual peer")
         }
         PeersCommand::Remove { address } => {
             node(address, "remove")?;
-            format!("{address} is no longer kept")
+            format!("removed manual peer {address}")
         }
         PeersCommand::Try { address } => {
             node(address, "onetry")?;
-            format!("{address} is dialled")
+            format!("dialling {address}")
         }
         PeersCommand::Disconnect { peer } => {
             let peer = id_of(context, &client, peer)?;
@@ -44,7 +44,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         PeersCommand::Unban { target } => {
             if target.parse::<u64>().is_ok() {
                 return Err(CliError::Failure(format!(
-                    "a banned peer has no number any more; `{}` prints its id, which ends the ban",
+                    "cannot unban by peer number; use the peer ID shown by `{}`",
                     context.command("peers list-banned")
                 )));
             }
@@ -53,7 +53,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         }
         PeersCommand::ClearBanned => {
             call(&client, "clearbanned", json!([]))?;
-            "nobody is banned".to_owned()
+            "all bans removed".to_owned()
         }
         PeersCommand::ListAdded => return list_added(context, &client),
         PeersCommand::ListBanned => return list_banned(context, &client),
@@ -63,7 +63,8 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         .show(|| json!({ "done": done }), || done.clone())
 }
 
-/// Calls a method; of its error, what `bitcoin-cli` prints twice is left out.
+/// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
+/// because the CLI adds its own.
 fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
     access::call(client, method, params).map_err(|error| {
         error.map_message(|text| match text.strip_prefix("Error: ") {
@@ -73,7 +74,7 @@ fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
     })
 }
 
-/// The id of the connected peer with this number; what is no number is what it is.
+/// Resolves a peer number to the ID of that connected peer. Any other text is returned unchanged.
 fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
     let Ok(number) = peer.parse::<u64>() else {
         return Ok(peer.to_owned());
@@ -84,7 +85,7 @@ fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
     let id = found.and_then(|peer| peer["peerid"].as_str());
     id.map(str::to_owned).ok_or_else(|| {
         CliError::Failure(format!(
-            "no peer has the number {number}; `{}` prints them",
+            "no connected peer has the number {number}; list the peers with `{}`",
             context.command("peers")
         ))
     })
@@ -100,7 +101,7 @@ fn list(context: &Context, client: &Client) -> CliResult {
         return context.out.line("no peers");
     }
     context.out.line(format_args!(
-        "{:>3}  {:<36} {:<4} {:<7} {:>14} {:>8} {:>8} {:>5} {:>9} {:>9}  SOFTWARE",
+        "{:>3}  {:<36} {:<6} {:<7} {:>14} {:>8} {:>8} {:>5} {:>9} {:>9}  SOFTWARE",
         "NO", "ADDRESS", "DIR", "VIA", "AGE", "PING", "HEIGHT", "SCORE", "RECEIVED", "SENT"
     ))?;
     let now = unix_now();
@@ -116,7 +117,7 @@ fn row(peer: &Value, now: u64) -> String {
     let shown = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |n| n.to_string());
     let direction = match peer["connection_type"].as_str() {
         Some("inbound") => "in",
-        Some("manual") => "kept",
+        Some("manual") => "manual",
         _ => "out",
     };
     let age = number("conntime").map(|since| text::duration(now.saturating_sub(since)));
@@ -129,7 +130,7 @@ fn row(peer: &Value, now: u64) -> String {
         .map_or_else(|| "-".to_owned(), |score| format!("{score:.0}"));
     let traffic = |field: &str| number(field).map_or_else(|| "-".to_owned(), text::bytes);
     format!(
-        "{:>3}  {:<36} {direction:<4} {:<7} {:>14} {ping:>8} {:>8} {score:>5} {:>9} {:>9}  {}",
+        "{:>3}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {score:>5} {:>9} {:>9}  {}",
         shown(number("id")),
         word("multiaddress"),
         word("transport"),
@@ -148,7 +149,7 @@ fn list_added(context: &Context, client: &Client) -> CliResult {
     }
     let added = added.as_array().map_or(&[][..], Vec::as_slice);
     if added.is_empty() {
-        return context.out.line("no peer is kept");
+        return context.out.line("no manual peers");
     }
     for peer in added {
         let address = peer["addednode"].as_str().unwrap_or("-");
@@ -168,7 +169,7 @@ fn list_banned(context: &Context, client: &Client) -> CliResult {
     }
     let bans = bans.as_array().map_or(&[][..], Vec::as_slice);
     if bans.is_empty() {
-        return context.out.line("nobody is banned");
+        return context.out.line("no bans");
     }
     for ban in bans {
         let target = ban["address"].as_str().unwrap_or("-");

@@ -1,4 +1,4 @@
-//! `print-blockchain`.
+//! The `print-blockchain` command.
 
 use std::io::{self, BufWriter, Write};
 
@@ -11,7 +11,7 @@ use super::super::context::Context;
 use super::super::error::{CliError, CliResult};
 use super::super::output::JsonArray;
 
-/// Prints the best chain from its end to the first block.
+/// Prints the active chain from the tip to the genesis block.
 pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
     let access = Access::find(context, Missing::Refuse)?;
     let out = BufWriter::new(io::stdout().lock());
@@ -41,12 +41,13 @@ fn hashes(access: &Access, mut print: impl FnMut(String) -> CliResult) -> CliRes
     match access.hash_at(height)? == tip {
         true => Ok(()),
         false => Err(CliError::failure(
-            "the chain was reorganised meanwhile, so these are parts of two: try again",
+            "the chain was reorganised while printing, so the output mixes two branches; try again",
         )),
     }
 }
 
-/// Goes from block to parent, so that the blocks are one chain even if the best chain changes meanwhile.
+/// Prints full blocks. It follows parent hashes, so the output is a single branch even if a reorg
+/// happens meanwhile.
 fn full<T: Serialize>(
     access: &Access,
     out: impl Write,

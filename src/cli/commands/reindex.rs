@@ -1,4 +1,4 @@
-//! `reindex`.
+//! The `reindex` command.
 
 use serde_json::json;
 
@@ -9,12 +9,12 @@ use super::verify::tell_percent;
 use crate::node::{self, MendError, Mended, shell_word};
 use crate::rpc::Client;
 
-/// Builds the chain anew from its stored blocks.
+/// Rebuilds the database from its stored blocks. Fails if a node is running.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     let folder = context.network();
     if let Ok(client) = Client::find(folder.path()) {
         return Err(CliError::Failure(format!(
-            "the node (process {}) is using the chain; stop it first with `{}`",
+            "a running node (process {}) is using the database; stop it first with `{}`",
             client.node().pid,
             context.command("rpc stop")
         )));
@@ -37,12 +37,12 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
 fn show(context: &Context, mended: &Mended) -> CliResult {
     let kept = mended.kept.as_ref().map(|kept| {
         format!(
-            "The old database was kept. When all is well: rm -r {}",
+            "The old database was kept. Once you no longer need it, run: rm -r {}",
             shell_word(kept)
         )
     });
     let Some(done) = &mended.reindexed else {
-        let said = "The last step of an earlier reindex is done now. The chain is in place.";
+        let said = "Completed an interrupted reindex. The rebuilt database is now in use.";
         return context.out.show(
             || json!({ "reindexed": null, "kept": mended.kept }),
             || {
@@ -78,25 +78,25 @@ fn show(context: &Context, mended: &Mended) -> CliResult {
             blocks => format!("{blocks} blocks were"),
         };
         let mut lines = vec![format!(
-            "The chain was built anew from {}. The tip is {} at height {}.",
+            "Rebuilt the database from {}. The tip is {} at height {}.",
             text::count(done.blocks, "block"),
             done.stats.tip,
             done.stats.height
         )];
         if done.damaged + done.above_gap > 0 {
             lines.push(format!(
-                "{} missing or damaged, {} more left out because of that.",
+                "{} missing or corrupt; {} more had to be skipped as a result.",
                 were(done.damaged),
                 done.above_gap
             ));
             lines.push(format!(
-                "The rest comes from peers: {}",
+                "To download the remaining blocks from peers, run: {}",
                 context.command("up")
             ));
         }
         if done.invalid > 0 {
             lines.push(format!(
-                "{} found to break a rule, which is remembered.",
+                "{} found to violate a consensus rule and marked invalid.",
                 were(done.invalid)
             ));
         }
@@ -114,27 +114,27 @@ fn explain(context: &Context, error: MendError, salvage: bool) -> CliError {
     });
     let then = match &error {
         MendError::Unopenable(_) => format!(
-            "what is readable in its files can be taken over with\n  {}",
+            "to recover the readable data, run\n  {}",
             context.command("reindex --salvage")
         ),
         MendError::NothingLeft(_) => format!(
-            "put it aside, and the blocks come from peers:\n  mv {} {} && {}",
+            "move the database aside and download the blocks from peers:\n  mv {} {} && {}",
             shell_word(&folder.database()),
             shell_word(&folder.free_damaged_name()),
             context.command("up")
         ),
         MendError::Fixed(_) => "nothing was changed".to_owned(),
-        MendError::NoChain(_) => format!("make a chain with\n  {}", context.command("up")),
-        // A part of the new database is there, with which it goes on.
+        MendError::NoChain(_) => format!("to create a chain, run\n  {}", context.command("up")),
+        // A partial new database exists, and the next run resumes from it.
         MendError::Target(_) | MendError::Io { .. } if folder.has_unfinished_reindex() => format!(
-            "the old database is as it was, but the chain cannot be used before this is finished; call again:\n  {again}"
+            "the old database is unchanged, but the chain is unusable until the reindex finishes; to resume it, run\n  {again}"
         ),
         MendError::InUse { .. }
         | MendError::NoSpace { .. }
         | MendError::Source(_)
         | MendError::Target(_)
         | MendError::Io { .. } => {
-            format!("nothing was changed; afterwards, call again:\n  {again}")
+            format!("nothing was changed; fix the problem, then run\n  {again}")
         }
     };
     CliError::failure(error).map_message(|text| format!("{text}\n{then}"))

@@ -1,4 +1,4 @@
-//! `rpc`: any method of the running node, or of one elsewhere, as `bitcoin-cli` calls it.
+//! The `rpc` command: calls a JSON-RPC method of a local or remote node, like `bitcoin-cli`.
 
 use std::io::{self, Read};
 use std::thread::sleep;
@@ -14,15 +14,17 @@ use super::super::error::{CliError, CliResult, Context as _};
 use super::super::passphrase::rpc_password;
 use crate::rpc::{Client, ClientError, NodeFile, RpcError, code, positional_params};
 
-/// Bytes of standard input that are read at most: what a request may hold.
+/// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.
 const MAX_STDIN: u64 = 10 << 20;
 
-/// How long `stop` waits for the node's end. A node has its own limit, after which it ends anyway.
+/// How long `rpc stop` waits for the node to exit. The node enforces its own, shorter shutdown
+/// timeout.
 const STOP_PATIENCE: Duration = Duration::from_secs(15);
-/// How long between two looks.
+/// Interval between checks for the node's exit.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Calls the method and prints its result: texts bare, everything else as JSON, nothing for null.
+/// Calls the method and prints its result: strings unquoted, nothing for null, and anything else as
+/// JSON.
 pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     let mut params = args.params.clone();
     if args.stdin {
@@ -57,7 +59,7 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     }
 }
 
-/// The node that `--connect` names.
+/// Returns a client for the remote node given by `--connect`, if any.
 fn elsewhere(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
     let (Some(host), Some(user)) = (&args.connect, &args.user) else {
         return Ok(None);
@@ -66,14 +68,15 @@ fn elsewhere(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
     let client = Client::elsewhere(host, user, &password).or_bad("--connect")?;
     if !client.is_on_this_machine() {
         context.out.note(format!(
-            "warning: password and answers travel to {host} unencrypted; where others can listen, go through `ssh -L`"
+            "warning: the password and responses are exchanged with {host} unencrypted; on an untrusted network, use an `ssh -L` tunnel"
         ));
     }
     Ok(Some(client))
 }
 
-/// Waits until the node that was told to stop has let go of its folder, so that the next command, such as `up`, finds it free.
-/// `holder` is the process that had the database open.
+/// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
+/// following command such as `up` can open it. `holder` is the process that held the database lock
+/// before the `stop` call.
 fn wait_for_end(context: &Context, pid: u32, holder: Option<u32>) {
     let folder = context.network();
     let is_told_of = || matches!(NodeFile::read(folder.path()), Ok(Some(node)) if node.pid == pid);
@@ -84,26 +87,27 @@ fn wait_for_end(context: &Context, pid: u32, holder: Option<u32>) {
     }
 }
 
-/// The lines of an input. One that is too long is refused whole: its end could be the end of a parameter.
+/// Reads all lines of `input`. Oversized input is rejected, because truncating it could silently
+/// shorten a parameter.
 fn lines_of(input: impl Read) -> CliResult<Vec<String>> {
-    // It may hold secrets.
+    // The input may contain passphrases or private keys.
     let mut bytes = Zeroizing::new(Vec::new());
     let read = input.take(MAX_STDIN + 1).read_to_end(&mut bytes);
     let length = read.or_fail_to("read standard input")?;
     if u64::try_from(length).is_ok_and(|length| length > MAX_STDIN) {
         return Err(CliError::Failure(format!(
-            "standard input has more than the {MAX_STDIN} bytes that a request may have"
+            "standard input has more than {MAX_STDIN} bytes, the size limit of an RPC request"
         )));
     }
     let text = std::str::from_utf8(&bytes).or_fail_to("read standard input")?;
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-/// The form in which `bitcoin-cli` tells an error.
+/// Formats an RPC error as `bitcoin-cli` does.
 fn like_core(error: &RpcError) -> String {
     let hint = match error.code {
         code::WALLET_NOT_SPECIFIED => {
-            "\nChoose one with --wallet NAME, or with --wallet \"\" the default one."
+            "\nSelect a wallet with --wallet NAME, or the default wallet with --wallet \"\"."
         }
         _ => "",
     };
@@ -125,7 +129,7 @@ mod tests {
             read(b"one\r\n\ntwo"),
             Ok(vec!["one".into(), "".into(), "two".into()])
         );
-        let longest = vec![b'0'; usize::try_from(MAX_STDIN).expect("it fits")];
+        let longest = vec![b'0'; usize::try_from(MAX_STDIN).expect("within the size limit")];
         assert_eq!(
             read(&longest).map(|lines| lines[0].len()),
             Ok(longest.len())

@@ -1,4 +1,4 @@
-//! `rpc-auth`: a user with a new password for the JSON-RPC, as Bitcoin Core's `rpcauth.py` makes them.
+//! The `rpc-auth` command: generates RPC credentials, like Bitcoin Core's `rpcauth.py`.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use super::super::context::Context;
 use super::super::error::{CliResult, Context as _};
 use crate::rpc::RpcUser;
 
-/// Prints what the node must be told, and the password, which is nowhere else.
+/// Prints the value for `--rpc-auth` and the generated password. Neither is stored.
 pub(super) fn run(context: &Context, args: &RpcAuthArgs) -> CliResult {
     let (user, password) = RpcUser::generate(&args.user).or_bad("USER")?;
     if context.out.is_json() {

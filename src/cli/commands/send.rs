@@ -1,7 +1,7 @@
-//! `send`: a payment from one address of the wallet; change returns to it.
+//! The `send` command: pays from one wallet address, which also receives the change.
 //!
-//! A running node builds, signs and relays it. Without one it is built here, and the block that holds it is mined here and
-//! now and paid to the sender.
+//! A running node builds, signs and relays the transaction. Without a node, this process builds and
+//! signs it, and immediately mines a block that contains it and pays the reward to the sender.
 
 use std::collections::HashSet;
 
@@ -21,20 +21,22 @@ use crate::node::OfflineChain;
 use crate::rpc::{Client, ClientError, code};
 use crate::wallet::{FeeRate, Payment, PaymentError, SignedPayment, Wallet, WalletError};
 
-/// For how long a node's wallet is unlocked for one payment, in seconds, should locking it again fail.
+/// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
+/// fails.
 const UNLOCK_SECONDS: u64 = 60;
 
-/// How often a node's wallet is unlocked for one payment: another command, done with its own, may lock it in between.
+/// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
+/// our unlock and our payment.
 const UNLOCK_TRIES: u32 = 2;
 
-/// What the payer is told.
+/// The result of a successful payment.
 struct Receipt {
     txid: Value,
     fee: Value,
     block: Value,
 }
 
-/// Why nothing was paid.
+/// The reason a payment failed.
 enum Unpaid {
     Funds,
     Other(CliError),
@@ -46,14 +48,14 @@ impl From<CliError> for Unpaid {
     }
 }
 
-/// Pays.
+/// Makes the payment and prints its txid.
 pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let from = context.address("--from", &args.from)?;
     let to = context.address("--to", &args.to)?;
     let wallet = wallet_access::open(context)?;
     if !wallet.owns(&from.pubkey_hash()) {
         return Err(CliError::Failure(format!(
-            "--from: '{from}' is not an address of this wallet; `{}` prints those that are",
+            "--from: '{from}' is not an address of this wallet; list its addresses with `{}`",
             context.wallet_command("list-addresses")
         )));
     }
@@ -69,7 +71,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
         }
     };
     let parts = match &paid {
-        // The refusal is told even where this cannot be asked.
+        // The balance breakdown is optional: report insufficient funds even if this query fails.
         Err(Unpaid::Funds) => Funds::of(&access, &context.spec, &from).ok(),
         _ => None,
     };
@@ -86,7 +88,9 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
                 || "Not enough funds!".to_owned(),
             )?;
             if let Some(parts) = parts {
-                context.out.note(format_args!("Of '{from}' {parts}."));
+                context
+                    .out
+                    .note(format_args!("Balance of '{from}': {parts}."));
             }
             Err(CliError::Told)
         }
@@ -94,7 +98,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     }
 }
 
-/// Has the running node pay, and unlocks its wallet for that if it must.
+/// Pays through the running node, and unlocks its wallet temporarily if necessary.
 fn through_node(
     context: &Context,
     client: &Client,
@@ -123,7 +127,7 @@ fn through_node(
                 break;
             }
         }
-        // Should this fail, the time limit locks it.
+        // If this fails, the unlock timeout relocks the wallet.
         let _ = client.call("walletlock", json!([]));
     }
     let answer = answer.map_err(|error| match error {
@@ -189,7 +193,7 @@ fn is_locked(answer: &Result<Value, ClientError>) -> bool {
     matches!(answer, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
-/// Pays on the database, and mines the block.
+/// Pays without a node: builds the transaction from the database and mines it into a block.
 fn in_database(
     context: &Context,
     mut wallet: Wallet,
@@ -217,7 +221,7 @@ fn in_database(
     })
 }
 
-/// Builds and signs. The passphrase is asked for only where there is enough to pay with.
+/// Builds and signs the transaction. Prompts for the passphrase only if the funds are sufficient.
 fn sign(
     context: &Context,
     wallet: &mut Wallet,

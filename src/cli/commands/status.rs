@@ -1,4 +1,4 @@
-//! `status`.
+//! The `status` command.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use crate::node::{Endpoints, OfflineChain};
 use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
 use crate::rpc::{Client, ClientError, code};
 
-/// What is known of node and chain.
+/// The chain tip and, if a node is running, its status as JSON.
 struct Status {
     node: Option<Value>,
     height: u32,
@@ -20,7 +20,7 @@ struct Status {
     tip_time: u32,
 }
 
-/// Prints how the node, or without one the chain, is doing.
+/// Prints the node status, or the stored chain tip if no node is running.
 pub(super) fn run(context: &Context) -> CliResult {
     let access = Access::find(context, Missing::Refuse)?;
     let status = match &access {
@@ -57,9 +57,9 @@ fn of_node(client: &Client, access: &Access) -> CliResult<Status> {
     let header: String = client
         .get("getblockheader", json!([tip, false]))
         .or_fail()?;
-    let header = hex::decode(header).or_fail_to("read the node's answer to getblockheader")?;
+    let header = hex::decode(header).or_fail_to("decode the getblockheader response")?;
     let header =
-        BlockHeader::from_bytes(&header).or_fail_to("read the node's answer to getblockheader")?;
+        BlockHeader::from_bytes(&header).or_fail_to("decode the getblockheader response")?;
     let mempool = client.call("getmempoolinfo", json!([])).or_fail()?;
     let chain = client.call("getblockchaininfo", json!([])).or_fail()?;
     let node = client.node();
@@ -80,7 +80,7 @@ fn of_node(client: &Client, access: &Access) -> CliResult<Status> {
     })
 }
 
-/// The miner's state, if the node tells of one.
+/// Returns the result of `getmininginfo`, or null if the node does not support the method.
 fn mining(client: &Client) -> CliResult<Value> {
     match client.call("getmininginfo", json!([])) {
         Err(ClientError::Rpc(error)) if error.code == code::METHOD_NOT_FOUND => Ok(Value::Null),
@@ -99,7 +99,7 @@ fn for_people(context: &Context, status: &Status) -> String {
                 context.spec.chain_id().short()
             ),
         ),
-        ("Data folder", context.folder.path().display().to_string()),
+        ("Data dir", context.folder.path().display().to_string()),
     ];
     match &status.node {
         None => rows.push(("Node", "not running".to_owned())),
@@ -146,7 +146,7 @@ fn miner(miner: &Value) -> String {
     format!("{rate}, {} found", text::count(found, "block"))
 }
 
-/// The height, and how far that is of the best chain of headers if its blocks are still missing.
+/// Formats the block height, with the sync progress if the best header chain is longer.
 fn progress(height: u32, headers: Option<u64>) -> String {
     let height = u64::from(height);
     match headers {

@@ -1,4 +1,4 @@
-//! `verify-chain`.
+//! The `verify-chain` command.
 
 use serde_json::{Value, json};
 
@@ -9,38 +9,32 @@ use super::super::progress;
 use crate::node::OfflineChain;
 use crate::primitives::{Amount, CoinStats};
 
-/// Compares everything stored with what follows from the blocks; with `full`, after applying every rule to them again.
+/// Compares the stored UTXO set and indexes with values recomputed from the blocks. With `full`,
+/// also revalidates every block.
 pub(super) fn run(context: &Context, full: bool) -> CliResult {
     let chain = match Access::find(context, Missing::Refuse)? {
         Access::Offline(chain) => chain,
         Access::Online(client) => {
             return Err(CliError::Failure(format!(
-                "the node (process {}) is changing the chain; stop it first with `{}`",
+                "a running node (process {}) is using the database; stop it first with `{}`",
                 client.node().pid,
                 context.command("rpc stop")
             )));
         }
     };
-    let sound = match compare(context, &chain, full)? {
-        Verdict::Sound => true,
-        Verdict::Unsound => false,
-    };
+    let sound = compare(context, &chain, full)?;
     chain.close().or_fail()?;
     match sound {
         true => Ok(()),
         false => Err(CliError::Failure(format!(
-            "the stored chain is not what its blocks lead to; build it anew with\n  {}",
+            "the database is inconsistent with its blocks; to rebuild it, run\n  {}",
             context.command("reindex")
         ))),
     }
 }
 
-enum Verdict {
-    Sound,
-    Unsound,
-}
-
-fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<Verdict> {
+/// Runs the checks and prints the report. Returns true if the database is consistent.
+fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<bool> {
     let blocks = u64::from(chain.tip().height) + 1;
     let bar = progress::blocks("Comparing", blocks);
     let audit = chain
@@ -112,17 +106,17 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<Ver
     let text = || {
         let account = |name: &str, it: &CoinStats| {
             let total = Amount::from_units(it.total)
-                .map_or_else(|_| format!("{} base units", it.total), |it| it.to_string());
+                .map_or_else(|_| format!("{} satoshis", it.total), |it| it.to_string());
             format!(
-                "{name:<11} {} coins, worth {total} in all, digest {}",
+                "{name:<11} {} UTXOs, total value {total}, digest {}",
                 it.coins,
                 it.accumulator.to_hex()
             )
         };
         let verdict = if sound {
-            "The chain is sound"
+            "The database is consistent"
         } else {
-            "THE CHAIN IS DAMAGED"
+            "THE DATABASE IS CORRUPT"
         };
         let mut lines = vec![
             format!(
@@ -136,19 +130,19 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<Ver
         lines.extend(
             columns
                 .iter()
-                .map(|(name, sound, stored, recomputed)| match sound {
-                    true => format!("{name:<15} {stored} rows, all right"),
+                .map(|(name, sound, stored, recomputed)| match *sound {
+                    true => format!("{name:<15} {stored} entries, ok"),
                     false => format!(
-                        "{name:<15} {stored} rows, the blocks lead to {recomputed} and to OTHERS"
+                        "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected from the blocks; their contents differ"
                     ),
                 }),
         );
         lines.extend(told(&audit.faults, audit.fault_count));
         if let Some(full) = &revalidation {
             lines.push(match full.is_sound() {
-                true => format!("Every rule holds in every block up to height {}", full.validated.height),
+                true => format!("All blocks up to height {} are valid", full.validated.height),
                 false => format!(
-                    "VALID UP TO HEIGHT {} ONLY: {} blocks break a rule, {} are missing or above a missing one, {} rows differ",
+                    "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or descend from a missing block, {} entries differ",
                     full.validated.height, full.invalid, full.missing, full.difference_count
                 ),
             });
@@ -162,14 +156,11 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<Ver
         lines.join("\n")
     };
     context.out.show(json, text)?;
-    Ok(if sound {
-        Verdict::Sound
-    } else {
-        Verdict::Unsound
-    })
+    Ok(sound)
 }
 
-/// Faults as lines, and how many are left out.
+/// Formats the listed inconsistencies, one per line, and notes how many of the `count` found are
+/// not listed.
 fn told(faults: &[String], count: u64) -> Vec<String> {
     let mut lines: Vec<_> = faults.iter().map(|fault| format!("  {fault}")).collect();
     let left_out = count.saturating_sub(faults.len() as u64);
@@ -179,7 +170,7 @@ fn told(faults: &[String], count: u64) -> Vec<String> {
     lines
 }
 
-/// Logs each whole percent once, for those who watch a log and not a terminal.
+/// Logs progress once per whole percent, because the progress bar is shown only on a terminal.
 pub(super) fn tell_percent(last: &mut u64, done: u64, total: u64) {
     let percent = done.saturating_mul(100) / total.max(1);
     if percent > *last {

@@ -1,4 +1,4 @@
-//! `create-wallet`, `list-addresses`, `restore-wallet` and `wallet …`.
+//! The `create-wallet`, `list-addresses`, `restore-wallet` and `wallet` commands.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use super::super::passphrase::{self, Secret};
 use super::super::wallet_access;
 use crate::wallet::Wallet;
 
-/// `create-wallet`: one more address, in a new wallet if there is none.
+/// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     let mut wallet = match args.encrypt {
         true => make_encrypted(context)?,
@@ -46,7 +46,7 @@ fn make_encrypted(context: &Context) -> CliResult<Wallet> {
     let file = &context.wallet_file;
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
-            "there is a wallet at {} already; set its passphrase with `{}`",
+            "a wallet already exists at {}; set its passphrase with `{}`",
             file.display(),
             context.wallet_command("wallet passphrase")
         )));
@@ -55,7 +55,7 @@ fn make_encrypted(context: &Context) -> CliResult<Wallet> {
     Wallet::create(file, Some(&passphrase)).or_fail()
 }
 
-/// The passphrase that a restored wallet gets, if any.
+/// Returns the passphrase for a restored wallet. It is optional unless `ask` is set.
 fn passphrase_for_new(context: &Context, ask: bool) -> CliResult<Option<Secret>> {
     match ask {
         true => context.passphrase.new_one().map(Some),
@@ -63,7 +63,7 @@ fn passphrase_for_new(context: &Context, ask: bool) -> CliResult<Option<Secret>>
     }
 }
 
-/// `list-addresses`.
+/// Runs `list-addresses`.
 pub(super) fn list(context: &Context) -> CliResult {
     let wallet = wallet_access::open(context)?;
     let addresses = wallet.addresses(context.spec.coin_type);
@@ -87,11 +87,12 @@ pub(super) fn list(context: &Context) -> CliResult {
     Ok(())
 }
 
-/// `restore-wallet`: the wallet of a phrase, with the addresses that were ever paid on the chain that is here.
+/// Runs `restore-wallet`: recreates the wallet from its recovery phrase, and scans the local chain
+/// for its used addresses.
 pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
-            "there is a wallet at {} already; move it away first if you really want another one here",
+            "a wallet already exists at {}; move it away before restoring another",
             context.wallet_file.display()
         )));
     }
@@ -104,7 +105,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         true => find_used(context, &mut wallet).map(Some),
         false => Ok(None),
     };
-    // Without one a node would look for none of the others.
+    // A node scans for further addresses only if the wallet has at least one.
     if wallet.addresses(context.spec.coin_type).is_empty() {
         wallet_access::new_address(context, &mut wallet)?;
     }
@@ -122,7 +123,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         || {
             let first = first.clone().unwrap_or_default();
             let found = match found {
-                None => "Wallet restored. There is no chain here yet: used addresses are found as the node follows it".to_owned(),
+                None => "Wallet restored. There is no local chain yet: the node will find used addresses as it syncs".to_owned(),
                 Some(1) => "Wallet restored: 1 used address found".to_owned(),
                 Some(count) => format!("Wallet restored: {count} used addresses found"),
             };
@@ -131,7 +132,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     )
 }
 
-/// Searches the chain for addresses of the wallet that were used.
+/// Scans the chain for used addresses of the wallet and returns their number.
 fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     let access = Access::find(context, Missing::Refuse)?;
     let found = search_used(context, &access, |is_used| {
@@ -140,7 +141,7 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     access.close().map(|()| found)
 }
 
-/// `wallet phrase` and `wallet passphrase`.
+/// Runs `wallet phrase` or `wallet passphrase`.
 pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
     let mut wallet = wallet_access::open(context)?;
     match command {
@@ -157,11 +158,12 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
             wallet_access::unlock(context, &mut wallet)?;
             let new = match (remove, was_encrypted) {
                 (true, _) => None,
-                // File and variable hold the old one.
+                // The passphrase file and variable hold the old passphrase, so prompt for the new
+                // one.
                 (false, true) => {
                     let change = context.wallet_command("rpc --stdin walletpassphrasechange");
                     Some(context.passphrase.ask_new(&format!(
-                        "change it on one, or with a running node by `{change}`, which reads the old and the new one, a line each"
+                        "run this command in a terminal or, with a running node, use `{change}`, which reads the old and the new passphrase on separate lines"
                     ))?)
                 }
                 (false, false) => Some(context.passphrase.new_one()?),
@@ -173,9 +175,8 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
             context.out.show(
                 || json!({ "encrypted": encrypted }),
                 || match encrypted {
-                    true => {
-                        "The wallet is encrypted. Copies made before are as they were.".to_owned()
-                    }
+                    true => "The wallet is encrypted. Earlier copies and backups are not affected."
+                        .to_owned(),
                     false => "The wallet is stored without a passphrase.".to_owned(),
                 },
             )

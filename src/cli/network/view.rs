@@ -1,4 +1,4 @@
-//! How the nodes are shown: as a table that is redrawn, or as a line for each change.
+//! Output of `quarry network`: a live table on a terminal, otherwise one line per change.
 
 use crossterm::style::Stylize;
 use serde_json::json;
@@ -10,7 +10,7 @@ use super::super::text;
 use super::parts::{count_tips, parts};
 use super::watch::Seen;
 
-/// What is known of a node.
+/// The last known state of a node.
 #[derive(Debug, Clone, PartialEq)]
 enum State {
     Starting,
@@ -18,21 +18,21 @@ enum State {
     Stopped,
 }
 
-/// Who hears of whom.
+/// Connectivity of the network as a whole.
 #[derive(Debug, Clone, PartialEq)]
 enum Links {
-    /// The nodes look for each other for the first time.
+    /// The nodes are connecting to each other for the first time.
     Joining,
-    /// They are one network.
+    /// All running nodes are connected, directly or through other nodes.
     Whole,
-    /// They were cut and are connected again, but have not agreed on one tip yet.
+    /// A partition has ended, but the nodes do not have the same tip yet.
     Healing,
-    /// They are in parts that do not hear of each other; which nodes those are.
+    /// The network is partitioned. The string lists the nodes of each partition, as in `1-2 | 3`.
     Cut(String),
 }
 
 impl Links {
-    /// What comes after this, as the nodes are now.
+    /// Returns the next connectivity state, given the current node states.
     fn next(&self, nodes: &[State]) -> Self {
         let running = running(nodes);
         match &parts(&running)[..] {
@@ -50,7 +50,7 @@ impl Links {
     }
 }
 
-/// The nodes that are up, with their numbers.
+/// Returns the running nodes with their numbers.
 fn running(nodes: &[State]) -> Vec<(u64, &Seen)> {
     let running = (1..).zip(nodes).filter_map(|(number, node)| match node {
         State::Up(seen) => Some((number, seen)),
@@ -59,7 +59,7 @@ fn running(nodes: &[State]) -> Vec<(u64, &Seen)> {
     running.collect()
 }
 
-/// The nodes, and where they are shown.
+/// Tracks the state of all nodes and displays its changes.
 pub(super) struct View<'a> {
     context: &'a Context,
     screen: Option<&'a Screen>,
@@ -68,7 +68,7 @@ pub(super) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// So many nodes that are starting.
+    /// Creates a view of `count` nodes that are still starting.
     pub(super) fn new(context: &'a Context, screen: Option<&'a Screen>, count: usize) -> Self {
         let nodes = vec![State::Starting; count];
         let view = Self {
@@ -81,26 +81,26 @@ impl<'a> View<'a> {
         view
     }
 
-    /// Whether every node has been up.
+    /// Returns true once no node is still starting.
     pub(super) fn is_complete(&self) -> bool {
         !self.nodes.contains(&State::Starting)
     }
 
-    /// Whether every node has stopped.
+    /// Returns true if every node has stopped.
     pub(super) fn is_empty(&self) -> bool {
         self.nodes.iter().all(|node| *node == State::Stopped)
     }
 
-    /// Takes in how a node is doing.
+    /// Records a status report of the node at `index`.
     pub(super) fn see(&mut self, place: usize, seen: Seen) -> CliResult {
-        // It may have said so a moment before it stopped.
+        // The report may have been queued just before the node exited.
         if self.nodes[place] == State::Stopped {
             return Ok(());
         }
         self.change(place, State::Up(seen))
     }
 
-    /// Takes in that a node has stopped.
+    /// Records that the node at `index` has exited.
     pub(super) fn lose(&mut self, place: usize) -> CliResult {
         self.change(place, State::Stopped)
     }
@@ -131,12 +131,12 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// Tells a person what can be done with the network.
+    /// Prints the startup banner with example commands, on a terminal only.
     pub(super) fn greet(&self) {
         let Some(screen) = self.screen else { return };
         let member = self.context.member(1);
         let one = quarry_command(&member, "", "");
-        // Nodes that do not mine make no wallet; who asks for a block gets one.
+        // A node that does not mine has no wallet yet; `mine` creates one.
         let first = match member.wallet_file().exists() {
             true => "rpc getbalance",
             false => "mine 1",
@@ -144,14 +144,14 @@ impl<'a> View<'a> {
         let folder = self.context.folder.path().join("network");
         let lines = [
             format!(
-                "Quarry {}: {} of network {}, in {}",
+                "Quarry {}: {} on network {}, in {}",
                 env!("CARGO_PKG_VERSION"),
                 text::count(self.nodes.len() as u64, "node"),
                 self.context.spec.name,
                 folder.display()
             ),
             String::new(),
-            "Try in another terminal, with any node's folder:".to_owned(),
+            "Try in another terminal, with any node's data directory:".to_owned(),
             format!("  {one}status"),
             format!("  {one}{first}"),
             format!("  {}", self.context.command("network cut")),
@@ -160,7 +160,7 @@ impl<'a> View<'a> {
         screen.line(&lines.join("\n"));
     }
 
-    /// Tells a person what was done.
+    /// Prints a message above the table, on a terminal only.
     pub(super) fn tell(&self, text: &str) {
         if let Some(screen) = self.screen {
             screen.line(text);
@@ -174,7 +174,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// Whether a line is due: hash rates change all the time.
+/// Returns true if the change deserves an output line. Hash rate changes are ignored, because they
+/// happen constantly.
 fn is_news(before: &State, now: &State) -> bool {
     match (before, now) {
         (State::Up(before), State::Up(now)) => {
@@ -204,7 +205,7 @@ fn json(context: &Context, number: usize, state: &State) -> serde_json::Value {
 
 fn line(number: usize, state: &State) -> String {
     let news = match state {
-        State::Starting => "starts".to_owned(),
+        State::Starting => "starting".to_owned(),
         State::Stopped => "stopped".to_owned(),
         State::Up(seen) => {
             let reorg = match seen.replaced {
@@ -223,13 +224,14 @@ fn line(number: usize, state: &State) -> String {
     format!("node {number}: {news}")
 }
 
-/// What is said when the network is cut or healed, whoever did it.
+/// Returns the message for the start or end of a partition, whether a key press or another process
+/// caused it.
 fn news(before: &Links, now: &Links) -> Option<String> {
     match (before, now) {
         (before, now) if before == now => None,
         (_, Links::Cut(parts)) => Some(format!("cut: nodes {parts}")),
         (Links::Cut(_) | Links::Healing, Links::Whole) => {
-            Some("healed: the nodes are one network".to_owned())
+            Some("healed: all nodes are connected and have the same tip".to_owned())
         }
         _ => None,
     }
@@ -311,7 +313,7 @@ mod tests {
         assert!(table(&[up("a"), up("b"), up("a")]).contains("2 tips"));
     }
 
-    /// A node that is up with these others as its peers.
+    /// Returns a running node with the given peer ID and peers.
     fn linked(id: &str, peers: &[&str]) -> State {
         State::Up(Seen {
             id: id.to_owned(),
@@ -320,7 +322,7 @@ mod tests {
         })
     }
 
-    // `quarry network cut` of another terminal was once not seen.
+    // The view must also detect a `quarry network cut` that was run in another terminal.
     #[test]
     fn a_cut_is_shown_whoever_made_it_until_it_is_healed() {
         let apart = [linked("a", &[]), linked("b", &[]), linked("c", &[])];
@@ -344,7 +346,7 @@ mod tests {
         assert_eq!(news.as_deref(), Some("cut: nodes 1, 3 | 2"));
         assert!(table.contains("cut: nodes 1, 3 | 2 (one tip)"), "{table}");
         assert_eq!(see(&cut).0, None);
-        // It once said so before the half with less work had gone over to the other's chain.
+        // "healed" must not be printed until the half with less work has reorganised.
         let mut behind = whole.clone();
         if let State::Up(seen) = &mut behind[1] {
             seen.tip = "an old one".to_owned();

@@ -1,4 +1,4 @@
-//! What a node tells at its start: on a terminal as a banner, else as a log line, or as JSON.
+//! The startup summary of a node: a banner on a terminal, otherwise a log line and optionally JSON.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::super::screen::Screen;
 use crate::consensus::ChainSpec;
 use crate::node::{Endpoints, NodeConfig};
 
-/// The facts of a started node.
+/// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
 pub(super) struct Facts {
     version: &'static str,
@@ -26,22 +26,22 @@ pub(super) struct Facts {
     stratum: Option<String>,
     peer_addresses: Vec<String>,
     stepped_over: Vec<String>,
-    /// Command lines for this node, to begin with.
+    /// Example commands that address this node.
     #[serde(skip)]
     commands: Vec<String>,
-    /// How a node of this network is started elsewhere.
+    /// The command that starts another node on the same network.
     #[serde(skip)]
     start_another: &'static str,
-    /// What prints the file that this needs, for a network of one's own.
+    /// For a custom network, the command that prints the chain spec that another node needs.
     #[serde(skip)]
     show_network: Option<String>,
-    /// The key that this needs, for a closed network.
+    /// For a private network, the pre-shared key file that another node needs.
     #[serde(skip)]
     network_key: Option<PathBuf>,
 }
 
 impl Facts {
-    /// Collects them.
+    /// Builds the summary of a node that has just started.
     pub(super) fn new(
         context: &Context,
         config: &NodeConfig,
@@ -52,12 +52,12 @@ impl Facts {
         let stepped_over = endpoints.stepped_over.iter().map(|(service, port)| {
             let taken = endpoints.of(*service).map(|at| at.port().to_string());
             format!(
-                "port {port} is in use, so {} took {}",
+                "port {port} is in use, so the {} service uses {}",
                 service.name(),
-                taken.as_deref().unwrap_or("the next free one")
+                taken.as_deref().unwrap_or("the next free port")
             )
         });
-        // A node that does not mine makes no wallet.
+        // A node that does not mine does not create a wallet.
         let wallet = match context.wallet_file.exists() {
             true => "list-addresses",
             false => "create-wallet",
@@ -93,7 +93,7 @@ impl Facts {
         }
     }
 
-    /// The address that other machines can use, if there is one.
+    /// Returns the multiaddr to give to other nodes, preferring one that is not on loopback.
     fn peer_address(&self) -> Option<&str> {
         let is_local =
             |address: &&String| address.contains("/127.0.0.1/") || address.contains("/::1/");
@@ -104,7 +104,7 @@ impl Facts {
         other.or(self.peer_addresses.first()).map(String::as_str)
     }
 
-    /// One log line.
+    /// Logs the summary, and a warning for each default port that was in use.
     pub(super) fn log(&self) {
         for note in &self.stepped_over {
             tracing::warn!("{note}");
@@ -124,7 +124,7 @@ impl Facts {
         );
     }
 
-    /// The banner.
+    /// Prints the summary as a banner.
     pub(super) fn print(&self, screen: &Screen) {
         screen.line(&self.banner());
     }
@@ -132,7 +132,7 @@ impl Facts {
     fn banner(&self) -> String {
         let mining = match &self.mining_address {
             Some(address) if self.cpu_share < 1.0 => format!(
-                "to {address}, threads: {}, each at work for {} of its time",
+                "to {address}, threads: {}, CPU share per thread: {}",
                 self.threads, self.cpu_share
             ),
             Some(address) => format!("to {address}, threads: {}", self.threads),
@@ -143,9 +143,9 @@ impl Facts {
                 "network",
                 format!("{} (chain id {}…)", self.network, &self.chain_id[..16]),
             ),
-            ("data folder", self.datadir.display().to_string()),
+            ("data dir", self.datadir.display().to_string()),
             ("mining", mining),
-            ("peers at", format!("{} (tcp)", self.p2p)),
+            ("P2P", format!("{} (tcp)", self.p2p)),
             ("RPC", self.rpc.clone()),
             ("explorer", self.explorer.clone()),
         ];
@@ -170,7 +170,7 @@ impl Facts {
             };
             lines.push(format!("  {}{key} --peer {address}", self.start_another));
             let show = self.show_network.iter();
-            lines.extend(show.map(|show| format!("  NETWORK.toml is what this prints: {show}")));
+            lines.extend(show.map(|show| format!("  NETWORK.toml is the output of: {show}")));
             let key = self.network_key.iter();
             lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
         }
@@ -190,16 +190,16 @@ mod tests {
     use super::*;
     use clap::Parser;
 
-    /// What a node shows that is started by these words and `up`.
+    /// Returns the banner for the command line `words` followed by `up --no-mine`.
     fn banner(words: &[&str]) -> String {
         let words = words.iter().copied().chain(["up", "--no-mine"]);
-        let Args { global, command } = Args::try_parse_from(words).expect("they are good");
+        let Args { global, command } = Args::try_parse_from(words).expect("valid arguments");
         let Command::Up(up) = command else {
             panic!("up")
         };
-        let context = Context::new(&global, *up).expect("nothing is damaged");
-        let config = super::super::config(&context).expect("nothing is wrong");
-        let place = "127.0.0.1:1".parse().expect("an address");
+        let context = Context::new(&global, *up).expect("valid context");
+        let config = super::super::config(&context).expect("valid settings");
+        let place = "127.0.0.1:1".parse().expect("valid address");
         let endpoints = Endpoints {
             p2p: place,
             rpc: place,
@@ -211,18 +211,18 @@ mod tests {
         Facts::new(&context, &config, &endpoints, vec![peer]).banner()
     }
 
-    // On another network than the usual one they once led nowhere, or to the usual one.
+    // The suggested commands must select the node's network, not the default one.
     #[test]
     fn the_commands_that_it_shows_reach_this_node_and_its_network() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create a directory");
         let datadir = folder.path().join("a node");
-        std::fs::create_dir(&datadir).expect("a folder");
+        std::fs::create_dir(&datadir).expect("create a directory");
         let own = ChainSpec {
             name: "mine".into(),
             ..ChainSpec::regtest()
         };
-        std::fs::write(datadir.join("network.toml"), own.to_toml()).expect("written");
-        let datadir = datadir.to_str().expect("text");
+        std::fs::write(datadir.join("network.toml"), own.to_toml()).expect("write the file");
+        let datadir = datadir.to_str().expect("valid UTF-8");
         for (chain, another) in [
             (Some("dev"), "quarry up"),
             (Some("regtest"), "quarry --chain regtest up"),
@@ -239,19 +239,19 @@ mod tests {
                 banner.contains(&status) && banner.contains(&another),
                 "{banner}"
             );
-            let spec = format!("  NETWORK.toml is what this prints: {here} chain show\n");
+            let spec = format!("  NETWORK.toml is the output of: {here} chain show\n");
             assert_eq!(banner.contains(&spec), chain.is_none(), "{banner}");
-            // Without a wallet there are none to list.
+            // There is no wallet yet, so `list-addresses` would fail.
             assert!(banner.contains("create-wallet\n"), "{banner}");
         }
     }
     #[test]
     fn another_node_of_a_closed_network_needs_its_key() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let datadir = folder.path().to_str().expect("text");
+        let folder = tempfile::tempdir().expect("create a directory");
+        let datadir = folder.path().to_str().expect("valid UTF-8");
         let key = folder.path().join("swarm.key");
         let settings = folder.path().join("quarry.toml");
-        std::fs::write(settings, "network-key-file = 'swarm.key'").expect("written");
+        std::fs::write(settings, "network-key-file = 'swarm.key'").expect("write the file");
         let banner = banner(&["quarry", "--datadir", datadir]);
         let another = "  quarry up --network-key-file KEY --peer /ip4/10.0.0.7/tcp/1\n";
         let copy = format!("  KEY is a copy of {}\n", key.display());

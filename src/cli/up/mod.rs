@@ -1,4 +1,5 @@
-//! `up`: runs a node, with a banner and one status line on a terminal, and with plain log lines elsewhere.
+//! The `up` command: runs a node, with a banner and a status line on a terminal, or plain log
+//! output otherwise.
 
 mod banner;
 mod status_line;
@@ -25,71 +26,74 @@ use crate::primitives::PubkeyHash;
 use crate::rpc::RpcUser;
 use banner::Facts;
 
-/// Threads of the executor at most: its work is small, mining and validation have threads of their own.
+/// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
+/// own threads.
 const MAX_WORKERS: usize = 4;
 
-/// How long the banner waits for the node's own addresses.
+/// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long the executor may take to end once the node has.
+/// Shutdown timeout of the tokio runtime, after the node has stopped.
 const RUNTIME_PATIENCE: Duration = Duration::from_millis(500);
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it is stopped or fails.
 pub(super) fn run(context: Context) -> CliResult {
     run_until_stopped(|stop| start_and_run(Arc::new(context), stop))
 }
 
-/// The same, for a node that must not outlive the program that started it: it also stops when its standard input ends, as that does
-/// however the program ends.
+/// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
+/// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
 pub(super) fn run_as_child(context: Context) -> CliResult {
     run_until_stopped(|stop| async move {
-        stop_with_input(stop.clone()).or_fail_to("watch the standard input")?;
+        stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
         start_and_run(Arc::new(context), stop).await
     })
 }
 
 fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
     let read = move || {
-        // An input that fails has ended.
+        // A read error counts as end of input.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
         stop.cancel();
     };
-    // Nothing can interrupt the reading, so nobody waits for this thread: it ends with the process at the latest.
+    // The blocking read cannot be interrupted, so the thread is detached and ends with the process.
     thread::Builder::new()
         .name("input".into())
         .spawn(read)
         .map(drop)
 }
 
-/// Runs `work` on an executor. From the first on, a signal cancels its token.
+/// Runs `work` on a new tokio runtime. Signal handlers that cancel its token are installed before
+/// `work` starts.
 pub(super) fn run_until_stopped<W: Future<Output = CliResult>>(
     work: impl FnOnce(CancellationToken) -> W,
 ) -> CliResult {
     let runtime = runtime()?;
     let stop = CancellationToken::new();
     let result = runtime.block_on(async {
-        node::stop_on_signals(stop.clone()).or_fail_to("wait for signals")?;
+        node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
         work(stop).await
     });
-    // A question to a peer's name server may still be under way; nothing waits for its answer.
+    // A blocking DNS lookup for a peer may still be in progress; do not wait for it.
     runtime.shutdown_timeout(RUNTIME_PATIENCE);
     result
 }
 
 async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliResult {
-    // Nobody means two networks in one folder who names neither.
+    // If another network's node is running here and --chain was omitted, the user probably forgot
+    // the flag. Do not create a second chain by accident.
     if !context.network().has_chain()
         && let Some(hint) = running_beside(&context)
     {
         return Err(CliError::Failure(format!(
-            "{hint}; for a new chain beside it add --chain {}",
+            "{hint}; to create a new chain alongside it, add --chain {}",
             context.spec.name
         )));
     }
     let screen = screen(&context)?;
     let config = {
         let context = Arc::clone(&context);
-        // It may ask for a passphrase, and derives keys.
+        // This blocks: it may prompt for a passphrase and derive keys.
         let configured = spawn_blocking(move || config(&context));
         tokio::select! {
             configured = configured => configured.or_fail_to("prepare the node")??,
@@ -112,7 +116,8 @@ fn runtime() -> CliResult<Runtime> {
         .or_fail_to("start the async runtime")
 }
 
-/// The terminal, if a person sits there. Starts the logs.
+/// Initializes logging. Returns the screen if the command runs interactively: in the foreground of
+/// a terminal and without `--json`.
 pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
     let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
     let interactive = !context.out.is_json() && on_terminal && keys::are_ours();
@@ -121,7 +126,8 @@ pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
     Ok(screen)
 }
 
-/// On a terminal only warnings come between banner and status line, and a reorg has a line of its own.
+/// On a terminal, logs only warnings by default, and omits reorgs because they get a highlighted
+/// line of their own. Otherwise logs at `info`.
 fn start_logs(context: &Context, screen: Option<&Arc<Screen>>) -> CliResult {
     let settings = &context.settings;
     let format = settings.log_format.unwrap_or_default();
@@ -144,7 +150,7 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
         None => None,
-        // Without threads of its own a node may still have an address.
+        // Stratum can use `--mining-address` even if CPU mining is off.
         Some(listen) => Some(StratumSettings {
             listen,
             payout: mine_to.or(mining_address(context)?),
@@ -162,7 +168,8 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
         quic: settings.quic.unwrap_or(false),
         kademlia: settings.kademlia.unwrap_or(false),
         external_addresses: settings.external_address.unwrap_or_default(),
-        // Who tests on regtest wants the blocks of that test, and not the longer chain of another on the local network.
+        // mDNS is off by default on regtest, so that a test does not reorganise to the longer chain
+        // of another test on the same LAN.
         mdns: !settings.no_mdns.unwrap_or(is_on_regtest(context)),
         peers: settings.peer.unwrap_or_default(),
         bootnodes: settings.bootnode.unwrap_or_default(),
@@ -177,7 +184,7 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
     })
 }
 
-/// The address that was given.
+/// Parses `--mining-address`, if given.
 fn mining_address(context: &Context) -> CliResult<Option<PubkeyHash>> {
     let given = context.settings.mining_address.as_deref();
     let address = given.map(|text| context.address("--mining-address", text));
@@ -193,7 +200,8 @@ fn is_on_regtest(context: &Context) -> bool {
     context.spec == ChainSpec::regtest()
 }
 
-/// Whether to mine. On regtest blocks are made when asked for, as in Bitcoin Core: there, mining has to be asked for.
+/// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
+/// generated on demand.
 fn is_to_mine(context: &Context) -> bool {
     let settings = &context.settings;
     let is_asked_for = settings.threads.is_some() || settings.mining_address.is_some();
@@ -203,7 +211,8 @@ fn is_to_mine(context: &Context) -> bool {
     }
 }
 
-/// Who is paid: the address that was given, else the wallet's first; the wallet is made if there is none.
+/// Returns the payout address for CPU mining, or `None` if mining is off. The default is the
+/// wallet's first address; the wallet is created if necessary.
 fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
     let given = mining_address(context)?;
     if !is_to_mine(context) {
@@ -215,7 +224,7 @@ fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
     }
 }
 
-/// Shows the node and runs it to its end.
+/// Prints the startup summary, then runs the node until it stops.
 async fn run_node(
     context: &Context,
     config: &NodeConfig,
@@ -264,35 +273,35 @@ mod tests {
     use super::super::args::{Args, Command};
     use super::*;
 
-    /// What `up` starts from on a network, with more flags.
+    /// Returns the context of `quarry up` on `chain` with additional `flags`.
     fn context(datadir: &Path, chain: &str, flags: &[&str]) -> Context {
-        let datadir = datadir.to_str().expect("text");
+        let datadir = datadir.to_str().expect("valid UTF-8");
         let words = ["quarry", "--datadir", datadir, "--chain", chain, "up"];
         let words = words.iter().chain(flags);
-        let Args { global, command } = Args::try_parse_from(words).expect("they are good");
+        let Args { global, command } = Args::try_parse_from(words).expect("valid arguments");
         let Command::Up(up) = command else {
             panic!("up")
         };
-        Context::new(&global, *up).expect("nothing is damaged")
+        Context::new(&global, *up).expect("valid context")
     }
 
-    /// Two that tested on one local network once had one chain, and one of them lost its blocks.
+    /// With mDNS, two independent regtest nodes on one LAN would merge their chains.
     #[test]
     fn a_node_on_regtest_looks_for_others_only_if_that_is_asked_for() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create a directory");
         let looks = |chain: &str, flags: &[&str]| {
             let flags = [&["--no-mine"], flags].concat();
             let context = context(folder.path(), chain, &flags);
-            config(&context).expect("nothing is wrong").mdns
+            config(&context).expect("valid settings").mdns
         };
         assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
         assert!(!looks("regtest", &[]) && looks("regtest", &["--no-mdns=false"]));
     }
 
-    /// It once mined as fast as it could, and the rewards were halved away within seconds.
+    /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.
     #[test]
     fn a_node_on_regtest_mines_only_if_that_is_asked_for() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create a directory");
         let mines = |chain: &str, flags: &[&str]| is_to_mine(&context(folder.path(), chain, flags));
         let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
         assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));

@@ -1,4 +1,4 @@
-//! The line that says how the node is doing, and the loud one for a reorg.
+//! The live status line of `quarry up`, and the highlighted line that announces a reorg.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use super::super::text;
 use crate::node::{NodeStatus, NodeView, Notice, StratumInfo};
 use crate::primitives::unix_now;
 
-/// How often the line is made anew.
+/// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Updates the line until `stop`.
+/// Refreshes the status line and prints reorgs until `stop` is cancelled.
 pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToken) {
     let mut notices = view.notices();
     let mut ticks = interval(PERIOD);
@@ -26,7 +26,7 @@ pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToke
             notice = notices.recv() => match notice {
                 Ok(notice) => screen.line(&loud(&notice)),
                 Err(RecvError::Lagged(_)) => {}
-                // The reporting task has ended, so the node is about to.
+                // The event logger has exited, so the node is shutting down.
                 Err(RecvError::Closed) => stop.cancelled().await,
             },
             _ = ticks.tick() => {
@@ -46,17 +46,18 @@ fn loud(notice: &Notice) -> String {
         connected,
     } = notice;
     let what = format!(
-        " REORG  {disconnected} out, {connected} in after height {fork_height}: {} is replaced by {} ",
+        " REORG  {disconnected} disconnected, {connected} connected after height {fork_height}: tip {} -> {} ",
         text::tail(&old_tip.to_string()),
         text::tail(&new_tip.to_string()),
     );
     what.black().on_yellow().bold().to_string()
 }
 
-/// A part of the line, and how much it matters: where there is no room for all, the least important go.
+/// A field of the status line with its priority. Low-priority fields are dropped if the terminal is
+/// too narrow.
 type Part = (Weight, String);
 
-/// How much a part of the line matters, the least first.
+/// Display priority of a field, lowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
     ExpectedTime,
@@ -70,7 +71,7 @@ enum Weight {
 }
 
 fn line(status: &NodeStatus, now: u64, width: usize) -> String {
-    // The first block's time says when the network was made, not how the node is doing.
+    // The age of the genesis block says nothing about the node's progress.
     let tip = match status.tip.height {
         0 => "no block yet".to_owned(),
         _ => format!("tip {}", text::age(status.tip.header.time, now)),
@@ -79,7 +80,7 @@ fn line(status: &NodeStatus, now: u64, width: usize) -> String {
         format!("{count} {}", if count == 1 { one } else { many })
     };
     let peers = plural(status.network.peers, "peer", "peers");
-    let waiting = plural(status.mempool, "transaction waits", "transactions wait");
+    let waiting = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
     let external = status.stratum.as_ref().map(external_miners);
     let groups = vec![
         vec![(Weight::Height, format!("height {}", status.tip.height))],
@@ -92,7 +93,8 @@ fn line(status: &NodeStatus, now: u64, width: usize) -> String {
     fitted(groups, width)
 }
 
-/// The groups as one line, without the parts for which there is no room. The most important one stays.
+/// Joins the groups into one line, and drops fields in order of priority until it fits in `width`.
+/// The height is never dropped.
 fn fitted(mut groups: Vec<Vec<Part>>, width: usize) -> String {
     loop {
         let shown = groups.iter().filter(|group| !group.is_empty());
@@ -149,7 +151,7 @@ fn mining(status: &NodeStatus) -> Vec<Part> {
 mod tests {
     use super::*;
 
-    // On 80 columns it once ended with "a block i".
+    // A narrow terminal must not cut a field in the middle.
     #[test]
     fn what_does_not_fit_is_left_out_whole() {
         let part = |weight, text: &str| (weight, text.to_owned());

@@ -1,11 +1,12 @@
-//! Whether the user who asks may use the data folder: a command that root gave there once leaves files of root's.
+//! Checks that the current user can access the data directory. Running one command as root, for
+//! example, leaves files that only root can use.
 
 use std::path::Path;
 
 use super::Diagnosis;
 
-/// Tells of the first folder, or file of another user, that cannot be read and written. `false` if nothing else can be said
-/// before that is mended.
+/// Reports the first inaccessible directory, or inaccessible file of another user. Returns false if
+/// permission was denied, because the other checks would then be misleading.
 #[cfg(unix)]
 pub(super) fn is_allowed(found: &mut Diagnosis, folder: &Path) -> bool {
     use std::io::ErrorKind;
@@ -20,8 +21,8 @@ pub(super) fn is_allowed(found: &mut Diagnosis, folder: &Path) -> bool {
         true => format!("chmod -R u+rwX {}", shell_word(folder)),
         false => format!("sudo chown -R \"$(id -u)\" {}", shell_word(folder)),
     };
-    let what = format!("{} cannot be read and written: {error}", path.display());
-    let why = "commands that need it fail, whatever they say";
+    let what = format!("no read and write access to {}: {error}", path.display());
+    let why = "commands that need it fail, possibly with a misleading error";
     found.problem(what, why, is_forbidden.then_some(mend));
     !is_forbidden
 }
@@ -31,14 +32,16 @@ pub(super) fn is_allowed(_: &mut Diagnosis, _: &Path) -> bool {
     true
 }
 
-/// The first such path at or below one, whether it is this user's, and why. Modes of own files are looked at where they are read.
+/// Searches `path` recursively for an inaccessible entry. Returns its path, whether the current
+/// user owns it, and the error. The user's own files are skipped: the checks that read them also
+/// check their modes.
 #[cfg(unix)]
 fn refused(path: &Path) -> Option<(std::path::PathBuf, bool, std::io::Error)> {
     use std::os::unix::fs::MetadataExt;
 
     use rustix::fs::{Access, access};
 
-    // What is gone was never needed.
+    // A file that has disappeared since the listing is not a problem.
     let it = std::fs::symlink_metadata(path).ok()?;
     let is_own = it.uid() == rustix::process::getuid().as_raw();
     let needed = match it.is_dir() {
@@ -50,7 +53,8 @@ fn refused(path: &Path) -> Option<(std::path::PathBuf, bool, std::io::Error)> {
         return Some((path.to_owned(), is_own, error.into()));
     }
     let mut below = super::leftovers::entries(path);
-    // The first is there where the folder is a disk of its own; the others are only read, and other checks tell of them.
+    // `lost+found` exists if the directory is a mount point. The TOML files need only be readable,
+    // and have their own checks.
     let others = ["lost+found", "quarry.toml", "network.toml"];
     below.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     below.iter().find_map(|path| refused(path))

@@ -1,4 +1,4 @@
-//! What interrupted work left in a data folder.
+//! Finds temporary files and databases that interrupted operations left in a data directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,25 +9,25 @@ use crate::node::mending::{DAMAGED, size_of_folder};
 use crate::os::files::is_unfinished;
 use crate::wallet::named_folder;
 
-/// What followed the names of wallets and other files while earlier versions wrote them.
+/// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
 const FORMER_ENDING: &str = ".json.tmp";
 
-/// Of writes to the data folder itself and to its wallets.
+/// Checks the top level of the data directory and the directory of named wallets.
 pub(super) fn in_data_folder(found: &mut Diagnosis, path: &Path) {
     unfinished_files(found, path);
     unfinished_files(found, &named_folder(path));
 }
 
-/// Of writes to the folder of a network, and of commands that made another database.
+/// Checks a network directory for temporary files and extra databases.
 pub(super) fn in_network_folder(found: &mut Diagnosis, folder: &NetworkFolder) {
-    // A node that runs may just be writing one.
+    // A running node may be writing a temporary file right now.
     if !found.is_used {
         unfinished_files(found, folder.path());
     }
     leftover_folders(found, folder);
 }
 
-/// What a folder holds, in the order of the names.
+/// Lists a directory in sorted order. An unreadable directory yields an empty list.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
@@ -35,19 +35,19 @@ pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// What is left of writes that a kill interrupted.
+/// Reports the temporary files of interrupted atomic writes.
 fn unfinished_files(found: &mut Diagnosis, folder: &Path) {
     let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
     for path in entries(folder) {
         if is_unfinished(&path) || is_former(&path) {
-            let what = format!("{} is left from an interrupted write", path.display());
-            let why = "nothing reads it; the file itself is whole";
+            let what = format!("{} is left over from an interrupted write", path.display());
+            let why = "this temporary file is never read; the original file is intact";
             found.note(what, why, Some(format!("rm {}", shell_word(&path))));
         }
     }
 }
 
-/// Databases beside the one in use.
+/// Reports backup and scratch databases next to the active one.
 fn leftover_folders(found: &mut Diagnosis, folder: &NetworkFolder) {
     for path in entries(folder.path()) {
         let name = path
@@ -57,14 +57,14 @@ fn leftover_folders(found: &mut Diagnosis, folder: &NetworkFolder) {
             continue;
         };
         let why = if name.starts_with(DAMAGED) {
-            "an old database that was put aside; the chain does not need it, but where blocks could not be taken over and no peer has them, they are only there"
+            "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
         } else if (path == folder.salvage() || path == folder.scratch()) && !found.is_used {
-            "an interrupted command left it; the chain does not need it"
+            "an interrupted command left this temporary database; the node does not need it"
         } else {
             continue;
         };
         let kib = size_of_folder(&path) >> 10;
-        let what = format!("{} takes {kib} KiB", path.display());
+        let what = format!("{} uses {kib} KiB", path.display());
         found.note(what, why, Some(format!("rm -r {}", shell_word(&path))));
     }
 }
@@ -79,24 +79,24 @@ mod tests {
 
     #[test]
     fn what_interrupted_work_left_is_named_with_the_command_that_ends_it() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let network = folder.network(&ChainSpec::dev());
-        network.create().expect("a writable folder");
-        fs::create_dir(named_folder(dir.path())).expect("a writable folder");
+        network.create().expect("the directory is writable");
+        fs::create_dir(named_folder(dir.path())).expect("the directory is writable");
         let files = [
             unfinished(&folder.spec_file()),
             unfinished(&dir.path().join("wallets/shop.json")),
             unfinished(&network.node_file()),
             unfinished(&network.mempool_file()),
-            // As earlier versions called it.
+            // The temporary name that earlier versions used.
             dir.path().join("wallet.json.tmp"),
         ];
         for file in &files {
-            fs::write(file, "").expect("a writable folder");
+            fs::write(file, "").expect("the directory is writable");
         }
         let aside = network.path().join("db.damaged-1");
-        fs::create_dir(&aside).expect("a writable folder");
+        fs::create_dir(&aside).expect("the directory is writable");
         let advice = || {
             let settings = folder.settings_file();
             let quarry = |command: &str| format!("quarry {command}");
@@ -113,7 +113,7 @@ mod tests {
             says(format!("rm {}", shell_word(file)));
         }
         says(format!("rm -r {}", shell_word(&aside)));
-        fs::create_dir(network.rebuild()).expect("a writable folder");
+        fs::create_dir(network.rebuild()).expect("the directory is writable");
         let advised = advice();
         let swap = advised
             .iter()

@@ -1,10 +1,11 @@
-//! The spec of a folder's own network, where it is damaged, changed or gone: which chains need it, and how to get it back.
+//! Diagnoses a corrupt, edited or missing `network.toml`, the chain spec of a custom network. The
+//! database stores a copy from which the file can be restored.
 
 use super::{Diagnosis, put_aside, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::folder::{ChainChoiceError, DataFolder, NetworkFolder};
 
-/// Tells why the network is not known. `choice` is the one that was asked for.
+/// Reports a chain spec that cannot be loaded. `choice` is the `--chain` value.
 pub(super) fn unknown(
     found: &mut Diagnosis,
     folder: &DataFolder,
@@ -18,23 +19,23 @@ pub(super) fn unknown(
             Some(put_aside(path))
         }
     };
-    // A file that was asked for by name says nothing about the chains here.
+    // A file given with --chain need not belong to any chain in this data directory.
     let chains = match choice {
         None => folder.chains_of_own_networks(),
         Some(_) => Vec::new(),
     };
     let (why, mend) = match write_spec(folder, &chains, quarry) {
         _ if chains.is_empty() => (
-            "without it the network is not known; another node of it prints the file with `quarry chain show`".to_owned(),
+            "the network is unknown without its chain spec; get a copy by running `quarry chain show` on another node".to_owned(),
             aside,
         ),
         Some(write) => (
-            format!("no command works without it; the database in {} has a copy", names(&chains)),
+            format!("every command needs the chain spec; the database in {} has a copy", names(&chains)),
             Some(write),
         ),
         None => (
             format!(
-                "the chain in {} needs it: put in its place what `quarry chain show` prints on another node",
+                "the chain in {} needs this spec: replace the file with the output of `quarry chain show` on another node",
                 names(&chains)
             ),
             None,
@@ -43,7 +44,8 @@ pub(super) fn unknown(
     found.problem(error.to_string(), &why, mend);
 }
 
-/// Tells of a spec that is not that of the chain in its network's folder, as after a change by hand; says whether it is so.
+/// Reports a `network.toml` that differs from the spec stored in the database, for example after a
+/// manual edit. Returns true if it differs.
 pub(super) fn contradicts_chain(
     found: &mut Diagnosis,
     folder: &DataFolder,
@@ -52,7 +54,7 @@ pub(super) fn contradicts_chain(
 ) -> bool {
     let (file, chain) = (folder.spec_file(), folder.network(spec));
     let differences = match chain.stored_spec() {
-        // The spec of a built-in network is what this version says, whatever the chain was made with.
+        // A built-in spec comes from the binary, so restoring the file cannot fix a mismatch.
         Ok(stored) if file.exists() && !is_built_in(spec) => stored.differences(spec),
         _ => return false,
     };
@@ -60,12 +62,12 @@ pub(super) fn contradicts_chain(
         return false;
     }
     let what = format!(
-        "the chain in {} belongs to another network than {}; they differ in (chain / file): {}",
+        "the chain in {} belongs to another network than {}; differences (database / file): {}",
         chain.path().display(),
         file.display(),
         differences.join(", ")
     );
-    let why = "no command uses the chain without its own spec; the database has a copy";
+    let why = "the chain is unusable without its original spec; the database has a copy";
     found.problem(what, why, write_spec(folder, &[chain], quarry));
     true
 }
@@ -74,7 +76,8 @@ pub(super) fn is_built_in(spec: &ChainSpec) -> bool {
     [ChainSpec::dev(), ChainSpec::regtest()].contains(spec)
 }
 
-/// Tells of chains that commands do not find because the spec is gone, or names another network.
+/// Reports chains of custom networks that commands do not find, because `network.toml` is missing
+/// or names another network.
 pub(super) fn forgotten(
     found: &mut Diagnosis,
     folder: &DataFolder,
@@ -86,14 +89,15 @@ pub(super) fn forgotten(
     }
     let (names, file) = (names(&chains), spec.display());
     let what = match spec.exists() {
-        true => format!("there is a chain in {names}, and {file} is of another network"),
-        false => format!("there is a chain in {names}, and no {file}"),
+        true => format!("there is a chain in {names}, but {file} describes another network"),
+        false => format!("there is a chain in {names}, but {file} is missing"),
     };
-    let why = "commands find it only with --chain FILE, the spec of its network";
+    let why = "commands use that chain only if its spec is given with --chain FILE";
     found.note(what, why, write_spec(folder, &chains, quarry));
 }
 
-/// The command that writes the spec anew, from the database of the only chain, and keeps the one that is there.
+/// Returns a command that backs up `network.toml` and restores it from the database. Returns `None`
+/// unless there is exactly one chain and its stored spec is readable.
 fn write_spec(
     folder: &DataFolder,
     chains: &[NetworkFolder],

@@ -1,4 +1,4 @@
-//! The wallets and the log of payments beside each: whether they can be used.
+//! Checks each wallet file and its journal (the `.sent` file).
 
 use std::io;
 use std::path::Path;
@@ -9,8 +9,8 @@ use crate::consensus::ChainSpec;
 use crate::node::folder::DataFolder;
 use crate::wallet::{Wallet, WalletError, name_of_file, named_folder};
 
-/// Looks at the default wallet and at all that have names, without their passphrases. `asked` is the name of one that was asked
-/// for, `spec` the network where it is known.
+/// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
+/// `--wallet` value, and `spec` the chain spec if it could be loaded.
 pub(super) fn check_all(
     found: &mut Diagnosis,
     folder: &DataFolder,
@@ -49,14 +49,15 @@ pub(super) fn check_all(
     }
     let asked = asked.filter(|asked| !asked.is_empty());
     if let Some(missing) = asked.filter(|asked| named.iter().all(|(name, _)| name != asked)) {
-        let what = format!("there is no wallet '{missing}'");
-        let why = "it was asked for; `restore-wallet` in place of `create-wallet` makes a lost one again from its words";
+        let what = format!("wallet '{missing}' does not exist");
+        let why = "it was selected with --wallet; to recover a lost wallet from its recovery phrase, use `restore-wallet` instead of `create-wallet`";
         found.problem(what, why, Some(of_wallet(missing, "create-wallet")));
     }
 }
 
-/// Tells what is wrong with the wallet in `file`, which `restore` makes again from its words, and with its log. Returns how a
-/// sound one is protected.
+/// Reports problems with the wallet in `file` and its journal. `restore` is the command that
+/// restores it from its recovery phrase. If the wallet opens, returns a description of its
+/// encryption status.
 fn judge(
     found: &mut Diagnosis,
     opened: Result<Wallet, WalletError>,
@@ -75,10 +76,10 @@ fn judge(
     let lines = wallet.damaged_log_lines();
     if lines > 0 {
         let what = format!(
-            "lines that are damaged or of another wallet in {}.sent: {lines}",
+            "corrupt lines, or lines of another wallet, in {}.sent: {lines}",
             file.display()
         );
-        let why = "a payment that waits nowhere else may be lost, and a new address be given to the next, too; leave the file, its other lines are in use";
+        let why = "unconfirmed transactions recorded only in those lines may be lost, and a recently generated address may be generated again; do not delete the file: its other lines are still needed";
         found.note(what, why, None);
     }
     let coin_types = wallet.coin_types();
@@ -87,11 +88,11 @@ fn judge(
         && !coin_types.contains(&spec.coin_type)
     {
         let what = format!(
-            "{} has no address of network '{}'",
+            "{} has no address for network '{}'",
             file.display(),
             spec.name
         );
-        let why = "it was used on networks of another coin type alone, and what it owns there is not seen here";
+        let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
         found.note(what, why, None);
     }
     Some(match wallet.is_encrypted() {
@@ -100,7 +101,8 @@ fn judge(
     })
 }
 
-/// Why an error matters, and what mends it. The file that it names may be the log.
+/// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
+/// be the wallet's journal rather than `wallet`.
 fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
     let close = |path: &Path| Some(format!("chmod 600 {}", shell_word(path)));
     let copy_of = |path: &str| {
@@ -111,17 +113,21 @@ fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
         )
     };
     let (why, mend) = match error {
-        WalletError::WrongMode { path, .. } if path == wallet => {
-            ("whoever reads it owns its coins", close(path))
-        }
+        WalletError::WrongMode { path, .. } if path == wallet => (
+            "any user who can read the file can spend its coins",
+            close(path),
+        ),
         WalletError::WrongMode { path, .. } => (
-            "whoever reads it knows what was paid; as long as others can, the wallet is not opened",
+            "the journal reveals the wallet's payments, so the wallet does not open while other users can read it",
             close(path),
         ),
         WalletError::Io { path, source, .. }
             if source.kind() == io::ErrorKind::PermissionDenied =>
         {
-            ("the wallet is not opened without it", close(path))
+            (
+                "the wallet cannot be opened unless this file is accessible",
+                close(path),
+            )
         }
         WalletError::Symlink { path }
         | WalletError::NotAFile { path }
@@ -129,20 +135,18 @@ fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
             if path != wallet =>
         {
             (
-                "the wallet is not opened with it; without it payments are lost that no mempool has, and the newest addresses (20 at most) are handed out again",
+                "the wallet does not open with this journal; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
                 Some(put_aside(path)),
             )
         }
         WalletError::Symlink { .. } if wallet.is_file() => (
-            "this puts a copy of the wallet to which the link leads in its place",
+            "a wallet must be a regular file; the fix replaces the link with a copy of its target",
             Some(copy_of(&shell_word(&aside(wallet)))),
         ),
-        WalletError::UnknownVersion { .. } => {
-            ("nothing is damaged, and nothing is to be mended", None)
-        }
+        WalletError::UnknownVersion { .. } => ("the file is not corrupt and needs no repair", None),
         _ => {
             let why = format!(
-                "nothing can be paid from it; with a backup: `{}`; without one its words restore all but imported keys",
+                "the wallet cannot be used; if you have a backup, run `{}`; otherwise the recovery phrase restores everything except imported keys",
                 copy_of("BACKUP")
             );
             return (why, Some(format!("{} && {restore}", put_aside(wallet))));
@@ -165,22 +169,22 @@ mod tests {
         diagnose(folder, Some(chain), asked, &settings, &quarry, &mut |_| {})
     }
 
-    /// What is said of a file.
+    /// Returns the findings that mention `file`.
     fn of_file<'a>(found: &'a Diagnosis, file: &Path) -> Vec<&'a Finding> {
         let name = file.display().to_string();
         let findings = found.findings.iter();
         findings.filter(|one| one.what.contains(&name)).collect()
     }
 
-    /// Only the default one was once looked at.
+    /// Named wallets are checked as well as the default wallet.
     #[test]
     fn each_wallet_is_looked_at_and_a_damaged_one_has_its_own_remedy() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let [default, shop, till] =
-            ["", "my shop", "till"].map(|name| wallet_file(dir.path(), name).expect("a name"));
+            ["", "my shop", "till"].map(|name| wallet_file(dir.path(), name).expect("valid name"));
         for file in [&default, &shop, &till] {
-            Wallet::create(file, None).expect("a writable folder");
+            Wallet::create(file, None).expect("the directory is writable");
         }
         let sound = look(&folder, "dev", Some("till"));
         assert!(sound.is_sound(), "{sound:?}");
@@ -191,8 +195,8 @@ mod tests {
             (&default, "quarry restore-wallet"),
             (&shop, "quarry --wallet 'my shop' restore-wallet"),
         ] {
-            let whole = fs::read(file).expect("it is there");
-            fs::write(file, &whole[1..]).expect("a writable folder");
+            let whole = fs::read(file).expect("the path exists");
+            fs::write(file, &whole[1..]).expect("the directory is writable");
             let found = look(&folder, "dev", None);
             let [damaged] = of_file(&found, file)[..] else {
                 panic!("{found:?}")
@@ -201,50 +205,54 @@ mod tests {
             let mend = format!("{} && {restore}", put_aside(file));
             assert_eq!(damaged.mend, Some(mend));
             assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
-            fs::write(file, whole).expect("a writable folder");
+            fs::write(file, whole).expect("the directory is writable");
         }
         assert!(look(&folder, "dev", None).is_sound());
     }
 
     #[test]
     fn a_wallet_that_is_missing_or_of_another_network_is_told() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let found = look(&folder, "dev", Some("shop"));
         let mut mends = found.findings.iter().map(|one| one.mend.as_deref());
         let create = "quarry --wallet shop create-wallet";
         assert!(!found.is_sound() && mends.any(|mend| mend == Some(create)));
 
-        let mut wallet = Wallet::create(folder.wallet_file(), None).expect("a writable folder");
+        let mut wallet =
+            Wallet::create(folder.wallet_file(), None).expect("the directory is writable");
         let here = ChainSpec::dev().coin_type;
-        wallet.new_address(here + 1).expect("a writable folder");
+        wallet
+            .new_address(here + 1)
+            .expect("the directory is writable");
         let found = look(&folder, "dev", None);
         let levels = of_file(&found, wallet.path())
             .into_iter()
             .map(|one| one.level);
         assert_eq!(levels.collect::<Vec<_>>(), [Level::Note], "{found:?}");
-        wallet.new_address(here).expect("a writable folder");
+        wallet.new_address(here).expect("the directory is writable");
         let found = look(&folder, "dev", None);
         assert!(of_file(&found, wallet.path()).is_empty(), "{found:?}");
     }
 
-    /// The doctor once had a sound wallet made again from its words, because it was reached by a link.
+    /// An intact wallet behind a symbolic link must be copied, not restored from its recovery
+    /// phrase.
     #[cfg(unix)]
     #[test]
     fn a_link_is_replaced_by_what_it_leads_to() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let folder = DataFolder::new(dir.path());
         let elsewhere = dir.path().join("elsewhere");
-        Wallet::create(&elsewhere, None).expect("a writable folder");
+        Wallet::create(&elsewhere, None).expect("the directory is writable");
         let file = folder.wallet_file();
-        std::os::unix::fs::symlink("elsewhere", &file).expect("a writable folder");
+        std::os::unix::fs::symlink("elsewhere", &file).expect("the directory is writable");
         let found = look(&folder, "dev", None);
         let mend = of_file(&found, &file)
             .first()
             .and_then(|one| one.mend.clone());
         let mend = mend.expect("a command");
         let mut shell = std::process::Command::new("sh");
-        let done = shell.args(["-c", &mend]).status().expect("a shell");
+        let done = shell.args(["-c", &mend]).status().expect("run sh");
         assert!(done.success() && look(&folder, "dev", None).is_sound());
     }
 }

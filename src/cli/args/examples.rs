@@ -1,0 +1,97 @@
+//! The examples at the end of each command's help.
+//!
+//! Each line starts with `  quarry `, so that tools that parse the help do not mistake it for a
+//! subcommand or a flag.
+
+pub(super) const CREATE_WALLET: &str = "Examples:
+  quarry create-wallet
+  quarry create-wallet --encrypt --show-phrase
+  quarry --wallet shop create-wallet";
+
+pub(super) const LIST_ADDRESSES: &str = "Examples:
+  quarry list-addresses
+  quarry list-addresses --wallet shop --json";
+
+pub(super) const INIT_BLOCKCHAIN: &str = "Example:
+  quarry init-blockchain --address ADDRESS --name classroom";
+
+pub(super) const PRINT_BLOCKCHAIN: &str = "Examples:
+  quarry print-blockchain
+  quarry print-blockchain --full";
+
+pub(super) const GET_BALANCE: &str = "Examples:
+  quarry get-balance
+  quarry get-balance --address ADDRESS";
+
+pub(super) const SEND: &str = "Examples:
+  quarry send --from SENDER --to RECIPIENT --amount 1.5
+  quarry send --from SENDER --to RECIPIENT --amount 1.5 --fee-rate 2";
+
+pub(super) const UP: &str = "Examples:
+  quarry up
+  quarry up --threads 1 --cpu-share 0.25
+  quarry up --chain mynet.toml --peer 192.0.2.7:7667 --no-mine";
+
+pub(super) const NETWORK: &str = "Examples:
+  quarry network --nodes 5
+  quarry network cut
+  quarry network heal";
+
+pub(super) const MINE: &str = "Examples:
+  quarry mine 101 --chain regtest
+  quarry mine 1 --address ADDRESS";
+
+pub(super) const RPC: &str = "Examples:
+  quarry rpc help
+  quarry rpc getblockhash 0
+  quarry rpc --connect 127.0.0.1:9000 --user alice getblockcount";
+
+pub(super) const RPC_AUTH: &str = "Example:
+  quarry rpc-auth alice";
+
+pub(super) const STATUS: &str = "Examples:
+  quarry status
+  quarry status --json";
+
+pub(super) const PEERS: &str = "Examples:
+  quarry peers
+  quarry peers add 192.0.2.7:7667
+  quarry peers ban 10.0.0.0/8 --hours 2";
+
+pub(super) const IMPORT_BLOCKS: &str = "Example:
+  quarry import-blocks blocks.dat";
+
+pub(super) const EXPORT_BLOCKS: &str = "Example:
+  quarry export-blocks blocks.dat";
+
+pub(super) const VERIFY_CHAIN: &str = "Examples:
+  quarry verify-chain
+  quarry verify-chain --full";
+
+pub(super) const REINDEX: &str = "Examples:
+  quarry reindex
+  quarry reindex --salvage";
+
+pub(super) const BENCH_MINER: &str = "Example:
+  quarry bench-miner --threads 2";
+
+pub(super) const DOCTOR: &str = "Examples:
+  quarry doctor
+  quarry doctor --chain regtest";
+
+pub(super) const CHAIN: &str = "Example:
+  quarry chain show > mynet.toml";
+
+pub(super) const RESTORE_WALLET: &str = "Example:
+  quarry restore-wallet --encrypt";
+
+pub(super) const WALLET: &str = "Examples:
+  quarry wallet phrase
+  quarry wallet passphrase";
+
+pub(super) const NETWORK_KEY: &str = "Examples:
+  quarry network-key new --out swarm.key
+  quarry up --network-key-file swarm.key";
+
+pub(super) const HEALTH: &str = "Example:
+  quarry health";
