@@ -12,7 +12,7 @@ use super::output::Output;
 use super::passphrase::PassphraseSource;
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
-use crate::node::{self, ChainChoiceError, DataFolder, NetworkFolder, Settings, shell_word};
+use crate::node::{self, ChainChoiceError, DataDir, NetworkDir, Settings, shell_word};
 use crate::primitives::PubkeyHash;
 use crate::wallet::wallet_file;
 
@@ -23,7 +23,7 @@ const QUIET: &str = "warn";
 #[derive(Debug)]
 pub(super) struct Context {
     /// The data directory.
-    pub(super) folder: DataFolder,
+    pub(super) datadir: DataDir,
     /// Settings merged from flags, environment and configuration file, in decreasing priority.
     pub(super) settings: Settings,
     /// The chain spec of the selected network.
@@ -43,8 +43,8 @@ pub(super) struct Context {
 impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
     pub(super) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
-        let (folder, settings) = folder_and_settings(global, own)?;
-        let spec = folder
+        let (datadir, settings) = datadir_and_settings(global, own)?;
+        let spec = datadir
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
                 ChainChoiceError::Unknown(_) => CliError::Usage(format!("--chain: {error}")),
@@ -54,14 +54,14 @@ impl Context {
             })?;
         let wallet = global.wallet.clone();
         let name = wallet.as_deref().unwrap_or_default();
-        let wallet_file = wallet_file(folder.path(), name).or_bad("--wallet")?;
+        let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
         Ok(Self {
             wallet,
             wallet_file,
-            folder,
+            datadir,
             settings,
             spec,
-            chosen: chosen_flags(global),
+            chosen: selection_flags(global),
             out: Output::new(global.json),
             passphrase: PassphraseSource::new(global.passphrase_file.clone())?,
         })
@@ -77,20 +77,20 @@ impl Context {
     }
 
     /// Returns the selected network's subdirectory of the data directory.
-    pub(super) fn network(&self) -> NetworkFolder {
-        self.folder.network(&self.spec)
+    pub(super) fn network(&self) -> NetworkDir {
+        self.datadir.network(&self.spec)
     }
 
     /// Returns the data directory of a `quarry network` node. Node numbers start at 1.
-    pub(super) fn member(&self, number: impl Display) -> DataFolder {
-        let network = self.folder.path().join("network");
-        DataFolder::new(network.join(format!("node-{number}")))
+    pub(super) fn member(&self, number: impl Display) -> DataDir {
+        let network = self.datadir.path().join("network");
+        DataDir::new(network.join(format!("node-{number}")))
     }
 
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the
     /// current data directory and network.
     pub(super) fn command(&self, words: &str) -> String {
-        quarry_command(&self.folder, &self.chosen, words)
+        quarry_command(&self.datadir, &self.chosen, words)
     }
 
     /// Like [`Self::command`], but also selects the current wallet.
@@ -121,21 +121,21 @@ impl Context {
 }
 
 /// Formats a runnable `quarry` command line for a data directory. `chosen` is the result of
-/// [`chosen_flags`].
-pub(super) fn quarry_command(folder: &DataFolder, chosen: &str, words: &str) -> String {
+/// [`selection_flags`].
+pub(super) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> String {
     let mut line = "quarry".to_owned();
-    if DataFolder::of_platform().as_ref() != Some(folder) {
-        line += &format!(" --datadir {}", shell_word(folder.path()));
+    if DataDir::platform_default().as_ref() != Some(datadir) {
+        line += &format!(" --datadir {}", shell_word(datadir.path()));
     }
     format!("{line}{chosen} {words}")
 }
 
 /// Returns the user's `--config` and `--chain` flags, each preceded by a space. Paths are made
 /// absolute, so that the flags work from any working directory.
-pub(super) fn chosen_flags(global: &GlobalArgs) -> String {
+pub(super) fn selection_flags(global: &GlobalArgs) -> String {
     let config = global.config.as_deref();
     let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
-    let chain = chosen_chain(global).map(PathBuf::from);
+    let chain = selected_chain(global).map(PathBuf::from);
     let flags = [("--config", config), ("--chain", chain)].into_iter();
     flags
         .filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(&value?))))
@@ -143,7 +143,7 @@ pub(super) fn chosen_flags(global: &GlobalArgs) -> String {
 }
 
 /// Makes a `--chain` value independent of the working directory: a file path becomes absolute.
-fn from_anywhere(chain: &str) -> String {
+fn absolute_chain(chain: &str) -> String {
     let full = match chain {
         "dev" | "regtest" => None,
         file => path::absolute(file).ok(),
@@ -154,29 +154,29 @@ fn from_anywhere(chain: &str) -> String {
 
 /// Returns the data directory as an absolute path, because suggested commands may be run from
 /// another working directory.
-pub(super) fn folder_of(global: &GlobalArgs) -> CliResult<DataFolder> {
+pub(super) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
     match &global.datadir {
         Some(path) => {
             let path = path::absolute(path).or_bad("--datadir")?;
-            Ok(DataFolder::new(path))
+            Ok(DataDir::new(path))
         }
-        None => DataFolder::of_platform().ok_or_else(|| {
+        None => DataDir::platform_default().ok_or_else(|| {
             CliError::usage("cannot determine the home directory; specify the data directory with --datadir DIR")
         }),
     }
 }
 
 /// Returns the `--chain` value, with a file path made absolute.
-pub(super) fn chosen_chain(global: &GlobalArgs) -> Option<String> {
-    global.chain.as_deref().map(from_anywhere)
+pub(super) fn selected_chain(global: &GlobalArgs) -> Option<String> {
+    global.chain.as_deref().map(absolute_chain)
 }
 
 /// Returns the data directory, and the flags merged with the configuration file.
-pub(super) fn folder_and_settings(
+pub(super) fn datadir_and_settings(
     global: &GlobalArgs,
     own: Settings,
-) -> CliResult<(DataFolder, Settings)> {
-    let folder = folder_of(global)?;
+) -> CliResult<(DataDir, Settings)> {
+    let datadir = datadir_of(global)?;
     let flags = Settings {
         chain: global.chain.clone(),
         log_level: global.log_level.clone(),
@@ -185,10 +185,10 @@ pub(super) fn folder_and_settings(
     };
     let file = match &global.config {
         Some(path) => Settings::read(path).or_fail()?,
-        None if folder.settings_file().exists() => {
-            Settings::read(&folder.settings_file()).or_fail()?
+        None if datadir.settings_file().exists() => {
+            Settings::read(&datadir.settings_file()).or_fail()?
         }
         None => Settings::default(),
     };
-    Ok((folder, flags.or(file)))
+    Ok((datadir, flags.or(file)))
 }

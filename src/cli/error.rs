@@ -8,7 +8,7 @@ use crate::chain::{ChainError, ReindexError, SubmitError, WriterFailure};
 use crate::mempool::{MempoolError, RejectError};
 use crate::miner::GenerateError;
 use crate::network::NetworkError;
-use crate::node::{MendError, MineError, OpenError, RevalidateError, StartError};
+use crate::node::{MineError, OpenError, RebuildError, RevalidateError, StartError};
 use crate::rpc::{ClientError, RpcError, code};
 use crate::storage::StorageError;
 
@@ -30,7 +30,7 @@ pub(super) enum CliError {
     Node(String),
     /// The command has already reported its failure on standard output, such as `Not enough
     /// funds!`.
-    Told,
+    Reported,
     /// The reader closed standard output, as `| head` does. This counts as success.
     PipeClosed,
 }
@@ -55,8 +55,8 @@ fn cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'stati
         ChainError::Storage(inner),
         ClientError::Rpc(inner),
         GenerateError::Submit(inner),
-        MendError::Source(inner),
-        MendError::Target(inner),
+        RebuildError::Source(inner),
+        RebuildError::Target(inner),
         MineError::Mining(inner),
         MineError::Refused(inner),
         OpenError::Chain(inner),
@@ -133,7 +133,7 @@ impl CliError {
     pub(super) const fn exit_status(&self) -> u8 {
         match self {
             Self::Usage(_) => USAGE,
-            Self::Failure(_) | Self::Database(_) | Self::Node(_) | Self::Told => FAILURE,
+            Self::Failure(_) | Self::Database(_) | Self::Node(_) | Self::Reported => FAILURE,
             Self::PipeClosed => 0,
         }
     }
@@ -145,7 +145,7 @@ impl Display for CliError {
             Self::Usage(text) | Self::Failure(text) | Self::Database(text) | Self::Node(text) => {
                 f.write_str(text)
             }
-            Self::Told | Self::PipeClosed => Ok(()),
+            Self::Reported | Self::PipeClosed => Ok(()),
         }
     }
 }
@@ -211,7 +211,7 @@ mod tests {
             StartError::Open(OpenError::Chain(storage())).into(),
             StartError::Open(OpenError::LostDatabase("db".into())).into(),
             RevalidateError::Chain(ChainError::Damaged(String::new())).into(),
-            MendError::Target(ReindexError::Target(storage())).into(),
+            RebuildError::Target(ReindexError::Target(storage())).into(),
             MineError::Mining(submit).into(),
             MineError::Refused(RejectError::Storage(String::new())).into(),
             MempoolError::Storage(String::new()).into(),

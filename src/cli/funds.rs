@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::access::Access;
+use super::backend::Backend;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
@@ -29,9 +29,9 @@ pub(super) struct Funds {
 
 impl Funds {
     /// Queries the balance of `address`.
-    pub(super) fn of(access: &Access, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
-        match access {
-            Access::Offline(chain) => {
+    pub(super) fn of(backend: &Backend, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
+        match backend {
+            Backend::Offline(chain) => {
                 let ledger = ledger(chain, spec, address)?;
                 let sums = ledger.balances();
                 let balance = sums.spendable.checked_add(sums.immature);
@@ -46,7 +46,7 @@ impl Funds {
                     being_spent: sums.being_spent,
                 })
             }
-            Access::Online(client) => Self::read(&ask(client, address)?),
+            Backend::Online(client) => Self::read(&query_balance(client, address)?),
         }
     }
 
@@ -84,9 +84,9 @@ impl Funds {
         (!others.is_empty()).then(|| format!("{spendable} can be spent now, {}", others.join(", ")))
     }
 
-    fn read(answer: &Value) -> CliResult<Self> {
+    fn read(response: &Value) -> CliResult<Self> {
         let amount = |field: &str| -> CliResult<Amount> {
-            let text = answer[field].to_string();
+            let text = response[field].to_string();
             text.parse()
                 .or_fail_to(format!("parse '{field}' in the getaddressbalance response"))
         };
@@ -100,15 +100,15 @@ impl Funds {
     }
 
     /// Returns true if `address` has ever received coins, even if all of them are spent.
-    fn were_ever(access: &Access, address: &Address) -> CliResult<bool> {
-        match access {
-            Access::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
-            Access::Online(client) => {
-                let answer = ask(client, address)?;
-                let mined = answer["transactions"].as_u64().ok_or_else(|| {
+    fn was_used(backend: &Backend, address: &Address) -> CliResult<bool> {
+        match backend {
+            Backend::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
+            Backend::Online(client) => {
+                let response = query_balance(client, address)?;
+                let mined = response["transactions"].as_u64().ok_or_else(|| {
                     CliError::failure("invalid getaddressbalance response: missing 'transactions'")
                 })?;
-                Ok(mined > 0 || Self::read(&answer)?.pending > Amount::ZERO)
+                Ok(mined > 0 || Self::read(&response)?.pending > Amount::ZERO)
             }
         }
     }
@@ -116,14 +116,14 @@ impl Funds {
 
 /// Runs a wallet's address discovery, `search`, with a predicate that reports whether an address
 /// has ever received coins. Returns the first error of that lookup, if any.
-pub(super) fn search_used<T>(
+pub(super) fn discover_addresses<T>(
     context: &Context,
-    access: &Access,
+    backend: &Backend,
     search: impl FnOnce(&mut dyn FnMut(&PubkeyHash) -> bool) -> Result<T, WalletError>,
 ) -> CliResult<T> {
     let mut failure = None;
     let found = search(&mut |hash| {
-        Funds::were_ever(access, &context.address_of(*hash)).unwrap_or_else(|error| {
+        Funds::was_used(backend, &context.address_of(*hash)).unwrap_or_else(|error| {
             failure.get_or_insert(error);
             false
         })
@@ -131,7 +131,7 @@ pub(super) fn search_used<T>(
     failure.map_or(found.or_fail(), Err)
 }
 
-fn ask(client: &Client, address: &Address) -> CliResult<Value> {
+fn query_balance(client: &Client, address: &Address) -> CliResult<Value> {
     client
         .call("getaddressbalance", json!([address.to_string()]))
         .or_fail()
@@ -150,8 +150,8 @@ pub(super) fn ledger(
     };
     let owner = address.pubkey_hash();
     let coins = chain.address_coins(&owner).or_fail()?;
-    let waiting: [(Txid, &Transaction); 0] = [];
-    Ledger::new(context, |hash| *hash == owner, coins, waiting).or_fail()
+    let unconfirmed: [(Txid, &Transaction); 0] = [];
+    Ledger::new(context, |hash| *hash == owner, coins, unconfirmed).or_fail()
 }
 
 #[cfg(test)]
@@ -159,19 +159,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nodes_answer_is_read_exactly() {
-        let answer: Value = serde_json::from_str(
+    fn rpc_balances_are_parsed_without_rounding() {
+        let response: Value = serde_json::from_str(
             r#"{"balance": 20999999.99999999, "spendable": 0.00000001, "immature": 50.00000000, "pending": 0, "being_spent": 1.5}"#,
         )
         .unwrap();
-        let funds = Funds::read(&answer).unwrap();
+        let funds = Funds::read(&response).unwrap();
         assert_eq!(funds.balance.to_string(), "20999999.99999999");
         assert_eq!(funds.immature.to_string(), "50");
         assert!(Funds::read(&json!({})).is_err());
     }
 
     #[test]
-    fn only_what_cannot_be_spent_or_waits_is_told() {
+    fn breakdown_lists_only_immature_and_unconfirmed_amounts() {
         let spec = ChainSpec::regtest();
         let amount = |text: &str| text.parse::<Amount>().unwrap();
         let mut funds = Funds {

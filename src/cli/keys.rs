@@ -1,6 +1,6 @@
 //! Keyboard input for `up` and `network`: `q` or Ctrl-C starts a graceful shutdown.
 //!
-//! Reading single keys needs raw mode. The terminal is restored when [`Keys`] is dropped or any
+//! Reading single keys needs raw mode. The terminal is restored when [`Keyboard`] is dropped or any
 //! thread panics.
 
 use std::panic;
@@ -14,12 +14,12 @@ use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
 use tokio_util::sync::CancellationToken;
 
 /// How often the reader thread checks whether it should exit.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for the reader thread to exit.
-const END_PATIENCE: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Guard that stops the reader thread and leaves raw mode when dropped.
-pub(super) struct Keys {
+pub(super) struct Keyboard {
     end: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Keys {
 /// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
 /// background job as soon as it changed the terminal mode.
 #[cfg(unix)]
-pub(super) fn are_ours() -> bool {
+pub(super) fn is_foreground() -> bool {
     let in_front = rustix::termios::tcgetpgrp(std::io::stdin());
     // The call fails if standard input is not our controlling terminal. Job control does not apply
     // then.
@@ -36,7 +36,7 @@ pub(super) fn are_ours() -> bool {
 
 /// Other platforms have no job control.
 #[cfg(not(unix))]
-pub(super) const fn are_ours() -> bool {
+pub(super) const fn is_foreground() -> bool {
     true
 }
 
@@ -45,7 +45,7 @@ pub(super) const fn are_ours() -> bool {
 pub(super) fn watch(
     stop: CancellationToken,
     pressed: impl Fn(char) + Send + 'static,
-) -> Option<Keys> {
+) -> Option<Keyboard> {
     restore_on_panic();
     if let Err(error) = enable_raw_mode() {
         tracing::warn!(%error, "cannot read the keyboard; use Ctrl-C to stop");
@@ -56,7 +56,7 @@ pub(super) fn watch(
     let thread = Builder::new()
         .name("keys".into())
         .spawn(move || read(&ending, &stop, pressed));
-    Some(Keys {
+    Some(Keyboard {
         end,
         thread: thread.ok(),
     })
@@ -64,7 +64,7 @@ pub(super) fn watch(
 
 fn read(end: &AtomicBool, stop: &CancellationToken, pressed: impl Fn(char)) {
     while !end.load(Ordering::Relaxed) {
-        match event::poll(PAUSE) {
+        match event::poll(POLL_INTERVAL) {
             Ok(false) => {}
             Ok(true) => match event::read() {
                 Ok(event) if stops(&event) => stop.cancel(),
@@ -109,15 +109,15 @@ fn restore_on_panic() {
     }));
 }
 
-impl Drop for Keys {
+impl Drop for Keyboard {
     fn drop(&mut self) {
         self.end.store(true, Ordering::Relaxed);
         // The thread is not joined, because crossterm never returns once the terminal has closed.
         // Nothing is lost: the thread only reads, and the panic hook has already printed any panic.
         let begin = Instant::now();
         let is_reading = || self.thread.as_ref().is_some_and(|it| !it.is_finished());
-        while is_reading() && begin.elapsed() < END_PATIENCE {
-            sleep(PAUSE / 10);
+        while is_reading() && begin.elapsed() < EXIT_TIMEOUT {
+            sleep(POLL_INTERVAL / 10);
         }
         let _ = disable_raw_mode();
     }

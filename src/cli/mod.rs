@@ -11,8 +11,8 @@
 //! | `text`, `block_json` | formatting of numbers and blocks |
 //! | `error` | errors and exit codes |
 
-mod access;
 mod args;
+mod backend;
 mod block_json;
 mod commands;
 mod context;

@@ -59,29 +59,29 @@ impl PassphraseSource {
                 "the wallet is encrypted: provide its passphrase with --passphrase-file FILE or {VARIABLE}"
             )));
         }
-        ask("Passphrase: ")
+        prompt_secret("Passphrase: ")
     }
 
     /// Returns the passphrase for a new wallet, prompting for it twice if necessary.
-    pub(super) fn new_one(&self) -> CliResult<Secret> {
+    pub(super) fn new_passphrase(&self) -> CliResult<Secret> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
-        self.ask_new(&format!(
+        self.prompt_new(&format!(
             "provide it with --passphrase-file FILE or {VARIABLE}"
         ))
     }
 
     /// Prompts twice for a new passphrase, ignoring the file and the environment. `otherwise` is
     /// the remedy to report if there is no terminal.
-    pub(super) fn ask_new(&self, otherwise: &str) -> CliResult<Secret> {
+    pub(super) fn prompt_new(&self, otherwise: &str) -> CliResult<Secret> {
         if !io::stdin().is_terminal() {
             return Err(CliError::Failure(format!(
                 "cannot prompt for a new passphrase without a terminal: {otherwise}"
             )));
         }
-        let first = ask("New passphrase: ")?;
-        let again = ask("Repeat passphrase: ")?;
+        let first = prompt_secret("New passphrase: ")?;
+        let again = prompt_secret("Repeat passphrase: ")?;
         if first != again {
             return Err(CliError::failure(
                 "the passphrases do not match; nothing was changed",
@@ -118,11 +118,11 @@ pub(super) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
             "cannot prompt for the password of '{user}' without a terminal: provide it with --password-file FILE or {PASSWORD_VARIABLE}"
         )));
     }
-    ask(&format!("Password for {user}: "))
+    prompt_secret(&format!("Password for {user}: "))
 }
 
-fn ask(prompt: &str) -> CliResult<Secret> {
-    match unseen(prompt) {
+fn prompt_secret(prompt: &str) -> CliResult<Secret> {
+    match read_hidden(prompt) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
         text => text
             .map(Zeroizing::new)
@@ -136,7 +136,7 @@ const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 /// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
 /// let it terminate the process before the terminal mode is restored.
 #[cfg(unix)]
-fn unseen(prompt: &str) -> io::Result<String> {
+fn read_hidden(prompt: &str) -> io::Result<String> {
     use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
     use std::io::Write;
 
@@ -147,9 +147,10 @@ fn unseen(prompt: &str) -> io::Result<String> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             const CTRL_C: u8 = 3;
             let count = self.0.read(buffer)?;
-            match buffer.iter().take(count).any(|byte| *byte == CTRL_C) {
-                true => Err(INTERRUPTED.into()),
-                false => Ok(count),
+            if buffer.iter().take(count).any(|byte| *byte == CTRL_C) {
+                Err(INTERRUPTED.into())
+            } else {
+                Ok(count)
             }
         }
     }
@@ -168,7 +169,7 @@ fn unseen(prompt: &str) -> io::Result<String> {
 }
 
 #[cfg(not(unix))]
-fn unseen(prompt: &str) -> io::Result<String> {
+fn read_hidden(prompt: &str) -> io::Result<String> {
     rpassword::prompt_password(prompt)
 }
 
@@ -183,7 +184,7 @@ fn interrupt() -> CliError {
 /// Reads a recovery phrase from a prompt without echo, or from piped standard input.
 pub(super) fn recovery_phrase() -> CliResult<Secret> {
     if io::stdin().is_terminal() {
-        return ask("Recovery phrase (hidden): ");
+        return prompt_secret("Recovery phrase (hidden): ");
     }
     let mut text = Zeroizing::new(String::new());
     io::stdin()

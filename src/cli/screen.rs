@@ -66,7 +66,7 @@ impl Status {
             // In raw mode a line feed does not return to the first column.
             write!(out, "{line}\r\n")?;
         }
-        let shown = self.text.as_deref().map(|text| fitted(text, size()));
+        let shown = self.text.as_deref().map(|text| truncate(text, size()));
         let shown = shown.unwrap_or_default();
         write!(out, "{}", shown.join("\r\n"))?;
         self.height = u16::try_from(shown.len()).unwrap_or(u16::MAX);
@@ -82,17 +82,17 @@ pub(super) fn width() -> usize {
 /// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
     // Some pseudo-terminals, such as those of scripts, report a size of 0.
-    let told = terminal::size()
+    let reported = terminal::size()
         .ok()
         .filter(|(columns, lines)| *columns > 0 && *lines > 0);
-    told.map_or(DEFAULT_SIZE, |(columns, lines)| {
+    reported.map_or(DEFAULT_SIZE, |(columns, lines)| {
         (columns.into(), lines.into())
     })
 }
 
 /// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be
 /// erased. If there are too many lines, an ellipsis replaces those just before the last one.
-fn fitted(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
+fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
     let cut = |line: &str| line.chars().take(columns.saturating_sub(1)).collect();
     let mut shown: Vec<String> = text.lines().map(cut).collect();
     if shown.len() > lines {
@@ -144,8 +144,8 @@ mod tests {
 
     #[test]
     fn a_status_never_wraps_or_scrolls() {
-        assert_eq!(fitted("abcdef\ngh", (5, 9)), ["abcd", "gh"]);
-        assert_eq!(fitted("1\n2\n3\n4", (9, 4)), ["1", "2", "3", "4"]);
-        assert_eq!(fitted("1\n2\n3\n4\n5", (9, 4)), ["1", "2", "…", "5"]);
+        assert_eq!(truncate("abcdef\ngh", (5, 9)), ["abcd", "gh"]);
+        assert_eq!(truncate("1\n2\n3\n4", (9, 4)), ["1", "2", "3", "4"]);
+        assert_eq!(truncate("1\n2\n3\n4\n5", (9, 4)), ["1", "2", "…", "5"]);
     }
 }

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_short() {
+    fn numbers_are_formatted_with_units() {
         assert_eq!(duration(59), "59 s");
         assert_eq!(duration(200), "3 min 20 s");
         assert_eq!(duration(7_500), "2 h 5 min");
@@ -94,7 +94,7 @@ mod tests {
 
     /// If the local clock is a day behind, the tip must not be shown as "0 s old".
     #[test]
-    fn a_block_that_a_wrong_clock_dated_is_not_new() {
+    fn far_future_timestamp_is_shown_as_in_the_future() {
         assert_eq!(age(1_000, 1_005), "5 s old");
         assert_eq!(age(1_000, 940), "0 s old");
         assert_eq!(age(90_000, 3_600), "1 d 0 h in the future");

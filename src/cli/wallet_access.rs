@@ -35,7 +35,7 @@ pub(super) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
 /// Opens the wallet, or creates it if it does not exist. A new wallet is encrypted if a passphrase
 /// file or variable is set. If several commands race, one creates the wallet and the others open
 /// it.
-pub(super) fn open_or_make(context: &Context) -> CliResult<Wallet> {
+pub(super) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     if let Some(wallet) = open_if_any(context)? {
         return Ok(wallet);
     }
@@ -49,7 +49,7 @@ pub(super) fn open_or_make(context: &Context) -> CliResult<Wallet> {
 
 /// Loads the selected wallet in the running node if necessary, and returns a client for that
 /// wallet's RPC endpoint.
-pub(super) fn through_node(context: &Context, client: Client) -> CliResult<Client> {
+pub(super) fn load_in_node(context: &Context, client: Client) -> CliResult<Client> {
     let name = context.wallet.as_deref().unwrap_or_default();
     match client.call("loadwallet", json!([name])) {
         // `loadwallet` also succeeds for a default wallet that was already loaded, so print no
@@ -92,7 +92,7 @@ pub(super) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<P
 pub(super) fn payout(context: &Context) -> CliResult<PubkeyHash> {
     let mut wallet = match context.named_wallet() {
         Some(_) => open(context)?,
-        None => open_or_make(context)?,
+        None => open_or_create(context)?,
     };
     let addresses = wallet.addresses(context.spec.coin_type);
     let first = addresses.into_iter().find(|owned| !owned.is_change());

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_and_zeros_behind_do_not_matter() {
+    fn blocks_round_trip_and_trailing_zeros_are_ignored() {
         let mut file = file();
         let blocks = [
             ChainSpec::dev().genesis_block(),
@@ -217,17 +217,17 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_with_its_place() {
+    fn malformed_records_are_reported_with_their_offset() {
         let file = file();
         let second = u64::try_from(file.len()).unwrap()
             - 8
             - u64::try_from(ChainSpec::regtest().genesis_block().to_bytes().len()).unwrap();
-        let place = format!("byte {second}");
+        let position = format!("byte {second}");
         for cut in [1, 100, 280] {
             let error = read(&file[..file.len() - cut], MAGIC)
                 .unwrap_err()
                 .to_string();
-            assert!(error.contains(&place), "{cut}: {error}");
+            assert!(error.contains(&position), "{cut}: {error}");
         }
         let error = read(&file, [1, 2, 3, 4]).unwrap_err().to_string();
         assert!(

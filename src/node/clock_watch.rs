@@ -15,7 +15,7 @@ use crate::chain::ChainReader;
 use crate::primitives::unix_now;
 
 /// Interval between clock checks.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Largest clock adjustment between two checks, in seconds, that is not reported.
 const TOLERANCE: u64 = 10;
 
@@ -29,21 +29,21 @@ enum Finding {
     /// drift.
     BehindTip(u64),
     /// The clock is no longer behind the tip.
-    RightAgain,
+    Recovered,
 }
 
 /// The wall and monotonic times of the previous check.
 struct ClockWatch {
     wall: u64,
-    steady: Instant,
+    monotonic: Instant,
     behind: bool,
 }
 
 impl ClockWatch {
-    const fn new(wall: u64, steady: Instant) -> Self {
+    const fn new(wall: u64, monotonic: Instant) -> Self {
         Self {
             wall,
-            steady,
+            monotonic,
             behind: false,
         }
     }
@@ -51,20 +51,22 @@ impl ClockWatch {
     /// Compares `wall` (Unix time in seconds) with the monotonic clock, and with the tip's
     /// timestamp, which may be up to `drift` seconds ahead. Returns only what changed since the
     /// previous check.
-    fn look(&mut self, wall: u64, steady: Instant, tip: u32, drift: u32) -> Vec<Finding> {
+    fn check(&mut self, wall: u64, monotonic: Instant, tip: u32, drift: u32) -> Vec<Finding> {
         let mut found = Vec::new();
-        let passed = steady.saturating_duration_since(self.steady).as_secs();
+        let passed = monotonic
+            .saturating_duration_since(self.monotonic)
+            .as_secs();
         let expected = self.wall.saturating_add(passed);
         if wall.abs_diff(expected) > TOLERANCE {
             let moved = i128::from(wall) - i128::from(expected);
             let bound = if moved < 0 { i64::MIN } else { i64::MAX };
             found.push(Finding::Jumped(i64::try_from(moved).unwrap_or(bound)));
         }
-        (self.wall, self.steady) = (wall, steady);
+        (self.wall, self.monotonic) = (wall, monotonic);
         let behind = u64::from(tip).saturating_sub(wall.saturating_add(drift.into()));
         match (behind > 0, self.behind) {
             (true, false) => found.push(Finding::BehindTip(u64::from(tip).saturating_sub(wall))),
-            (false, true) => found.push(Finding::RightAgain),
+            (false, true) => found.push(Finding::Recovered),
             (true, true) | (false, false) => {}
         }
         self.behind = behind > 0;
@@ -75,7 +77,7 @@ impl ClockWatch {
 /// Checks the clock periodically until `cancel` is cancelled.
 pub(super) async fn watch(chain: ChainReader, cancel: CancellationToken) -> Result<(), Infallible> {
     let mut watch = ClockWatch::new(unix_now(), Instant::now());
-    let mut ticks = interval(LOOK_EVERY);
+    let mut ticks = interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -83,13 +85,13 @@ pub(super) async fn watch(chain: ChainReader, cancel: CancellationToken) -> Resu
             _ = ticks.tick() => {}
         }
         let (tip, drift) = (chain.tip().header.time, chain.spec().max_future_drift);
-        for finding in watch.look(unix_now(), Instant::now(), tip, drift) {
-            tell(finding);
+        for finding in watch.check(unix_now(), Instant::now(), tip, drift) {
+            log_finding(finding);
         }
     }
 }
 
-fn tell(finding: Finding) {
+fn log_finding(finding: Finding) {
     match finding {
         Finding::Jumped(seconds) => tracing::warn!(
             seconds,
@@ -99,7 +101,7 @@ fn tell(finding: Finding) {
             seconds,
             "the system clock is behind the chain tip; new blocks are rejected as too far in the future until the clock is corrected"
         ),
-        Finding::RightAgain => tracing::info!("the system clock is no longer behind the chain tip"),
+        Finding::Recovered => tracing::info!("the system clock is no longer behind the chain tip"),
     }
 }
 
@@ -114,40 +116,40 @@ mod tests {
     /// H8: the clock jumps by a day and a year in both directions, to 0 and to `u64::MAX`. Each
     /// jump is reported once, and the normal passage of time is not reported.
     #[test]
-    fn h08_jumps_of_the_clock_are_told_once() {
+    fn h08_clock_jumps_are_reported_once() {
         let begun = Instant::now();
         let right = u64::from(TIP) + 100;
         let mut watch = ClockWatch::new(right, begun);
         let mut seconds = 0;
-        let mut look = |wall: u64| {
+        let mut check = |wall: u64| {
             seconds += 5;
-            let steady = begun + Duration::from_secs(seconds);
-            watch.look(wall.saturating_add(seconds), steady, TIP, DRIFT)
+            let monotonic = begun + Duration::from_secs(seconds);
+            watch.check(wall.saturating_add(seconds), monotonic, TIP, DRIFT)
         };
-        assert_eq!(look(right), []);
-        assert_eq!(look(right + 9), [], "a small correction is not reported");
-        assert_eq!(look(right), []);
+        assert_eq!(check(right), []);
+        assert_eq!(check(right + 9), [], "a small correction is not reported");
+        assert_eq!(check(right), []);
         for ahead in [DAY, 365 * DAY] {
             let moved = i64::try_from(ahead).expect("the offset fits in i64");
-            assert_eq!(look(right + ahead), [Finding::Jumped(moved)]);
-            assert_eq!(look(right + ahead), []);
-            assert_eq!(look(right), [Finding::Jumped(-moved)]);
-            let behind = look(right - ahead);
+            assert_eq!(check(right + ahead), [Finding::Jumped(moved)]);
+            assert_eq!(check(right + ahead), []);
+            assert_eq!(check(right), [Finding::Jumped(-moved)]);
+            let behind = check(right - ahead);
             assert_eq!(behind[0], Finding::Jumped(-moved));
             assert!(matches!(behind[1..], [Finding::BehindTip(_)]), "{behind:?}");
-            assert_eq!(look(right - ahead), []);
-            assert_eq!(look(right), [Finding::Jumped(moved), Finding::RightAgain]);
+            assert_eq!(check(right - ahead), []);
+            assert_eq!(check(right), [Finding::Jumped(moved), Finding::Recovered]);
         }
         assert!(matches!(
-            look(0)[..],
+            check(0)[..],
             [Finding::Jumped(..0), Finding::BehindTip(_)]
         ));
         assert!(matches!(
-            look(u64::MAX)[..],
-            [Finding::Jumped(i64::MAX), Finding::RightAgain]
+            check(u64::MAX)[..],
+            [Finding::Jumped(i64::MAX), Finding::Recovered]
         ));
         assert!(matches!(
-            look(0)[..],
+            check(0)[..],
             [Finding::Jumped(i64::MIN), Finding::BehindTip(_)]
         ));
     }

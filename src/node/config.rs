@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::folder::DataFolder;
+use super::datadir::DataDir;
 use super::ports::{ListenAt, Service};
 use crate::consensus::ChainSpec;
 use crate::miner::{CpuShare, Kernel, Niceness, ThreadCount};
@@ -15,7 +15,7 @@ use crate::rpc::RpcUser;
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// The data directory.
-    pub folder: DataFolder,
+    pub folder: DataDir,
     /// The chain spec of the network.
     pub spec: ChainSpec,
     /// P2P listen addresses. Later entries without a port use the port of the first. An empty list
@@ -65,11 +65,11 @@ pub struct NodeConfig {
 impl NodeConfig {
     /// Returns true if `address` conflicts with a port that was explicitly configured for any
     /// service.
-    pub(super) fn is_told(&self, address: SocketAddr) -> bool {
+    pub(super) fn is_configured(&self, address: SocketAddr) -> bool {
         let others = [self.rpc_listen, self.explorer_listen];
         let stratum = self.stratum.map(|stratum| stratum.listen);
-        let mut places = self.listen.iter().copied().chain(others).chain(stratum);
-        places.any(|at| {
+        let mut addresses = self.listen.iter().copied().chain(others).chain(stratum);
+        addresses.any(|at| {
             let ip = at.ip.filter(|ip| !ip.is_unspecified());
             let is_same = ip.is_none_or(|ip| ip == address.ip() || address.ip().is_unspecified());
             at.port == Some(address.port()) && is_same

@@ -2,9 +2,9 @@
 //! where possible, a shell command that fixes it.
 
 mod access;
-mod hints;
+mod chain_spec;
 mod leftovers;
-mod own_network;
+mod optional_files;
 mod wallet;
 
 use std::fs;
@@ -12,7 +12,7 @@ use std::io;
 use std::iter;
 use std::path::{Path, PathBuf};
 
-use super::folder::{DataFolder, NetworkFolder};
+use super::datadir::{DataDir, NetworkDir};
 use super::lock_holder::lock_holder;
 use super::mending::recorded_pid;
 use super::settings::Settings;
@@ -67,25 +67,25 @@ pub struct Diagnosis {
 
 impl Diagnosis {
     /// Returns true if no finding is a problem.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         let mut findings = self.findings.iter();
         findings.all(|finding| finding.level == Level::Note)
     }
 
-    fn problem(&mut self, what: impl Into<String>, why: &str, mend: Option<String>) {
-        self.add(Level::Problem, what.into(), why, mend);
+    fn problem(&mut self, what: impl Into<String>, why: &str, fix: Option<String>) {
+        self.add(Level::Problem, what.into(), why, fix);
     }
 
-    fn note(&mut self, what: impl Into<String>, why: &str, mend: Option<String>) {
-        self.add(Level::Note, what.into(), why, mend);
+    fn note(&mut self, what: impl Into<String>, why: &str, fix: Option<String>) {
+        self.add(Level::Note, what.into(), why, fix);
     }
 
-    fn add(&mut self, level: Level, what: String, why: &str, mend: Option<String>) {
+    fn add(&mut self, level: Level, what: String, why: &str, fix: Option<String>) {
         self.findings.push(Finding {
             level,
             what,
             why: why.to_owned(),
-            mend,
+            mend: fix,
         });
     }
 }
@@ -96,7 +96,7 @@ impl Diagnosis {
 /// file. `quarry` expands a subcommand to a full command line for this data directory. `progress`
 /// receives the name of each column family as it is scanned.
 pub fn diagnose(
-    folder: &DataFolder,
+    dir: &DataDir,
     choice: Option<&str>,
     wallet: Option<&str>,
     settings: &Path,
@@ -104,7 +104,7 @@ pub fn diagnose(
     progress: &mut dyn FnMut(&str),
 ) -> Diagnosis {
     let mut found = Diagnosis::default();
-    let path = folder.path();
+    let path = dir.path();
     found.facts.push((DATADIR_FACT, path.display().to_string()));
     match fs::metadata(path) {
         Ok(it) if it.is_dir() => check_mode(&mut found, path, &it),
@@ -139,24 +139,22 @@ pub fn diagnose(
     if !access::is_allowed(&mut found, path) {
         return found;
     }
-    check_settings(&mut found, settings, &folder.settings_file());
-    let chain = folder.chain(choice);
-    wallet::check_all(&mut found, folder, wallet, chain.as_ref().ok(), quarry);
-    hints::in_data_folder(&mut found, path);
-    leftovers::in_data_folder(&mut found, path);
+    check_settings(&mut found, settings, &dir.settings_file());
+    let chain = dir.chain(choice);
+    wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry);
+    optional_files::check_datadir(&mut found, path);
+    leftovers::check_datadir(&mut found, path);
     match chain {
         Ok(spec) => {
-            let network = folder.network(&spec);
+            let network = dir.network(&spec);
             if choice.is_none() && !network.path().exists() {
-                own_network::forgotten(&mut found, folder, quarry);
+                chain_spec::forgotten(&mut found, dir, quarry);
             }
-            if choice.is_some()
-                || !own_network::contradicts_chain(&mut found, folder, &spec, quarry)
-            {
+            if choice.is_some() || !chain_spec::contradicts_chain(&mut found, dir, &spec, quarry) {
                 check_network(&mut found, &network, &spec, quarry, progress);
             }
         }
-        Err(error) => own_network::unknown(&mut found, folder, choice, &error, quarry),
+        Err(error) => chain_spec::unknown(&mut found, dir, choice, &error, quarry),
     }
     found
 }
@@ -221,14 +219,14 @@ fn check_settings(found: &mut Diagnosis, file: &Path, usual: &Path) {
         }
         Err(error) => {
             let why = "every command reads this file: correct it, or move it aside";
-            found.problem(error.to_string(), why, Some(put_aside(file)));
+            found.problem(error.to_string(), why, Some(move_aside_command(file)));
         }
     }
 }
 
 fn check_network(
     found: &mut Diagnosis,
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
@@ -238,7 +236,7 @@ fn check_network(
         "Network",
         format!("{} (chain id {})", spec.name, id.short()),
     ));
-    if !folder.path().exists() {
+    if !dir.path().exists() {
         let what = format!("no chain for network '{}' yet", spec.name);
         found.note(
             what,
@@ -247,23 +245,23 @@ fn check_network(
         );
         return;
     }
-    found.is_used = check_node(found, folder);
-    check_key(found, folder);
-    hints::in_network_folder(found, folder);
-    leftovers::in_network_folder(found, folder);
-    if folder.has_unfinished_reindex() {
+    found.is_used = check_node(found, dir);
+    check_key(found, dir);
+    optional_files::check_network_dir(found, dir);
+    leftovers::check_network_dir(found, dir);
+    if dir.has_unfinished_reindex() {
         // While a reindex prepares the old database, the new one has no lock yet.
-        let holder = lock_holder(&folder.rebuild()).or_else(|| lock_holder(&folder.database()));
+        let holder = lock_holder(&dir.rebuild()).or_else(|| lock_holder(&dir.database()));
         match holder {
             Some(pid) => found.note(
                 format!("process {pid} is reindexing this chain"),
                 "the chain is unusable until the reindex finishes",
                 None,
             ),
-            None if !folder.database().exists() => found.problem(
+            None if !dir.database().exists() => found.problem(
                 format!(
                     "a reindex was interrupted before {} replaced the old database",
-                    folder.rebuild().display()
+                    dir.rebuild().display()
                 ),
                 "the new database is complete, but the chain is unusable until it is renamed",
                 Some(quarry("reindex")),
@@ -271,28 +269,29 @@ fn check_network(
             None => found.problem(
                 "a reindex was interrupted",
                 "the chain is unusable until the reindex finishes; it resumes where it stopped",
-                Some(quarry(match is_broken(folder, spec) {
-                    true => "reindex --salvage",
-                    false => "reindex",
+                Some(quarry(if is_broken(dir, spec) {
+                    "reindex --salvage"
+                } else {
+                    "reindex"
                 })),
             ),
         }
     }
-    check_database(found, folder, spec, quarry, progress);
+    check_database(found, dir, spec, quarry, progress);
 }
 
 /// Returns true if RocksDB cannot open the database.
-fn is_broken(folder: &NetworkFolder, spec: &ChainSpec) -> bool {
-    let found = inspect(&folder.database(), spec, false, &mut |_| {});
+fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
+    let found = inspect(&dir.database(), spec, false, &mut |_| {});
     let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
-    folder.has_lost_database() || found.is_err_and(is_unopenable)
+    dir.has_lost_database() || found.is_err_and(is_unopenable)
 }
 
 /// Reports whether a node is running. Returns true if a node or any other process is using the
 /// database.
-fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
-    let holder = lock_holder(&folder.database());
-    match Client::find(folder.path()) {
+fn check_node(found: &mut Diagnosis, dir: &NetworkDir) -> bool {
+    let holder = lock_holder(&dir.database());
+    match Client::find(dir.path()) {
         Ok(client) => {
             let pid = client.node().pid;
             found.facts.push((
@@ -304,8 +303,8 @@ fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
         Err(ClientError::Stale { .. }) if holder.is_none() => found.note(
             format!(
                 "{} and .cookie are left over from a node that was killed{}",
-                folder.node_file().display(),
-                recorded_pid(folder).map_or_else(String::new, |pid| format!(" (process {pid})"))
+                dir.node_file().display(),
+                recorded_pid(dir).map_or_else(String::new, |pid| format!(" (process {pid})"))
             ),
             "commands ignore these files, and the node replaces them at its next start",
             None,
@@ -322,8 +321,8 @@ fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
                 Some(_) => "a process has the database open but does not respond to RPC",
                 None => "commands cannot determine whether a node is running",
             };
-            let cure = format!("rm {}", shell_word(&folder.node_file()));
-            found.note(error.to_string(), why, holder.is_none().then_some(cure));
+            let remove = format!("rm {}", shell_word(&dir.node_file()));
+            found.note(error.to_string(), why, holder.is_none().then_some(remove));
         }
     }
     match holder {
@@ -336,40 +335,40 @@ fn check_node(found: &mut Diagnosis, folder: &NetworkFolder) -> bool {
 }
 
 /// Checks the libp2p identity key, from which the peer ID is derived.
-fn check_key(found: &mut Diagnosis, folder: &NetworkFolder) {
-    let file = NetworkConfig::new(folder.path(), Vec::new()).identity_file;
+fn check_key(found: &mut Diagnosis, dir: &NetworkDir) {
+    let file = NetworkConfig::new(dir.path(), Vec::new()).identity_file;
     let Err(error) = check_identity(&file) else {
         return;
     };
-    let (why, mend) = match &error {
+    let (why, fix) = match &error {
         NetworkError::File { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
             "the node cannot start unless it can read its identity key",
             format!("chmod 600 {}", shell_word(&file)),
         ),
         _ => (
             "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change",
-            put_aside(&file),
+            move_aside_command(&file),
         ),
     };
-    found.problem(error.to_string(), why, Some(mend));
+    found.problem(error.to_string(), why, Some(fix));
 }
 
 fn check_database(
     found: &mut Diagnosis,
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
 ) {
     let unusable = "the chain is unusable until this is fixed; wallets are not affected";
-    let path = folder.database();
-    if folder.has_lost_database() {
+    let path = dir.database();
+    if dir.has_lost_database() {
         let what = format!("the CURRENT file of {} is missing", path.display());
         found.problem(what, unusable, Some(quarry("reindex --salvage")));
         return;
     }
     if !path.join("CURRENT").exists() {
-        if !folder.has_unfinished_reindex() {
+        if !dir.has_unfinished_reindex() {
             found.note(
                 "there is no database yet",
                 "the node creates it on first start",
@@ -395,8 +394,8 @@ fn check_database(
             return;
         }
         Err(error) => {
-            let mend = mend_of(&error, folder, spec, quarry);
-            found.problem(error.to_string(), unusable, mend);
+            let fix = fix_for(&error, dir, spec, quarry);
+            found.problem(error.to_string(), unusable, fix);
             return;
         }
     };
@@ -438,16 +437,16 @@ fn check_database(
 }
 
 /// Returns the command that fixes a database that cannot be opened, if there is one.
-fn mend_of(
+fn fix_for(
     error: &ChainError,
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
 ) -> Option<String> {
     match error {
         ChainError::Storage(StorageError::Database(_)) => {
-            if access::has_unreadable_file(&folder.database()) {
-                return Some(format!("chmod -R u+rwX {}", shell_word(folder.path())));
+            if access::has_unreadable_file(&dir.database()) {
+                return Some(format!("chmod -R u+rwX {}", shell_word(dir.path())));
             }
             Some(quarry("reindex --salvage"))
         }
@@ -457,9 +456,13 @@ fn mend_of(
         }
         // Another version of Quarry defined this built-in network differently, so the chain must
         // start over.
-        ChainError::OtherNetwork { .. } if own_network::is_built_in(spec) => {
-            let (path, aside) = (folder.database(), folder.free_damaged_name());
-            Some(format!("mv {} {}", shell_word(&path), shell_word(&aside)))
+        ChainError::OtherNetwork { .. } if chain_spec::is_built_in(spec) => {
+            let (path, backup_path) = (dir.database(), dir.next_backup_path());
+            Some(format!(
+                "mv {} {}",
+                shell_word(&path),
+                shell_word(&backup_path)
+            ))
         }
         // No repair applies. For example, the data is intact but the user selected another chain
         // spec.
@@ -469,7 +472,7 @@ fn mend_of(
 
 /// Returns an unused name, next to `path`, to which a corrupt file can be moved. Earlier backups
 /// are never overwritten, because one may hold the only copy of a key.
-fn aside(path: &Path) -> PathBuf {
+fn backup_path(path: &Path) -> PathBuf {
     let named = |ending: String| {
         let mut name = path.as_os_str().to_owned();
         name.push(ending);
@@ -481,17 +484,18 @@ fn aside(path: &Path) -> PathBuf {
     free.expect("an unused suffix always exists")
 }
 
-fn put_aside(path: &Path) -> String {
-    format!("mv {} {}", shell_word(path), shell_word(&aside(path)))
+fn move_aside_command(path: &Path) -> String {
+    format!("mv {} {}", shell_word(path), shell_word(&backup_path(path)))
 }
 
 /// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
 pub fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
-    match !text.is_empty() && text.chars().all(plain) {
-        true => text,
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if !text.is_empty() && text.chars().all(plain) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 
@@ -500,20 +504,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_one_word_each() {
+    fn paths_are_quoted_for_the_shell() {
         assert_eq!(shell_word(Path::new("/a/b-1.c")), "/a/b-1.c");
         assert_eq!(shell_word(Path::new("/a b")), "'/a b'");
         assert_eq!(shell_word(Path::new("/a'b")), r"'/a'\''b'");
     }
 
     #[test]
-    fn a_folder_that_does_not_exist_has_no_chain_and_is_asked_about() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path().join("mistyped"));
-        let settings = folder.settings_file();
+    fn missing_datadir_is_a_note() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path().join("mistyped"));
+        let settings = dir.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
-        let found = diagnose(&folder, None, None, &settings, &quarry, &mut |_| {});
-        assert!(found.is_sound() && !found.has_chain);
+        let found = diagnose(&dir, None, None, &settings, &quarry, &mut |_| {});
+        assert!(found.is_healthy() && !found.has_chain);
         assert!(found.findings[0].what.ends_with("is the path correct?"));
     }
 }

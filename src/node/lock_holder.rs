@@ -16,7 +16,7 @@ pub(super) struct DatabaseLock {
 
 impl DatabaseLock {
     /// Locks the database in `path`. Returns `None` if another process holds the lock.
-    pub fn take(path: &Path) -> io::Result<Option<Self>> {
+    pub fn acquire(path: &Path) -> io::Result<Option<Self>> {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path.join("LOCK"))?;
@@ -58,8 +58,8 @@ pub(super) fn lock_holder(path: &Path) -> Option<u32> {
     locks.lines().find_map(|line| {
         let words: Vec<_> = line.split_whitespace().collect();
         let held = words.get(1) == Some(&"POSIX");
-        let place = words.get(5)?.rsplit(':').next()?;
-        let pid = (held && place == inode).then(|| words.get(4)?.parse().ok())?;
+        let locked_inode = words.get(5)?.rsplit(':').next()?;
+        let pid = (held && locked_inode == inode).then(|| words.get(4)?.parse().ok())?;
         pid.filter(|pid| has_open(*pid, &lock))
     })
 }

@@ -20,7 +20,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::folder::NetworkFolder;
+use super::datadir::NetworkDir;
 use super::lock_holder::{DatabaseLock, lock_holder};
 use crate::chain::{self, ChainError, Outcome, ReindexError, Reindexed};
 use crate::consensus::ChainSpec;
@@ -28,11 +28,11 @@ use crate::rpc::NodeFile;
 use crate::storage::{StorageError, tells_of_disk};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
-pub(super) const DAMAGED: &str = "db.damaged-";
+pub(super) const BACKUP_PREFIX: &str = "db.damaged-";
 
 /// A reindex failed. The old database is unchanged.
 #[derive(Debug, thiserror::Error)]
-pub enum MendError {
+pub enum RebuildError {
     /// Another process has the database open.
     #[error("the data directory {} is in use by {}: stop it first", .path.display(), process(.pid))]
     InUse {
@@ -93,7 +93,7 @@ fn process(pid: &Option<u32>) -> String {
 
 /// The result of a successful reindex.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mended {
+pub struct Rebuilt {
     /// Statistics of the rebuild, or `None` if this call only completed the swap of an interrupted
     /// reindex.
     pub reindexed: Option<Reindexed>,
@@ -101,7 +101,7 @@ pub struct Mended {
     pub kept: Option<PathBuf>,
 }
 
-impl NetworkFolder {
+impl NetworkDir {
     /// Returns the path at which a reindex builds the new database. While it exists, the chain
     /// cannot be opened.
     pub fn rebuild(&self) -> PathBuf {
@@ -119,26 +119,26 @@ impl NetworkFolder {
     }
 
     /// Returns the next unused `db.damaged-N` path, numbered after the highest existing one.
-    pub fn free_damaged_name(&self) -> PathBuf {
-        let last = self.last_damaged().map_or(0, |(number, _)| number);
-        self.damaged_name(last + 1)
+    pub fn next_backup_path(&self) -> PathBuf {
+        let last = self.last_backup().map_or(0, |(number, _)| number);
+        self.backup_path(last + 1)
     }
 
-    fn damaged_name(&self, number: u64) -> PathBuf {
-        self.path().join(format!("{DAMAGED}{number}"))
+    fn backup_path(&self, number: u64) -> PathBuf {
+        self.path().join(format!("{BACKUP_PREFIX}{number}"))
     }
 
     /// Returns the number and path of the highest-numbered `db.damaged-N`.
-    fn last_damaged(&self) -> Option<(u64, PathBuf)> {
+    fn last_backup(&self) -> Option<(u64, PathBuf)> {
         let files = fs::read_dir(self.path()).into_iter().flatten().flatten();
         let numbers = files.filter_map(|file| {
             let name = file.file_name().into_string().ok()?;
             // A number too large for `u32` was not created by a reindex, so it is ignored.
-            let number: u32 = name.strip_prefix(DAMAGED)?.parse().ok()?;
+            let number: u32 = name.strip_prefix(BACKUP_PREFIX)?.parse().ok()?;
             Some(u64::from(number))
         });
         let last = numbers.max()?;
-        Some((last, self.damaged_name(last)))
+        Some((last, self.backup_path(last)))
     }
 
     /// Returns true if a reindex is running or was interrupted.
@@ -151,14 +151,14 @@ impl NetworkFolder {
     pub fn has_lost_database(&self) -> bool {
         // The order avoids a race with a process that is creating the database: it writes CURRENT
         // before any data file.
-        holds_tables(&self.database()) && !self.database().join("CURRENT").exists()
+        has_data_files(&self.database()) && !self.database().join("CURRENT").exists()
     }
 }
 
 /// Returns true if the directory has SST or WAL files. A manifest alone does not count, because a
 /// process killed while creating a database leaves one.
-fn holds_tables(folder: &Path) -> bool {
-    let files = fs::read_dir(folder).into_iter().flatten().flatten();
+fn has_data_files(dir: &Path) -> bool {
+    let files = fs::read_dir(dir).into_iter().flatten().flatten();
     files.map(|file| file.file_name()).any(|name| {
         let name = name.to_string_lossy();
         name.ends_with(".sst") || name.ends_with(".log")
@@ -169,34 +169,34 @@ fn holds_tables(folder: &Path) -> bool {
 /// `salvage`, RocksDB first repairs a copy of the old database.
 ///
 /// # Errors
-/// [`MendError`]. Calling the function again resumes the reindex.
+/// [`RebuildError`]. Calling the function again resumes the reindex.
 pub fn reindex(
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     salvage: bool,
     progress: &mut chain::Progress<'_>,
-) -> Result<Mended, MendError> {
-    let (old, new) = (folder.database(), folder.rebuild());
+) -> Result<Rebuilt, RebuildError> {
+    let (old, new) = (dir.database(), dir.rebuild());
     if !old.exists() {
-        return finish_swap(folder);
+        return finish_swap(dir);
     }
-    if is_fixed(&old).map_err(io_error(&old))? {
-        return Err(MendError::Fixed(old));
+    if is_link_or_mount(&old).map_err(io_error(&old))? {
+        return Err(RebuildError::Fixed(old));
     }
     // Held until this function returns. The lock follows its file when the directory is renamed.
-    let _lock = lock(folder)?;
-    check_space(folder, &new)?;
+    let _lock = lock(dir)?;
+    check_space(dir, &new)?;
     let had_begun = new.exists();
     // This directory keeps nodes from starting, even if this process is killed.
     fs::create_dir_all(&new).map_err(io_error(&new))?;
-    let built = build(folder, spec, salvage, progress);
+    let built = build(dir, spec, salvage, progress);
     if salvage {
-        remove_all(&folder.salvage())?;
+        remove_all(&dir.salvage())?;
     }
     let reindexed = match built {
         Ok(reindexed) => reindexed,
         Err(error) => {
-            let is_source = !matches!(error, MendError::Target(_) | MendError::Io { .. });
+            let is_source = !matches!(error, RebuildError::Target(_) | RebuildError::Io { .. });
             if !had_begun && is_source {
                 // Nothing was copied, so remove the marker directory and leave the old database
                 // usable.
@@ -205,15 +205,15 @@ pub fn reindex(
             return Err(error);
         }
     };
-    let aside = folder.free_damaged_name();
+    let aside = dir.next_backup_path();
     fs::rename(&old, &aside).map_err(io_error(&old))?;
     fs::rename(&new, &old).map_err(io_error(&new))?;
-    sync(folder.path())?;
+    sync(dir.path())?;
     let keep = salvage || !reindexed.is_complete();
     if !keep {
         remove_all(&aside)?;
     }
-    Ok(Mended {
+    Ok(Rebuilt {
         reindexed: Some(reindexed),
         kept: keep.then_some(aside),
     })
@@ -221,30 +221,31 @@ pub fn reindex(
 
 /// Completes a swap that was interrupted between its two renames. The old database is kept, because
 /// it is no longer known whether all of its blocks were recovered.
-fn finish_swap(folder: &NetworkFolder) -> Result<Mended, MendError> {
-    let (old, new) = (folder.database(), folder.rebuild());
+fn finish_swap(dir: &NetworkDir) -> Result<Rebuilt, RebuildError> {
+    let (old, new) = (dir.database(), dir.rebuild());
     if !new.exists() {
-        return Err(MendError::NoChain(folder.path().to_owned()));
+        return Err(RebuildError::NoChain(dir.path().to_owned()));
     }
     fs::rename(&new, &old).map_err(io_error(&new))?;
-    sync(folder.path())?;
-    Ok(Mended {
+    sync(dir.path())?;
+    Ok(Rebuilt {
         reindexed: None,
-        kept: folder.last_damaged().map(|(_, path)| path),
+        kept: dir.last_backup().map(|(_, path)| path),
     })
 }
 
 fn build(
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     salvage: bool,
     progress: &mut chain::Progress<'_>,
-) -> Result<Reindexed, MendError> {
-    let source = match salvage {
-        true => link_files(&folder.database(), &folder.salvage())?,
-        false => folder.database(),
+) -> Result<Reindexed, RebuildError> {
+    let source = if salvage {
+        link_files(&dir.database(), &dir.salvage())?
+    } else {
+        dir.database()
     };
-    let target = folder.rebuild();
+    let target = dir.rebuild();
     let mut result = chain::reindex(&source, salvage, &target, spec, progress);
     if let Err(ReindexError::Target(error)) = &result
         && !matches!(error, ChainError::Storage(StorageError::InUse(_)))
@@ -254,7 +255,7 @@ fn build(
         // It is kept if the error came from the disk itself.
         remove_all(&target)?;
         if salvage {
-            link_files(&folder.database(), &folder.salvage())?;
+            link_files(&dir.database(), &dir.salvage())?;
         }
         result = chain::reindex(&source, salvage, &target, spec, progress);
     }
@@ -262,33 +263,34 @@ fn build(
         // Not even the genesis block was recovered. Swapping would falsely suggest a successful
         // repair.
         Ok(Outcome::Done(reindexed)) if salvage && reindexed.has_nothing() => {
-            Err(MendError::NothingLeft("no blocks were found".to_owned()))
+            Err(RebuildError::NothingLeft("no blocks were found".to_owned()))
         }
         Ok(Outcome::Done(reindexed)) => Ok(reindexed),
-        Ok(Outcome::Stopped) => Err(MendError::Io {
+        Ok(Outcome::Stopped) => Err(RebuildError::Io {
             path: target,
             source: io::ErrorKind::Interrupted.into(),
         }),
         Err(ReindexError::Source(ChainError::Storage(StorageError::Database(error)))) => {
-            Err(match salvage {
-                true => MendError::NothingLeft(error.to_string()),
-                false => MendError::Unopenable(error.to_string()),
+            Err(if salvage {
+                RebuildError::NothingLeft(error.to_string())
+            } else {
+                RebuildError::Unopenable(error.to_string())
             })
         }
         Err(ReindexError::Target(ChainError::Storage(StorageError::InUse(_)))) => {
-            Err(MendError::InUse {
-                path: folder.path().to_owned(),
-                pid: lock_holder(&folder.rebuild()),
+            Err(RebuildError::InUse {
+                path: dir.path().to_owned(),
+                pid: lock_holder(&dir.rebuild()),
             })
         }
-        Err(ReindexError::Source(error)) => Err(MendError::Source(error)),
-        Err(error @ ReindexError::Target(_)) => Err(MendError::Target(error)),
+        Err(ReindexError::Source(error)) => Err(RebuildError::Source(error)),
+        Err(error @ ReindexError::Target(_)) => Err(RebuildError::Target(error)),
     }
 }
 
 /// Clones a database directory: SST files, which are immutable, as hard links where possible, and
 /// other files as copies.
-fn link_files(from: &Path, to: &Path) -> Result<PathBuf, MendError> {
+fn link_files(from: &Path, to: &Path) -> Result<PathBuf, RebuildError> {
     remove_all(to)?;
     fs::create_dir_all(to).map_err(io_error(to))?;
     for file in fs::read_dir(from).map_err(io_error(from))? {
@@ -308,45 +310,46 @@ fn link_files(from: &Path, to: &Path) -> Result<PathBuf, MendError> {
 
 /// Returns true if `path` is a symbolic link or a mount point, which a rename cannot replace.
 #[cfg(unix)]
-fn is_fixed(path: &Path) -> io::Result<bool> {
+fn is_link_or_mount(path: &Path) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
     let is_link = fs::symlink_metadata(path)?.is_symlink();
     Ok(is_link || fs::metadata(path)?.dev() != fs::metadata(parent(path))?.dev())
 }
 
 #[cfg(not(unix))]
-fn is_fixed(path: &Path) -> io::Result<bool> {
+fn is_link_or_mount(path: &Path) -> io::Result<bool> {
     Ok(fs::symlink_metadata(path)?.is_symlink())
 }
 
-fn lock(folder: &NetworkFolder) -> Result<DatabaseLock, MendError> {
-    let path = folder.database();
-    let lock = DatabaseLock::take(&path).map_err(io_error(&path))?;
-    lock.ok_or_else(|| MendError::InUse {
-        path: folder.path().to_owned(),
+fn lock(dir: &NetworkDir) -> Result<DatabaseLock, RebuildError> {
+    let path = dir.database();
+    let lock = DatabaseLock::acquire(&path).map_err(io_error(&path))?;
+    lock.ok_or_else(|| RebuildError::InUse {
+        path: dir.path().to_owned(),
         pid: lock_holder(&path),
     })
 }
 
 /// Checks that there is disk space to complete a second database, of which the directory `begun`
 /// may already hold a part.
-pub(super) fn check_space(folder: &NetworkFolder, begun: &Path) -> Result<(), MendError> {
-    let path = folder.path();
+pub(super) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildError> {
+    let path = dir.path();
     let free = fs4::available_space(path).map_err(io_error(path))?;
-    let needed = size_of_folder(&folder.database()).saturating_sub(size_of_folder(begun));
-    match needed <= free {
-        true => Ok(()),
-        false => Err(MendError::NoSpace {
+    let needed = dir_size(&dir.database()).saturating_sub(dir_size(begun));
+    if needed <= free {
+        Ok(())
+    } else {
+        Err(RebuildError::NoSpace {
             path: path.to_owned(),
             needed,
             free,
-        }),
+        })
     }
 }
 
 /// Returns the total size in bytes of the files in a directory, without recursing. Returns 0 if it
 /// is unreadable.
-pub(super) fn size_of_folder(path: &Path) -> u64 {
+pub(super) fn dir_size(path: &Path) -> u64 {
     let files = fs::read_dir(path).into_iter().flatten().flatten();
     files
         .filter_map(|file| file.metadata().ok())
@@ -354,7 +357,7 @@ pub(super) fn size_of_folder(path: &Path) -> u64 {
         .sum()
 }
 
-pub(super) fn remove_all(path: &Path) -> Result<(), MendError> {
+pub(super) fn remove_all(path: &Path) -> Result<(), RebuildError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(path)(error)),
         Ok(()) | Err(_) => Ok(()),
@@ -362,21 +365,21 @@ pub(super) fn remove_all(path: &Path) -> Result<(), MendError> {
 }
 
 /// Fsyncs a directory, to make renames in it durable.
-fn sync(path: &Path) -> Result<(), MendError> {
+fn sync(path: &Path) -> Result<(), RebuildError> {
     File::open(path)
-        .and_then(|folder| folder.sync_all())
+        .and_then(|dir| dir.sync_all())
         .map_err(io_error(path))
 }
 
-fn io_error(path: &Path) -> impl Fn(io::Error) -> MendError {
-    move |source| MendError::Io {
+fn io_error(path: &Path) -> impl Fn(io::Error) -> RebuildError {
+    move |source| RebuildError::Io {
         path: path.to_owned(),
         source,
     }
 }
 
 /// Returns the process ID in `node.json`. That process may no longer be running.
-pub(super) fn recorded_pid(folder: &NetworkFolder) -> Option<u32> {
-    let file = NodeFile::read(folder.path()).ok().flatten();
+pub(super) fn recorded_pid(dir: &NetworkDir) -> Option<u32> {
+    let file = NodeFile::read(dir.path()).ok().flatten();
     file.map(|file| file.pid)
 }

@@ -22,12 +22,12 @@ use crate::network::sync::SyncState;
 
 /// How long to wait for the first peer if peer addresses are known. Connecting takes a second or
 /// two on a slow link.
-const KNOWN_PEERS: Duration = Duration::from_secs(5);
+const KNOWN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the first peer if only mDNS could find one, which takes under a second.
-const NEIGHBOURS: Duration = Duration::from_millis(1500);
+const MDNS_PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long after startup the initial sync may delay mining. This bounds the delay caused by a peer
 /// that announces more blocks than it delivers.
-const FIRST_CHAIN: Duration = Duration::from_secs(30);
+const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
 /// stops them, and shutdown joins them.
@@ -41,52 +41,53 @@ impl Drop for StopOnDrop {
 
 /// Evidence at startup that the node is likely to find peers.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Company {
+pub(super) struct ExpectedPeers {
     /// Manual peers or bootnodes are configured.
-    pub(super) told: bool,
+    pub(super) configured: bool,
     /// mDNS discovery is enabled.
     pub(super) mdns: bool,
     /// The chain has blocks after genesis, so this is not the node's first start.
     pub(super) has_chain: bool,
 }
 
-impl Company {
+impl ExpectedPeers {
     /// Returns how long to wait for the first peer.
-    async fn patience(self, network: &NetworkHandle) -> Duration {
-        if !self.told && !self.has_chain {
+    async fn timeout(self, network: &NetworkHandle) -> Duration {
+        if !self.configured && !self.has_chain {
             return Duration::ZERO;
         }
-        if self.told || !network.known_peers().await.is_empty() {
-            return KNOWN_PEERS;
+        if self.configured || !network.known_peers().await.is_empty() {
+            return KNOWN_PEER_TIMEOUT;
         }
-        match self.mdns {
-            true => NEIGHBOURS,
-            false => Duration::ZERO,
+        if self.mdns {
+            MDNS_PEER_TIMEOUT
+        } else {
+            Duration::ZERO
         }
     }
 }
 
 /// The startup delay before mining: waiting for the first peer and syncing from it.
 #[derive(Debug)]
-struct Start {
+struct StartupDelay {
     /// How long to wait for the first peer. Set to zero permanently once the delay has ended.
-    patience: Duration,
+    timeout: Duration,
 }
 
-impl Start {
+impl StartupDelay {
     /// Returns the time since startup at which the delay ends in the current sync state, or `None`
     /// if it has ended.
     fn waits_until(&mut self, sync: &SyncState, since_start: Duration) -> Option<Duration> {
         let end = match sync {
-            _ if self.patience.is_zero() => Duration::ZERO,
-            SyncState::Alone => self.patience,
-            SyncState::Headers { .. } | SyncState::Blocks { .. } => FIRST_CHAIN,
+            _ if self.timeout.is_zero() => Duration::ZERO,
+            SyncState::Alone => self.timeout,
+            SyncState::Headers { .. } | SyncState::Blocks { .. } => INITIAL_SYNC_TIMEOUT,
             SyncState::Synced { .. } => Duration::ZERO,
         };
         if since_start < end {
             return Some(end);
         }
-        self.patience = Duration::ZERO;
+        self.timeout = Duration::ZERO;
         None
     }
 }
@@ -98,7 +99,7 @@ pub(super) async fn gate(
     miner: StopOnDrop,
     stratum: Option<StratumHandle>,
     network: NetworkHandle,
-    company: Company,
+    expected: ExpectedPeers,
     cancel: CancellationToken,
 ) -> Result<(), Infallible> {
     let StopOnDrop(miner) = &miner;
@@ -106,11 +107,11 @@ pub(super) async fn gate(
     if mines || stratum.is_some() {
         let began = Instant::now();
         let mut status = network.status();
-        let patience = tokio::select! {
+        let timeout = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            patience = company.patience(&network) => patience,
+            timeout = expected.timeout(&network) => timeout,
         };
-        let mut start = Start { patience };
+        let mut start = StartupDelay { timeout };
         let mut works = None;
         loop {
             let sync = status.borrow_and_update().sync;
@@ -136,7 +137,7 @@ pub(super) async fn gate(
                 changed = status.changed() => if changed.is_err() {
                     break;
                 },
-                () = lapse(wait.map(|wait| began + wait)) => {}
+                () = sleep_until_or_forever(wait.map(|wait| began + wait)) => {}
             }
         }
     }
@@ -145,7 +146,7 @@ pub(super) async fn gate(
 }
 
 /// Sleeps until `end`, or forever if it is `None`.
-async fn lapse(end: Option<Instant>) {
+async fn sleep_until_or_forever(end: Option<Instant>) {
     match end {
         Some(end) => sleep_until(end).await,
         None => pending().await,
@@ -169,8 +170,8 @@ mod tests {
 
     /// Returns whether a node with known peers still delays mining at each (second, sync state).
     fn waits<const N: usize>(states: [(u64, SyncState); N]) -> [bool; N] {
-        let mut start = Start {
-            patience: KNOWN_PEERS,
+        let mut start = StartupDelay {
+            timeout: KNOWN_PEER_TIMEOUT,
         };
         states.map(|(second, sync)| {
             let since = Duration::from_secs(second);
@@ -180,11 +181,11 @@ mod tests {
 
     // Without the delay, each restart would mine a few stale blocks on the old local tip.
     #[test]
-    fn a_node_that_starts_waits_for_the_chain_of_the_first_peer() {
+    fn mining_waits_for_the_initial_sync_up_to_a_timeout() {
         let joins = [(0, ALONE), (1, HEADERS), (9, BLOCKS), (10, SYNCED)];
         assert_eq!(waits(joins), [true, true, true, false]);
-        let nobody = [(0, ALONE), (4, ALONE), (5, ALONE)];
-        assert_eq!(waits(nobody), [true, true, false]);
+        let no_peer = [(0, ALONE), (4, ALONE), (5, ALONE)];
+        assert_eq!(waits(no_peer), [true, true, false]);
         let endless = [(1, HEADERS), (29, HEADERS), (30, HEADERS)];
         assert_eq!(waits(endless), [true, true, false]);
         // Once the delay has ended, later peer changes do not restart it.

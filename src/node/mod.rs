@@ -16,9 +16,10 @@
 
 mod block_file;
 mod clock_watch;
+mod compat;
 mod config;
+mod datadir;
 mod doctor;
-mod folder;
 mod lock_holder;
 mod mending;
 mod mining;
@@ -35,18 +36,16 @@ mod start;
 mod tasks;
 mod telemetry;
 
-pub use crate::chain::PreparedBlock;
-pub use crate::miner::{
-    CpuShare, Kernel, KernelSpeed, StratumInfo, ThreadCount, TimeBase, measure_kernels,
-};
-pub use crate::network::create_network_key;
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
+#[allow(deprecated)]
+pub use compat::*;
 pub use config::{Endpoints, NodeConfig, StratumSettings};
+pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
+pub(crate) use doctor::DATADIR_FACT;
 pub use doctor::{Diagnosis, Finding, Level, diagnose, shell_word};
-pub use folder::{ChainChoiceError, DataFolder, NetworkFolder};
-pub use mending::{MendError, Mended, reindex};
+pub use mending::{RebuildError, Rebuilt, reindex};
 pub use notices::Notice;
-pub use offline::{MineError, OfflineChain, RevalidateError, Submitted, UnderWay};
+pub use offline::{MineError, OfflineChain, PendingBlock, RevalidateError, Submitted};
 pub use open_files::TooFewFiles;
 pub use opening::OpenError;
 pub use ports::{Bound, ListenAt, ListenAtError, PortError, Service};

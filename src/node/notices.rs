@@ -10,11 +10,11 @@ use crate::network::LogBudget;
 use crate::primitives::BlockHash;
 
 /// Capacity of the notice channel. A slower receiver loses the oldest notices.
-pub(super) const NOTICES: usize = 64;
+pub(super) const NOTICE_CAPACITY: usize = 64;
 
 /// Maximum log lines per hour for peer connections, and separately for rejected blocks. Remote
 /// peers control the rate of both.
-const LINES: u32 = 600;
+const LINES_PER_HOUR: u32 = 600;
 
 /// An event that the terminal UI displays immediately.
 #[derive(Debug, Clone)]
@@ -42,8 +42,8 @@ pub(super) async fn report(
 ) -> Result<(), std::convert::Infallible> {
     let started = std::time::Instant::now();
     let mut budgets = Budgets {
-        peers: LogBudget::about("peer connections", LINES),
-        rejected: LogBudget::about("rejected blocks", LINES),
+        peers: LogBudget::about("peer connections", LINES_PER_HOUR),
+        rejected: LogBudget::about("rejected blocks", LINES_PER_HOUR),
     };
     loop {
         let event = tokio::select! {
@@ -54,7 +54,7 @@ pub(super) async fn report(
             Ok((_, event)) => {
                 let now = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
                 if budgets.allow(&event, now) {
-                    tell(&event, &notices);
+                    log_event(&event, &notices);
                 }
             }
             Err(lagged) => tracing::debug!(
@@ -81,9 +81,9 @@ impl Budgets {
     }
 }
 
-fn tell(event: &Event, notices: &broadcast::Sender<Notice>) {
+fn log_event(event: &Event, notices: &broadcast::Sender<Notice>) {
     match event {
-        Event::Chain(event) => tell_chain(event, notices),
+        Event::Chain(event) => log_chain_event(event, notices),
         Event::Mempool(MempoolEvent::Added {
             txid, fee, local, ..
         }) => {
@@ -105,7 +105,7 @@ fn tell(event: &Event, notices: &broadcast::Sender<Notice>) {
     }
 }
 
-fn tell_chain(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
+fn log_chain_event(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
     match event {
         ChainEvent::Connected {
             hash,
@@ -149,10 +149,10 @@ mod tests {
     /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
     /// blocks. Other chain events are always logged.
     #[test]
-    fn p19_lines_that_others_cause_are_bounded() {
+    fn p19_peer_triggered_log_lines_are_rate_limited() {
         let mut budgets = Budgets {
-            peers: LogBudget::about("peers", LINES),
-            rejected: LogBudget::about("blocks", LINES),
+            peers: LogBudget::about("peers", LINES_PER_HOUR),
+            rejected: LogBudget::about("blocks", LINES_PER_HOUR),
         };
         let gone = Event::Peer(PeerEvent::Disconnected {
             peer: String::new(),
@@ -163,8 +163,8 @@ mod tests {
             reason: String::new(),
         });
         let advanced = Event::Chain(ChainEvent::HeadersAdvanced { height: 1 });
-        let mut told = |event| (0..100_000).filter(|_| budgets.allow(event, 7)).count();
-        assert_eq!([told(&gone), told(&rejected)], [600, 600]);
-        assert_eq!(told(&advanced), 100_000);
+        let mut logged = |event| (0..100_000).filter(|_| budgets.allow(event, 7)).count();
+        assert_eq!([logged(&gone), logged(&rejected)], [600, 600]);
+        assert_eq!(logged(&advanced), 100_000);
     }
 }

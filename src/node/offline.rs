@@ -6,8 +6,8 @@
 
 use std::sync::atomic::AtomicBool;
 
-use super::folder::NetworkFolder;
-use super::mending::{self, MendError};
+use super::datadir::NetworkDir;
+use super::mending::{self, RebuildError};
 use super::opening::{self, OpenError};
 use crate::chain::{
     Audit, BlockAccepted, BlockAnswer, ChainError, ChainHandle, ChainOptions, ChainReader,
@@ -59,14 +59,14 @@ pub enum RevalidateError {
     Chain(#[from] ChainError),
     /// The scratch directory cannot be removed, or there is not enough disk space for it.
     #[error(transparent)]
-    Scratch(#[from] MendError),
+    Scratch(#[from] RebuildError),
 }
 
 /// A handle for the validation result of a submitted block.
 #[derive(Debug)]
-pub struct UnderWay(BlockAnswer);
+pub struct PendingBlock(BlockAnswer);
 
-impl UnderWay {
+impl PendingBlock {
     /// Blocks until the chain writer has processed the block.
     ///
     /// # Errors
@@ -88,8 +88,8 @@ impl OfflineChain {
     ///
     /// # Errors
     /// [`OpenError`].
-    pub fn open(folder: &NetworkFolder, spec: &ChainSpec) -> Result<Self, OpenError> {
-        let open = opening::open(folder, spec, ChainOptions::default())?;
+    pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
+        let open = opening::open(dir, spec, ChainOptions::default())?;
         Ok(Self { open: Some(open) })
     }
 
@@ -148,7 +148,7 @@ impl OfflineChain {
     }
 
     /// Returns true if the block's header is in the block index.
-    pub fn knows(&self, hash: &BlockHash) -> bool {
+    pub fn has_header(&self, hash: &BlockHash) -> bool {
         self.reader().header_info(hash).is_some()
     }
 
@@ -156,8 +156,8 @@ impl OfflineChain {
     ///
     /// # Errors
     /// Fails if the chain writer has stopped.
-    pub fn send(&self, block: PreparedBlock) -> Result<UnderWay, SubmitError> {
-        self.chain().send_block_blocking(block).map(UnderWay)
+    pub fn send(&self, block: PreparedBlock) -> Result<PendingBlock, SubmitError> {
+        self.chain().send_block_blocking(block).map(PendingBlock)
     }
 
     /// Compares the stored UTXO set and indexes with values recomputed from the blocks. `progress`
@@ -177,18 +177,18 @@ impl OfflineChain {
     /// A database or file system error, or too little disk space for the scratch database.
     pub fn revalidate(
         &self,
-        folder: &NetworkFolder,
+        dir: &NetworkDir,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Revalidation, RevalidateError> {
-        let scratch = folder.scratch();
+        let scratch = dir.scratch();
         // Remove the scratch database of an interrupted run.
         mending::remove_all(&scratch)?;
-        mending::check_space(folder, &scratch)?;
-        let mut go_on = |done, total| {
+        mending::check_space(dir, &scratch)?;
+        let mut report = |done, total| {
             progress(done, total);
             true
         };
-        let result = self.reader().revalidate(&scratch, &mut go_on);
+        let result = self.reader().revalidate(&scratch, &mut report);
         mending::remove_all(&scratch)?;
         Ok(result?.expect("the progress callback never cancels"))
     }
@@ -197,7 +197,7 @@ impl OfflineChain {
     ///
     /// # Errors
     /// [`MineError`]. The chain is unchanged.
-    pub fn mine_payment(
+    pub fn mine_transaction(
         &self,
         tx: Transaction,
         payout: PubkeyHash,

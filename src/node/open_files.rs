@@ -11,14 +11,14 @@ const WANTED: u64 = 1024;
 #[cfg(unix)]
 const WANTED_WITH_MINERS: u64 = 2048;
 /// Descriptors reserved for the database, peers and HTTP servers. Stratum may use the rest.
-const BESIDE_MINERS: u64 = 640;
+const RESERVED: u64 = 640;
 /// Minimum limit: enough for the database, the peers and a few clients.
-const LEAST: u64 = 192;
+const MINIMUM: u64 = 192;
 
 /// The file descriptor limit is too low to run a node.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "too few open files are allowed: the limit is {limit}, a node needs {LEAST}; raise it, for example with `ulimit -n 1024`"
+    "too few open files are allowed: the limit is {limit}, a node needs {MINIMUM}; raise it, for example with `ulimit -n 1024`"
 )]
 pub struct TooFewFiles {
     limit: u64,
@@ -26,20 +26,21 @@ pub struct TooFewFiles {
 
 /// The file descriptor limit of this process.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct OpenFiles(u64);
+pub(super) struct FdLimit(u64);
 
-impl OpenFiles {
+impl FdLimit {
     /// Raises the soft limit to the desired value, or to the hard limit if that is lower.
     ///
     /// # Errors
     /// [`TooFewFiles`] if the resulting limit is below the minimum.
     #[cfg(unix)]
-    pub(super) fn secure(serves_miners: bool) -> Result<Self, TooFewFiles> {
+    pub(super) fn raise(serves_miners: bool) -> Result<Self, TooFewFiles> {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let wanted = match serves_miners {
-            true => WANTED_WITH_MINERS,
-            false => WANTED,
+        let wanted = if serves_miners {
+            WANTED_WITH_MINERS
+        } else {
+            WANTED
         };
         // `None` means unlimited.
         let Some(current) = current else {
@@ -50,30 +51,32 @@ impl OpenFiles {
             current: Some(wanted),
             maximum,
         };
-        let limit = match current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
-            true => wanted,
-            false => current,
+        let limit = if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
+            wanted
+        } else {
+            current
         };
         Self::check(limit)
     }
 
     /// Other platforms have no such limit.
     #[cfg(not(unix))]
-    pub(super) fn secure(_serves_miners: bool) -> Result<Self, TooFewFiles> {
+    pub(super) fn raise(_serves_miners: bool) -> Result<Self, TooFewFiles> {
         Self::check(u64::MAX)
     }
 
     fn check(limit: u64) -> Result<Self, TooFewFiles> {
-        match limit < LEAST {
-            true => Err(TooFewFiles { limit }),
-            false => Ok(Self(limit)),
+        if limit < MINIMUM {
+            Err(TooFewFiles { limit })
+        } else {
+            Ok(Self(limit))
         }
     }
 
     /// Returns the connection budget of the Stratum server: the unreserved descriptors, but at
     /// least an eighth of the limit. The server also has its own maximum.
     pub(super) fn miners(self) -> usize {
-        let left = self.0.saturating_sub(BESIDE_MINERS);
+        let left = self.0.saturating_sub(RESERVED);
         usize::try_from(left)
             .unwrap_or(usize::MAX)
             .max(self.connections())
@@ -91,21 +94,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s03_the_shares_leave_something_and_too_few_is_told() {
-        let least = OpenFiles::check(LEAST).unwrap();
+    fn s03_descriptors_are_budgeted_and_a_low_limit_is_rejected() {
+        let least = FdLimit::check(MINIMUM).unwrap();
         assert_eq!((least.connections(), least.miners()), (24, 24));
-        let common = OpenFiles::check(1024).unwrap();
+        let common = FdLimit::check(1024).unwrap();
         assert_eq!((common.connections(), common.miners()), (128, 384));
-        assert_eq!(OpenFiles::check(u64::MAX).unwrap().connections() % 2, 1);
-        let told = OpenFiles::check(16).unwrap_err().to_string();
-        assert!(told.contains("the limit is 16, a node needs 192"), "{told}");
+        assert_eq!(FdLimit::check(u64::MAX).unwrap().connections() % 2, 1);
+        let message = FdLimit::check(16).unwrap_err().to_string();
+        assert!(
+            message.contains("the limit is 16, a node needs 192"),
+            "{message}"
+        );
     }
 
     #[cfg(unix)]
     #[test]
     fn a_soft_limit_is_raised() {
         use rustix::process::{Resource, getrlimit};
-        let found = OpenFiles::secure(false).unwrap();
+        let found = FdLimit::raise(false).unwrap();
         let limit = getrlimit(Resource::Nofile).current;
         assert!(limit.is_none_or(|limit| limit >= found.0));
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-use super::folder::NetworkFolder;
+use super::datadir::NetworkDir;
 use super::mending::recorded_pid;
 use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
 use crate::consensus::ChainSpec;
@@ -15,9 +15,9 @@ use crate::rpc::Client;
 use crate::storage::StorageError;
 
 /// How long a starting node waits for an offline command to release the database.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between attempts to open the database.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The chain database cannot be opened. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
@@ -64,20 +64,20 @@ fn user(pid: &Option<u32>) -> String {
 /// Like [`open`], but retries for a few seconds while an offline command holds the database. Fails
 /// immediately if a running node holds it.
 pub(super) fn open_when_free(
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     options: &ChainOptions,
     stop: &CancellationToken,
 ) -> Result<(ChainHandle, ChainWriter), OpenError> {
     let start = Instant::now();
     loop {
-        match open(folder, spec, options.clone()) {
+        match open(dir, spec, options.clone()) {
             Err(OpenError::InUse { .. })
-                if start.elapsed() < PATIENCE
+                if start.elapsed() < LOCK_TIMEOUT
                     && !stop.is_cancelled()
-                    && Client::find(folder.path()).is_err() =>
+                    && Client::find(dir.path()).is_err() =>
             {
-                sleep(PAUSE);
+                sleep(POLL_INTERVAL);
             }
             other => return other,
         }
@@ -86,28 +86,28 @@ pub(super) fn open_when_free(
 
 /// Opens the chain database of a network, and creates the directory and the database if necessary.
 pub(super) fn open(
-    folder: &NetworkFolder,
+    dir: &NetworkDir,
     spec: &ChainSpec,
     options: ChainOptions,
 ) -> Result<(ChainHandle, ChainWriter), OpenError> {
-    folder.create().map_err(|source| OpenError::Folder {
-        path: folder.path().to_owned(),
+    dir.create().map_err(|source| OpenError::Folder {
+        path: dir.path().to_owned(),
         source,
     })?;
-    check_unfinished(folder)?;
-    if folder.has_lost_database() {
-        return Err(OpenError::LostDatabase(folder.database()));
+    check_unfinished(dir)?;
+    if dir.has_lost_database() {
+        return Err(OpenError::LostDatabase(dir.database()));
     }
     let opened =
-        chain::open(&folder.database(), spec.clone(), options).map_err(|error| match error {
+        chain::open(&dir.database(), spec.clone(), options).map_err(|error| match error {
             ChainError::Storage(StorageError::InUse(_)) => OpenError::InUse {
-                path: folder.path().to_owned(),
-                pid: running_node(folder),
+                path: dir.path().to_owned(),
+                pid: running_node(dir),
             },
             other => OpenError::Chain(other),
         })?;
     // A reindex may have started and been killed since the first check.
-    if let Err(error) = check_unfinished(folder) {
+    if let Err(error) = check_unfinished(dir) {
         let (chain, writer) = opened;
         chain.stop_blocking();
         drop(chain);
@@ -120,15 +120,16 @@ pub(super) fn open(
 
 /// Returns the process ID in `node.json`, unless a different process is known to hold the database
 /// lock. The file may be left over from a killed node.
-fn running_node(folder: &NetworkFolder) -> Option<u32> {
-    let pid = recorded_pid(folder)?;
-    let holder = folder.chain_holder();
+fn running_node(dir: &NetworkDir) -> Option<u32> {
+    let pid = recorded_pid(dir)?;
+    let holder = dir.lock_holder_pid();
     holder.is_none_or(|holder| holder == pid).then_some(pid)
 }
 
-fn check_unfinished(folder: &NetworkFolder) -> Result<(), OpenError> {
-    match folder.has_unfinished_reindex() {
-        true => Err(OpenError::UnfinishedReindex(folder.path().to_owned())),
-        false => Ok(()),
+fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+    if dir.has_unfinished_reindex() {
+        Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
+    } else {
+        Ok(())
     }
 }

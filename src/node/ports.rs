@@ -86,7 +86,7 @@ pub struct ListenAtError(String);
 impl ListenAt {
     /// Resolves an additional P2P listen address. Without its own port, it uses the port of the
     /// primary address, `first`.
-    pub fn beside(self, first: SocketAddr) -> SocketAddr {
+    pub fn resolve_secondary(self, first: SocketAddr) -> SocketAddr {
         let ip = self.ip.unwrap_or(Service::P2p.default_ip());
         SocketAddr::new(ip, self.port.unwrap_or(first.port()))
     }
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_read_in_three_forms() {
+    fn listen_address_parses_ip_port_or_both() {
         let read = |text: &str| text.parse::<ListenAt>().map(|at| (at.ip, at.port));
         let ip: IpAddr = "10.0.0.1".parse().unwrap();
         assert_eq!(read("10.0.0.1"), Ok((Some(ip), None)));
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_default_is_stepped_over_and_the_others_defaults_are_left_alone() {
+    fn busy_default_port_falls_back_without_taking_other_defaults() {
         // An offset that no other test uses, to avoid port conflicts.
         let offset = 31_000;
         let first = bind(Service::Rpc, ListenAt::default(), offset).unwrap();
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_that_is_busy_in_another_way_is_stepped_over_too() {
+    fn default_port_reported_busy_by_the_caller_is_skipped() {
         // An offset that no other test uses, and that stays below the ephemeral port range.
         let offset = 22_000;
         let first = 7667 + offset;

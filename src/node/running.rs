@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::config::Endpoints;
-use super::folder::NetworkFolder;
+use super::datadir::NetworkDir;
 use super::notices::Notice;
-use super::tasks::{Ended, TaskError, Tasks};
+use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
@@ -18,10 +18,10 @@ use crate::network::{NetworkHandle, NetworkStatus};
 use crate::rpc::{Cookie, NodeFile};
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
-const PATIENCE: Duration = Duration::from_secs(9);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// The reported reason when a task returns `Ok` before shutdown was requested.
-const BY_ITSELF: &str = "it exited unexpectedly";
+const UNEXPECTED_EXIT: &str = "it exited unexpectedly";
 
 /// The node stopped abnormally. Its stored data is intact.
 #[derive(Debug, thiserror::Error)]
@@ -69,19 +69,15 @@ pub(super) struct Parts {
 
 /// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
 pub(super) struct Published {
-    folder: NetworkFolder,
+    dir: NetworkDir,
     node_file: NodeFile,
     cookie: Arc<Cookie>,
 }
 
 impl Published {
-    pub(super) const fn new(
-        folder: NetworkFolder,
-        node_file: NodeFile,
-        cookie: Arc<Cookie>,
-    ) -> Self {
+    pub(super) const fn new(dir: NetworkDir, node_file: NodeFile, cookie: Arc<Cookie>) -> Self {
         Self {
-            folder,
+            dir,
             node_file,
             cookie,
         }
@@ -90,7 +86,7 @@ impl Published {
 
 impl Drop for Published {
     fn drop(&mut self) {
-        self.node_file.remove(self.folder.path());
+        self.node_file.remove(self.dir.path());
         self.cookie.remove();
     }
 }
@@ -148,11 +144,11 @@ impl NodeView {
 
     /// Returns the multiaddrs at which other nodes can dial this one. Waits up to `timeout` for the
     /// first to be known.
-    pub async fn peer_addresses(&self, patience: Duration) -> Vec<String> {
+    pub async fn peer_addresses(&self, timeout: Duration) -> Vec<String> {
         let mut status = self.network.status();
         let known = status.wait_for(|status| !status.listening.is_empty());
         // After a timeout, return the addresses known so far.
-        let _ = tokio::time::timeout(patience, known).await;
+        let _ = tokio::time::timeout(timeout, known).await;
         self.network.listen_addresses()
     }
 }
@@ -214,13 +210,13 @@ impl RunningNode {
         }
         cancel.cancel();
         self.parts.chain.begin_end();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let shut_down = self.shut_down(&mut failure);
         // A task that hangs at any shutdown step must not keep the process alive.
         if timeout_at(deadline, shut_down).await.is_err() {
             let error = NodeError::Stuck {
                 tasks: self.tasks.running().join(", "),
-                seconds: PATIENCE.as_secs(),
+                seconds: SHUTDOWN_TIMEOUT.as_secs(),
             };
             failure.get_or_insert(Failure { error, cause: None });
         }
@@ -262,12 +258,12 @@ impl RunningNode {
 
 /// Converts a task's exit into a node failure. An exit without an error is also a failure, unless
 /// the node is `stopping`.
-fn failure_of(ended: Ended, told: bool) -> Option<Failure> {
+fn failure_of(ended: TaskExit, stopping: bool) -> Option<Failure> {
     let cause = ended.result.err();
     let reason = match &cause {
         Some(cause) => cause.to_string(),
-        None if told => return None,
-        None => BY_ITSELF.to_owned(),
+        None if stopping => return None,
+        None => UNEXPECTED_EXIT.to_owned(),
     };
     let error = NodeError::Task {
         task: ended.name,
@@ -283,18 +279,18 @@ mod tests {
     use tokio::runtime::Builder;
 
     use super::super::config::{NodeConfig, StratumSettings};
-    use super::super::folder::DataFolder;
-    use super::super::mining::{Company, StopOnDrop, gate};
+    use super::super::datadir::DataDir;
+    use super::super::mining::{ExpectedPeers, StopOnDrop, gate};
     use super::super::offline::OfflineChain;
     use super::super::start::Node;
     use super::*;
     use crate::consensus::ChainSpec;
     use crate::miner::{CpuShare, Niceness, ThreadCount};
 
-    fn config(folder: &DataFolder) -> NodeConfig {
+    fn config(dir: &DataDir) -> NodeConfig {
         let loopback = || "127.0.0.1:0".parse().expect("valid address");
         NodeConfig {
-            folder: folder.clone(),
+            folder: dir.clone(),
             spec: ChainSpec::regtest(),
             listen: vec![loopback()],
             rpc_listen: loopback(),
@@ -345,25 +341,25 @@ mod tests {
         let runtime = Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
         let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(test)));
-        runtime.shutdown_timeout(PATIENCE);
+        runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         result.unwrap_or_else(|panic| resume_unwind(panic));
     }
 
     #[test]
-    fn s02_a_gate_that_never_ran_ends_the_miner() {
+    fn s02_dropping_an_unpolled_gate_stops_the_miner() {
         run_bounded(async {
-            let dir = tempfile::tempdir().expect("create a directory");
-            let config = config(&DataFolder::new(dir.path()));
+            let tmp = tempfile::tempdir().expect("create a directory");
+            let config = config(&DataDir::new(tmp.path()));
             let node = Node::start(config, CancellationToken::new()).await;
             let node = node.expect("startup succeeds");
             let miner = StopOnDrop(node.parts.miner.clone());
             let network = node.parts.network.clone();
-            let company = Company {
-                told: false,
+            let expected = ExpectedPeers {
+                configured: false,
                 mdns: false,
                 has_chain: false,
             };
-            drop(gate(miner, None, network, company, node.stop_token()));
+            drop(gate(miner, None, network, expected, node.stop_token()));
             let error = node.run().await.expect_err("the miner was stopped");
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");
@@ -376,14 +372,14 @@ mod tests {
     }
 
     #[test]
-    fn s02_a_panic_in_any_task_stops_the_node_by_name_and_leaves_the_chain_sound() {
+    fn s02_panic_in_any_task_is_reported_and_leaves_the_database_consistent() {
         run_bounded(break_each_task());
     }
 
     async fn break_each_task() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        let start = || Node::start(config(&folder), CancellationToken::new());
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let start = || Node::start(config(&dir), CancellationToken::new());
         let first = start().await.expect("startup succeeds");
         let names = first.tasks.running();
         assert!(names.len() > 5, "{names:?}");
@@ -394,14 +390,14 @@ mod tests {
             break_task(&node, name).await;
             let begun = Instant::now();
             let error = node.run().await.expect_err("a panic is a failure");
-            assert!(begun.elapsed() < PATIENCE, "{name} took too long");
+            assert!(begun.elapsed() < SHUTDOWN_TIMEOUT, "{name} took too long");
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");
             };
             assert_eq!(*task, name, "{reason}");
             assert!(reason.contains("panicked"), "{name}: {reason}");
         }
-        let network = folder.network(&ChainSpec::regtest());
+        let network = dir.network(&ChainSpec::regtest());
         assert!(!network.node_file().exists(), "node.json must be removed");
         let audit = tokio::task::spawn_blocking(move || {
             let chain = OfflineChain::open(&network, &ChainSpec::regtest())

@@ -153,9 +153,10 @@ fn external_address(text: &str) -> Result<String, String> {
 
 fn host_name(text: &str) -> Result<String, String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    match text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
-        true => Ok(text.to_owned()),
-        false => Err("expected a plain host name, such as node.example".to_owned()),
+    if text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a plain host name, such as node.example".to_owned())
     }
 }
 
@@ -181,9 +182,9 @@ fn one_or_many<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Vec<ListenAt>>, D::Error> {
     let texts = texts(deserializer)?.unwrap_or_default();
-    let places = texts.iter().map(|text| text.parse());
-    let places: Result<_, _> = places.collect();
-    places.map(Some).map_err(serde::de::Error::custom)
+    let addresses = texts.iter().map(|text| text.parse());
+    let addresses: Result<_, _> = addresses.collect();
+    addresses.map(Some).map_err(serde::de::Error::custom)
 }
 
 /// The configuration file cannot be loaded.
@@ -246,26 +247,26 @@ impl Settings {
             miner_nice: self.miner_nice.or(other.miner_nice),
             miner_kernel: self.miner_kernel.or(other.miner_kernel),
             stratum_listen: self.stratum_listen.or(other.stratum_listen),
-            peer: said(self.peer).or(other.peer),
-            bootnode: said(self.bootnode).or(other.bootnode),
+            peer: non_empty(self.peer).or(other.peer),
+            bootnode: non_empty(self.bootnode).or(other.bootnode),
             no_mdns: self.no_mdns.or(other.no_mdns),
             listen: self.listen.or(other.listen),
-            external_address: said(self.external_address).or(other.external_address),
+            external_address: non_empty(self.external_address).or(other.external_address),
             quic: self.quic.or(other.quic),
             kademlia: self.kademlia.or(other.kademlia),
             network_key_file: self.network_key_file.or(other.network_key_file),
             minimum_chain_work: self.minimum_chain_work.or(other.minimum_chain_work),
             rpc_listen: self.rpc_listen.or(other.rpc_listen),
-            rpc_auth: said(self.rpc_auth).or(other.rpc_auth),
+            rpc_auth: non_empty(self.rpc_auth).or(other.rpc_auth),
             explorer_listen: self.explorer_listen.or(other.explorer_listen),
-            allow_host: said(self.allow_host).or(other.allow_host),
+            allow_host: non_empty(self.allow_host).or(other.allow_host),
             port_offset: self.port_offset.or(other.port_offset),
         }
     }
 }
 
 /// Removes the empty strings from a list. Returns `None` if no entry remains.
-fn said(list: Option<Vec<String>>) -> Option<Vec<String>> {
+fn non_empty(list: Option<Vec<String>>) -> Option<Vec<String>> {
     let mut list = list?;
     list.retain(|text| !text.is_empty());
     (!list.is_empty()).then_some(list)
@@ -277,7 +278,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn the_first_source_that_says_something_wins() {
+    fn higher_priority_source_wins() {
         let flags = Settings {
             port_offset: Some(10),
             ..Settings::default()
@@ -288,7 +289,7 @@ mod tests {
         assert_eq!((both.port_offset, both.no_mine), (Some(10), Some(true)));
         assert_eq!(both.rpc_listen.unwrap().to_string(), "0.0.0.0");
         assert_eq!(both.threads, None);
-        for (text, places) in [
+        for (text, addresses) in [
             ("listen = \"[::1]:5\"", vec!["[::1]:5"]),
             ("listen = [\"0.0.0.0:5\", \"::\"]", vec!["0.0.0.0:5", "::"]),
         ] {
@@ -299,7 +300,7 @@ mod tests {
                 .iter()
                 .map(ToString::to_string)
                 .collect();
-            assert_eq!(read, places);
+            assert_eq!(read, addresses);
         }
         for text in ["peer = \"a:1\"", "peer = [\"a:1\"]"] {
             let settings: Settings = toml::from_str(text).unwrap();
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_nothing_says_nothing() {
+    fn list_of_empty_strings_counts_as_unset() {
         let empty = Settings {
             peer: Some(vec![String::new()]),
             ..Settings::default()
@@ -320,25 +321,25 @@ mod tests {
 
     // The selected network must not depend on the working directory.
     #[test]
-    fn files_are_searched_beside_the_settings() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let path = dir.path().join("quarry.toml");
+    fn relative_paths_resolve_against_the_config_file() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let path = tmp.path().join("quarry.toml");
         for (text, chain) in [
             ("chain = \"regtest\"", "regtest".into()),
-            ("chain = \"own.toml\"", dir.path().join("own.toml")),
+            ("chain = \"own.toml\"", tmp.path().join("own.toml")),
             ("chain = \"/own.toml\"", "/own.toml".into()),
         ] {
             fs::write(&path, format!("{text}\nnetwork-key-file = \"key\"")).unwrap();
             let settings = Settings::read(&path).unwrap();
             assert_eq!(settings.chain.map(PathBuf::from), Some(chain));
-            assert_eq!(settings.network_key_file, Some(dir.path().join("key")));
+            assert_eq!(settings.network_key_file, Some(tmp.path().join("key")));
         }
     }
 
     #[test]
-    fn a_wrong_file_is_named_with_the_place_in_it() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let path = dir.path().join("quarry.toml");
+    fn invalid_config_error_names_the_file_and_the_problem() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let path = tmp.path().join("quarry.toml");
         for (text, named) in [
             ("prot-offset = 5", "prot-offset"),
             ("threads = 0", "from 1 to 1024"),

@@ -21,12 +21,13 @@ pub fn stop_on_signals(stop: CancellationToken) -> io::Result<()> {
         use tokio::signal::unix::{SignalKind, signal};
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut hangup = match outlives_its_terminal() {
-            true => None,
-            false => Some(signal(SignalKind::hangup())?),
+        let mut hangup = if ignores_sighup() {
+            None
+        } else {
+            Some(signal(SignalKind::hangup())?)
         };
         async move {
-            let hung_up = async {
+            let on_hangup = async {
                 match &mut hangup {
                     Some(hangup) => hangup.recv().await,
                     None => pending().await,
@@ -35,7 +36,7 @@ pub fn stop_on_signals(stop: CancellationToken) -> io::Result<()> {
             tokio::select! {
                 _ = terminate.recv() => "SIGTERM",
                 _ = interrupt.recv() => "SIGINT",
-                _ = hung_up => "SIGHUP",
+                _ = on_hangup => "SIGHUP",
             }
         }
     };
@@ -58,7 +59,7 @@ pub fn stop_on_signals(stop: CancellationToken) -> io::Result<()> {
 /// Returns true if SIGHUP is ignored, as under `nohup`, or if its disposition is unknown. No SIGHUP
 /// handler is installed then.
 #[cfg(unix)]
-fn outlives_its_terminal() -> bool {
+fn ignores_sighup() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     // proc_pid_status(5): SigIgn is a hex mask of the ignored signals, and bit 0 is SIGHUP.
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

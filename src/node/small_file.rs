@@ -39,9 +39,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_small_plain_files_are_read() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let file = folder.path().join("file");
+    fn only_small_regular_files_are_read() {
+        let dir = tempfile::tempdir().expect("create a directory");
+        let file = dir.path().join("file");
         let longest = "a".repeat(64 << 10);
         fs::write(&file, &longest).expect("write the file");
         assert_eq!(
@@ -51,7 +51,7 @@ mod tests {
         fs::write(&file, longest + "a").expect("write the file");
         let error = read_small_file(&file).unwrap_err().to_string();
         assert!(error.contains("64 KiB"), "{error}");
-        let error = read_small_file(folder.path()).unwrap_err().to_string();
+        let error = read_small_file(dir.path()).unwrap_err().to_string();
         assert!(error.contains("regular file"), "{error}");
     }
 

@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
 use super::config::{Endpoints, NodeConfig};
-use super::mining::{self, Company};
-use super::notices::{self, NOTICES};
-use super::open_files::{OpenFiles, TooFewFiles};
+use super::mining::{self, ExpectedPeers};
+use super::notices::{self, NOTICE_CAPACITY};
+use super::open_files::{FdLimit, TooFewFiles};
 use super::opening::{self, OpenError};
 use super::ports::{self, Bound, ListenAt, PortError, Service};
 use super::running::{Parts, Published, RunningNode};
@@ -38,9 +38,9 @@ use crate::rpc::{
 
 /// How long opening the database may continue after shutdown is requested. The attempt is then
 /// abandoned, which is safe for the database.
-const OPENING_PATIENCE: Duration = Duration::from_secs(4);
+const OPEN_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Shutdown timeout for the components of a node that failed to start.
-const ABANDON_PATIENCE: Duration = Duration::from_secs(4);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The node could not start. Its stored data is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -88,20 +88,20 @@ impl Node {
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
         let started = Instant::now();
-        let files = OpenFiles::secure(config.stratum.is_some())?;
+        let files = FdLimit::raise(config.stratum.is_some())?;
         let time = SettableClock::default();
-        let folder = config.folder.network(&config.spec);
+        let dir = config.folder.network(&config.spec);
         let (chain, writer) = {
-            let (folder, spec) = (folder.clone(), config.spec.clone());
+            let (dir, spec) = (dir.clone(), config.spec.clone());
             let options = ChainOptions {
                 clock: time.clock(),
                 ..ChainOptions::default()
             };
             let ended = stop.clone();
-            let open = move || opening::open_when_free(&folder, &spec, &options, &ended);
+            let open = move || opening::open_when_free(&dir, &spec, &options, &ended);
             tokio::select! {
                 opened = blocking(open) => opened.map_err(system("the chain"))??,
-                () = lapsed(&stop, OPENING_PATIENCE) => return Err(StartError::Stopped),
+                () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
             }
         };
         let mut starting = Starting {
@@ -113,7 +113,7 @@ impl Node {
             mempool: None,
         };
         starting.tasks.spawn_join("chain", move || writer.join());
-        match starting.rest(&config, started).await {
+        match starting.start_components(&config, started).await {
             Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
             Err(error) => {
                 starting.abandon().await;
@@ -127,21 +127,25 @@ impl Node {
 struct Starting {
     tasks: Tasks,
     cancel: CancellationToken,
-    files: OpenFiles,
+    files: FdLimit,
     time: SettableClock,
     chain: ChainHandle,
     mempool: Option<MempoolHandle>,
 }
 
 impl Starting {
-    async fn rest(&mut self, config: &NodeConfig, started: Instant) -> Result<Parts, StartError> {
-        let folder = config.folder.network(&config.spec);
+    async fn start_components(
+        &mut self,
+        config: &NodeConfig,
+        started: Instant,
+    ) -> Result<Parts, StartError> {
+        let dir = config.folder.network(&config.spec);
         let offset = config.port_offset;
-        self.go_on()?;
+        self.check_cancelled()?;
         // A default port must not take a port that is explicitly configured for a service bound
         // later.
-        let is_told = |address| config.is_told(address);
-        let bind = |service, at| ports::bind_unless(service, at, offset, is_told);
+        let is_configured = |address| config.is_configured(address);
+        let bind = |service, at| ports::bind_unless(service, at, offset, is_configured);
         let rpc_port = bind(Service::Rpc, config.rpc_listen)?;
         let explorer_port = bind(Service::Explorer, config.explorer_listen)?;
         let stratum_port = config
@@ -155,24 +159,24 @@ impl Starting {
             self.chain.clone(),
             Policy::default(),
             self.time.clock(),
-            folder.mempool_file(),
+            dir.mempool_file(),
         )
         .map_err(system("the mempool"))?;
         self.mempool = Some(mempool.clone());
         self.tasks
             .spawn_join("mempool", move || mempool_task.join());
 
-        let (notices, _) = broadcast::channel(NOTICES);
+        let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
         let reporter =
             notices::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
         self.tasks.spawn("notices", reporter);
         let clock = clock_watch::watch(self.chain.reader().clone(), self.cancel.clone());
         self.tasks.spawn("clock watch", clock);
 
-        self.go_on()?;
+        self.check_cancelled()?;
         let (p2p_address, p2p_instead_of, network) = self.network(config, &mempool)?;
 
-        self.go_on()?;
+        self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = match stratum_port {
@@ -183,8 +187,8 @@ impl Starting {
             stop_miner,
             stratum.clone(),
             network.clone(),
-            Company {
-                told: expects_peers(config),
+            ExpectedPeers {
+                configured: expects_peers(config),
                 mdns: config.mdns,
                 has_chain: self.chain.reader().tip().height > 0,
             },
@@ -196,8 +200,8 @@ impl Starting {
         let loading = wallet.clone();
         let load = move || loading.load_at_the_start();
         blocking(load).await.map_err(system("the wallets"))?;
-        self.go_on()?;
-        let cookie = Arc::new(Cookie::create(folder.path())?);
+        self.check_cancelled()?;
+        let cookie = Arc::new(Cookie::create(dir.path())?);
         let context = Arc::new(RpcContext {
             chain: self.chain.clone(),
             mempool: mempool.clone(),
@@ -213,7 +217,7 @@ impl Starting {
             // `setmocktime` is for tests, so it is available only on regtest.
             mock_time: (config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
             active: ActiveCalls::default(),
-            database: folder.database(),
+            database: dir.database(),
             set_debug_log: telemetry::set_debug,
         });
         let follower = rpc::follow_wallets(Arc::clone(&context), self.cancel.clone());
@@ -276,9 +280,7 @@ impl Starting {
                 network.local_peer_id()
             )],
         };
-        node_file
-            .write(folder.path())
-            .map_err(system("node.json"))?;
+        node_file.write(dir.path()).map_err(system("node.json"))?;
         Ok(Parts {
             chain: self.chain.clone(),
             mempool,
@@ -287,15 +289,16 @@ impl Starting {
             stratum,
             notices,
             endpoints,
-            _published: Published::new(folder, node_file, cookie),
+            _published: Published::new(dir, node_file, cookie),
         })
     }
 
     /// Fails with [`StartError::Stopped`] if shutdown has been requested.
-    fn go_on(&self) -> Result<(), StartError> {
-        match self.cancel.is_cancelled() {
-            true => Err(StartError::Stopped),
-            false => Ok(()),
+    fn check_cancelled(&self) -> Result<(), StartError> {
+        if self.cancel.is_cancelled() {
+            Err(StartError::Stopped)
+        } else {
+            Ok(())
         }
     }
 
@@ -307,7 +310,7 @@ impl Starting {
         mempool: &MempoolHandle,
     ) -> Result<(SocketAddr, Option<u16>, NetworkHandle), StartError> {
         const TRIES: usize = 5;
-        let folder = config.folder.network(&config.spec);
+        let dir = config.folder.network(&config.spec);
         let first = config.listen.first().copied().unwrap_or_default();
         let is_busy = |address| is_port_busy(&config.listen, config.quic, address);
         for left in (0..TRIES).rev() {
@@ -318,7 +321,7 @@ impl Starting {
             } = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
             drop(listener);
             let others = config.listen.iter().skip(1);
-            let others = others.map(|other| other.beside(address));
+            let others = others.map(|other| other.resolve_secondary(address));
             let settings = NetworkConfig {
                 quic: config.quic,
                 mdns: config.mdns,
@@ -328,7 +331,7 @@ impl Starting {
                 bootnodes: config.bootnodes.clone(),
                 network_key_file: config.network_key_file.clone(),
                 minimum_work: config.minimum_work,
-                ..NetworkConfig::new(folder.path(), iter::once(address).chain(others).collect())
+                ..NetworkConfig::new(dir.path(), iter::once(address).chain(others).collect())
             };
             let spawned = network::spawn(
                 settings,
@@ -418,7 +421,7 @@ impl Starting {
             self.chain.stop().await;
             while self.tasks.next().await.is_some() {}
         };
-        if timeout(ABANDON_PATIENCE, ending).await.is_err() {
+        if timeout(ABORT_TIMEOUT, ending).await.is_err() {
             tracing::warn!(
                 tasks = self.tasks.running().join(", "),
                 "abandoned tasks that did not exit in time"
@@ -431,7 +434,7 @@ impl Starting {
 /// further `listen` address that shares the port, or on UDP if `quic` is enabled.
 fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
     let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
-    let sharing = sharing.map(|other| other.beside(first));
+    let sharing = sharing.map(|other| other.resolve_secondary(first));
     iter::once(first).chain(sharing).any(|address| {
         let checked = network::check_free(address, quic);
         matches!(checked, Err(NetworkError::PortBusy { .. }))
@@ -444,9 +447,9 @@ const fn expects_peers(config: &NodeConfig) -> bool {
 }
 
 /// Completes `delay` after `stop` is cancelled.
-async fn lapsed(stop: &CancellationToken, patience: Duration) {
+async fn after_cancel(stop: &CancellationToken, delay: Duration) {
     stop.cancelled().await;
-    sleep(patience).await;
+    sleep(delay).await;
 }
 
 fn listener(
@@ -477,7 +480,7 @@ mod tests {
 
     /// Such a default port must be skipped instead of failing the startup.
     #[test]
-    fn a_port_is_busy_by_udp_and_at_every_place_that_shares_it() {
+    fn port_is_busy_if_taken_on_udp_or_any_listen_address() {
         // Get the port number from a TCP bind, so that it is known to be free on TCP afterwards.
         let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
         let by_udp = by_tcp.local_addr().expect("the socket is bound");

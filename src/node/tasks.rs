@@ -14,7 +14,7 @@ pub(super) type TaskError = Box<dyn Error + Send + Sync>;
 
 /// The outcome of a task that has exited.
 #[derive(Debug)]
-pub(super) struct Ended {
+pub(super) struct TaskExit {
     /// The task's name.
     pub(super) name: &'static str,
     /// The task's result. A panic is converted to an error.
@@ -28,7 +28,7 @@ pub(super) struct Tasks {
     names: HashMap<Id, &'static str>,
     /// The name of the task into which a test injects a panic.
     #[cfg(test)]
-    unlucky: tokio::sync::watch::Sender<&'static str>,
+    panic_target: tokio::sync::watch::Sender<&'static str>,
 }
 
 impl Tasks {
@@ -40,7 +40,7 @@ impl Tasks {
     ) {
         let task = async move { task.await.map_err(Into::into) };
         #[cfg(test)]
-        let task = panicking_when_told(name, self.unlucky.subscribe(), task);
+        let task = with_panic_injection(name, self.panic_target.subscribe(), task);
         let id = self.set.spawn(task).id();
         self.names.insert(id, name);
     }
@@ -57,19 +57,19 @@ impl Tasks {
     }
 
     /// Waits for the next task to exit. Returns `None` if no task is running.
-    pub(super) async fn next(&mut self) -> Option<Ended> {
+    pub(super) async fn next(&mut self) -> Option<TaskExit> {
         let (id, result) = match self.set.join_next_with_id().await? {
             Ok((id, result)) => (id, result),
-            Err(error) => (error.id(), Err(why(error).into())),
+            Err(error) => (error.id(), Err(describe(error).into())),
         };
         let name = self.names.remove(&id).unwrap_or("unnamed");
-        Some(Ended { name, result })
+        Some(TaskExit { name, result })
     }
 
     /// Makes the named task, started with [`Tasks::spawn`], panic when it is next polled.
     #[cfg(test)]
     pub(super) fn panic_in(&self, name: &'static str) {
-        self.unlucky.send_replace(name);
+        self.panic_target.send_replace(name);
     }
 
     /// Returns the sorted names of the running tasks.
@@ -82,19 +82,23 @@ impl Tasks {
 
 /// Runs `task`, but panics as soon as a test sends `name` on the channel.
 #[cfg(test)]
-async fn panicking_when_told<T>(
+async fn with_panic_injection<T>(
     name: &'static str,
-    mut unlucky: tokio::sync::watch::Receiver<&'static str>,
+    mut panic_target: tokio::sync::watch::Receiver<&'static str>,
     task: impl Future<Output = T>,
 ) -> T {
     let mut task = std::pin::pin!(task);
-    let mut told = std::pin::pin!(async move {
-        if unlucky.wait_for(|unlucky| *unlucky == name).await.is_err() {
+    let mut triggered = std::pin::pin!(async move {
+        if panic_target
+            .wait_for(|panic_target| *panic_target == name)
+            .await
+            .is_err()
+        {
             std::future::pending::<()>().await;
         }
     });
     std::future::poll_fn(|context| {
-        if told.as_mut().poll(context).is_ready() {
+        if triggered.as_mut().poll(context).is_ready() {
             panic!("injected panic in {name}");
         }
         task.as_mut().poll(context)
@@ -103,7 +107,7 @@ async fn panicking_when_told<T>(
 }
 
 /// Describes why a task did not finish, with the panic message if it panicked.
-fn why(error: JoinError) -> String {
+fn describe(error: JoinError) -> String {
     match error.try_into_panic() {
         Ok(panic) => format!("panicked: {}", panic_text(panic.as_ref())),
         Err(error) => error.to_string(),
@@ -122,7 +126,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_error_and_a_panic_are_told_with_the_name() {
+    async fn errors_and_panics_are_reported_with_the_task_name() {
         let mut tasks = Tasks::default();
         tasks.spawn("wrong", async { Err::<(), _>("no luck") });
         let ended = tasks.next().await.expect("one task");

@@ -68,9 +68,10 @@ pub(super) fn set_debug(part: &'static str, debug: bool) {
         .debugged
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
-    match debug {
-        true => debugged.insert(part),
-        false => debugged.remove(part),
+    if debug {
+        debugged.insert(part)
+    } else {
+        debugged.remove(part)
     };
     let mut directives = filter.directives.clone();
     for part in &*debugged {

@@ -9,7 +9,7 @@ use quarry::consensus::ChainSpec;
 use quarry::storage::Store;
 use serde_json::Value;
 
-use super::support::Folder;
+use super::support::DataDir;
 use super::watchdog::output_of;
 
 pub fn text(value: &Value) -> String {
@@ -17,7 +17,7 @@ pub fn text(value: &Value) -> String {
 }
 
 /// Runs a shell command that quarry suggested, and asserts that it succeeds.
-pub fn type_in(line: &str) {
+pub fn run_suggested(line: &str) {
     let program = env!("CARGO_BIN_EXE_quarry");
     let line = line.replace("quarry --datadir", &format!("{program} --datadir"));
     let output = output_of(Command::new("sh").args(["-c", &line])).expect("run sh");
@@ -25,8 +25,8 @@ pub fn type_in(line: &str) {
 }
 
 /// Returns the findings of `doctor --json`.
-fn findings(folder: &Folder) -> Vec<Value> {
-    let run = folder.run(&["doctor", "--json"]);
+fn findings(datadir: &DataDir) -> Vec<Value> {
+    let run = datadir.run(&["doctor", "--json"]);
     let mut diagnosis: Value =
         serde_json::from_str(&run.stdout).unwrap_or_else(|error| panic!("{error}: {run:?}"));
     assert_eq!(run.status == 0, diagnosis["sound"] == true, "{run:?}");
@@ -37,15 +37,15 @@ fn findings(folder: &Folder) -> Vec<Value> {
 }
 
 /// Returns the first finding that mentions the file `name`.
-fn finding(folder: &Folder, name: &str) -> Value {
+fn finding(datadir: &DataDir, name: &str) -> Value {
     let of_file = |finding: &Value| text(&finding["what"]).contains(name);
-    let found = findings(folder).into_iter().find(of_file);
+    let found = findings(datadir).into_iter().find(of_file);
     found.unwrap_or_else(|| panic!("no finding mentions {name}"))
 }
 
 /// Returns the suggested fix for each problem that `doctor` finds.
-pub fn advice(folder: &Folder) -> Vec<String> {
-    findings(folder)
+pub fn advice(datadir: &DataDir) -> Vec<String> {
+    findings(datadir)
         .iter()
         .filter(|finding| finding["level"] == "problem")
         .map(|finding| text(&finding["mend"]))
@@ -53,22 +53,22 @@ pub fn advice(folder: &Folder) -> Vec<String> {
 }
 
 /// Applies the fixes that `doctor` suggests until it finds no problem.
-pub fn follow_advice(folder: &Folder, what: &str) {
+pub fn follow_advice(datadir: &DataDir, what: &str) {
     for _ in 0..4 {
-        match advice(folder).first() {
+        match advice(datadir).first() {
             None => return,
-            Some(command) => type_in(command),
+            Some(command) => run_suggested(command),
         }
     }
     panic!(
         "{what}: problems remain: {}",
-        folder.run(&["doctor"]).stdout
+        datadir.run(&["doctor"]).stdout
     );
 }
 
 #[test]
-fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
-    let (folder, ..) = Folder::with_network();
+fn doctor_reports_bad_files_without_changing_them() {
+    let (datadir, ..) = DataDir::with_network();
     let cases: [(&str, &[u8], &str, i32); 7] = [
         ("wallet.json", b"{}", "wallet.json", 1),
         ("network.toml", b"name = 5", "network.toml is invalid", 1),
@@ -78,8 +78,8 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
         ("mine/node.json.unfinished", b"half", "interrupted write", 0),
         ("mine/node.json", b"half", "node.json", 0),
     ];
-    for (name, content, says, status) in cases {
-        let file = folder.file(name);
+    for (name, content, expected, status) in cases {
+        let file = datadir.file(name);
         let whole = fs::read(&file).ok();
         // An existing file keeps its mode; a new one must be made private.
         fs::write(&file, content).expect("write the file");
@@ -87,55 +87,55 @@ fn what_is_wrong_beside_the_database_is_named_and_nothing_is_changed() {
             fs::set_permissions(&file, PermissionsExt::from_mode(0o600))
                 .expect("the test owns the file");
         }
-        let before = folder.snapshot();
-        let run = folder.run(&["doctor"]);
+        let before = datadir.snapshot();
+        let run = datadir.run(&["doctor"]);
         assert!(
-            run.status == status && run.stdout.contains(says),
+            run.status == status && run.stdout.contains(expected),
             "{name}: {run:?}"
         );
-        assert!(folder.snapshot() == before, "{name}");
+        assert!(datadir.snapshot() == before, "{name}");
         match whole {
             Some(whole) => fs::write(&file, whole).expect("write the file"),
             None => fs::remove_file(&file).expect("remove the file"),
         }
     }
-    assert_eq!(folder.run(&["doctor"]).status, 0);
-    let empty = Folder::new();
+    assert_eq!(datadir.run(&["doctor"]).status, 0);
+    let empty = DataDir::new();
     assert_eq!(empty.run(&["doctor"]).status, 0);
     assert!(empty.run(&["reindex"]).status == 1);
 }
 
 /// Merely moving the spec aside would switch the user to another network with an empty chain.
 #[test]
-fn a_damaged_or_lost_spec_comes_back_from_the_database() {
-    let (folder, a, _) = Folder::with_network();
-    let spec = folder.run(&["chain", "show"]).ok();
-    fs::write(folder.file("network.toml"), "name = 5").expect("write the file");
-    folder.run(&["status"]).fails(1, &["network.toml"]);
-    follow_advice(&folder, "a corrupt spec");
-    assert_eq!(folder.run(&["chain", "show"]).ok(), spec);
-    assert_eq!(folder.balance(&a), "50");
+fn corrupt_or_missing_spec_is_restored_from_the_database() {
+    let (datadir, a, _) = DataDir::with_network();
+    let spec = datadir.run(&["chain", "show"]).ok();
+    fs::write(datadir.file("network.toml"), "name = 5").expect("write the file");
+    datadir.run(&["status"]).fails(1, &["network.toml"]);
+    follow_advice(&datadir, "a corrupt spec");
+    assert_eq!(datadir.run(&["chain", "show"]).ok(), spec);
+    assert_eq!(datadir.balance(&a), "50");
 
-    fs::remove_file(folder.file("network.toml")).expect("remove the file");
-    type_in(&text(&finding(&folder, "network.toml")["mend"]));
-    assert_eq!(folder.run(&["chain", "show"]).ok(), spec);
+    fs::remove_file(datadir.file("network.toml")).expect("remove the file");
+    run_suggested(&text(&finding(&datadir, "network.toml")["mend"]));
+    assert_eq!(datadir.run(&["chain", "show"]).ok(), spec);
 
     // If the database is corrupt too, the spec must come from another node. No fix may switch the
     // network.
-    fs::write(folder.file("network.toml"), "name = 5").expect("write the file");
-    fs::write(folder.file("mine/db/CURRENT"), "").expect("write the file");
-    let damaged = finding(&folder, "network.toml");
+    fs::write(datadir.file("network.toml"), "name = 5").expect("write the file");
+    fs::write(datadir.file("mine/db/CURRENT"), "").expect("write the file");
+    let damaged = finding(&datadir, "network.toml");
     assert_eq!(damaged["mend"], Value::Null, "{damaged}");
     let why = text(&damaged["why"]);
-    let chain = folder.file("mine").display().to_string();
+    let chain = datadir.file("mine").display().to_string();
     assert!(why.contains(&chain) && why.contains("chain show"), "{why}");
 }
 
 /// The fix must restore the spec, not move the chain and its coins aside.
 #[test]
-fn a_spec_that_was_changed_by_hand_comes_back_from_the_database() {
-    let (folder, a, _) = Folder::with_network();
-    let file = folder.file("network.toml");
+fn edited_spec_is_restored_from_the_database() {
+    let (datadir, a, _) = DataDir::with_network();
+    let file = datadir.file("network.toml");
     let spec = fs::read_to_string(&file).expect("the path exists");
     for (from, to) in [
         ("coinbase_maturity = 1", "coinbase_maturity = 2"),
@@ -144,17 +144,17 @@ fn a_spec_that_was_changed_by_hand_comes_back_from_the_database() {
         let changed = spec.replacen(from, to, 1);
         assert_ne!(changed, spec);
         fs::write(&file, &changed).expect("write the file");
-        type_in(&text(&finding(&folder, "network.toml")["mend"]));
-        assert_eq!(folder.balance(&a), "50");
-        assert!(advice(&folder).is_empty());
+        run_suggested(&text(&finding(&datadir, "network.toml")["mend"]));
+        assert_eq!(datadir.balance(&a), "50");
+        assert!(advice(&datadir).is_empty());
     }
 
     // If --chain selects another network's spec, doctor must not suggest moving the existing chain
     // away.
-    let (other, ..) = Folder::with_network();
+    let (other, ..) = DataDir::with_network();
     let other = other.file("network.toml");
     let asked = ["--chain", other.to_str().expect("valid UTF-8"), "doctor"];
-    let run = folder.run(&asked);
+    let run = datadir.run(&asked);
     assert!(
         run.status == 1 && run.stdout.contains("another network") && !run.stdout.contains("mv "),
         "{run:?}"
@@ -162,45 +162,45 @@ fn a_spec_that_was_changed_by_hand_comes_back_from_the_database() {
 }
 
 #[test]
-fn a_damaged_identity_is_put_aside() {
-    let (folder, ..) = Folder::with_network();
-    fs::write(folder.file("mine/node.key"), "not a key").expect("write the file");
-    follow_advice(&folder, "a corrupt identity key");
-    folder.up(&["--no-mine"]);
+fn corrupt_identity_key_is_moved_aside() {
+    let (datadir, ..) = DataDir::with_network();
+    fs::write(datadir.file("mine/node.key"), "not a key").expect("write the file");
+    follow_advice(&datadir, "a corrupt identity key");
+    datadir.up(&["--no-mine"]);
 }
 
 /// If the journal has the wrong mode, the fix must name the journal and not the wallet file.
 #[test]
-fn w09_the_file_that_others_can_read_is_the_one_that_is_closed() {
-    let (folder, a, _) = Folder::with_network();
+fn w09_chmod_fix_names_the_world_readable_file() {
+    let (datadir, a, _) = DataDir::with_network();
     for name in ["wallet.json", "wallet.json.sent"] {
-        let file = folder.file(name);
+        let file = datadir.file(name);
         let mut options = fs::OpenOptions::new();
         options.append(true).create(true);
         options.open(&file).expect("create the file");
         fs::set_permissions(&file, PermissionsExt::from_mode(0o644))
             .expect("the test owns the file");
-        assert_eq!(advice(&folder), [format!("chmod 600 {}", file.display())]);
-        follow_advice(&folder, name);
-        assert!(folder.run(&["list-addresses"]).ok().contains(&a));
+        assert_eq!(advice(&datadir), [format!("chmod 600 {}", file.display())]);
+        follow_advice(&datadir, name);
+        assert!(datadir.run(&["list-addresses"]).ok().contains(&a));
     }
 }
 
 /// A node killed before it writes the genesis block leaves an empty database, which is not
 /// corruption.
 #[test]
-fn d01_a_first_start_that_was_killed_is_no_damage() {
-    let folder = Folder::new();
+fn d01_killed_first_start_is_not_corruption() {
+    let datadir = DataDir::new();
     let spec = ChainSpec::dev();
-    let database = folder.file("dev/db");
+    let database = datadir.file("dev/db");
     drop(Store::open(&database, &spec.chain_id(), &spec.to_toml()).expect("create the database"));
-    let run = folder.run(&["doctor"]);
+    let run = datadir.run(&["doctor"]);
     assert!(
         run.status == 0 && run.stdout.contains("no block yet"),
         "{run:?}"
     );
-    assert_eq!(folder.json(&["status"])["height"], 0);
-    let run = folder.run(&["doctor"]);
+    assert_eq!(datadir.json(&["status"])["height"], 0);
+    let run = datadir.run(&["doctor"]);
     assert!(
         run.status == 0 && run.stdout.contains("height 0"),
         "{run:?}"
@@ -209,15 +209,17 @@ fn d01_a_first_start_that_was_killed_is_no_damage() {
 
 /// An unreadable `node.json` is treated like a stale one from a killed node.
 #[test]
-fn a_damaged_file_of_the_running_node_is_in_nobodys_way() {
-    let (folder, a, _) = Folder::with_network();
-    fs::write(folder.file("mine/node.json"), "garbage").expect("write the file");
-    assert_eq!(folder.balance(&a), "50");
+fn corrupt_node_json_does_not_block_startup() {
+    let (datadir, a, _) = DataDir::with_network();
+    fs::write(datadir.file("mine/node.json"), "garbage").expect("write the file");
+    assert_eq!(datadir.balance(&a), "50");
     for words in [["rpc", "getblockcount"], ["peers", "list-banned"]] {
-        folder.run(&words).fails(1, &["node.json", "it is damaged"]);
+        datadir
+            .run(&words)
+            .fails(1, &["node.json", "it is damaged"]);
     }
-    folder
+    datadir
         .run(&["health"])
         .fails(1, &["node.json", "it is damaged"]);
-    folder.up(&["--no-mine"]);
+    datadir.up(&["--no-mine"]);
 }

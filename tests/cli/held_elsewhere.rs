@@ -7,11 +7,11 @@ use std::process::Command;
 use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::skipped::skipped;
-use super::support::Folder;
+use super::support::DataDir;
 use super::watchdog::output_of;
 
 /// Returns a command that runs `program` in a new PID namespace.
-fn alone(program: &str) -> Command {
+fn in_pid_namespace(program: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--mount-proc", program]);
     command
@@ -21,37 +21,38 @@ fn alone(program: &str) -> Command {
 /// it would replace the database of a running node.
 #[test]
 fn d08_a_database_that_another_container_has_open_is_not_reindexed() {
-    let can_be_alone = output_of(&mut alone("true")).is_ok_and(|ran| ran.status.success());
-    if !can_be_alone {
+    let can_unshare =
+        output_of(&mut in_pid_namespace("true")).is_ok_and(|ran| ran.status.success());
+    if !can_unshare {
         return skipped("another container", "unshare --pid needs root");
     }
-    let (folder, ..) = Folder::with_network();
-    let network = fs::read_dir(folder.path()).expect("list the directory");
+    let (datadir, ..) = DataDir::with_network();
+    let network = fs::read_dir(datadir.path()).expect("list the directory");
     let mut paths = network.flatten().map(|entry| entry.path());
     let network = paths
         .find(|path| path.is_dir() && path.join("db").exists())
         .expect("the network directory exists");
     let reindex = || {
-        let mut command = alone(env!("CARGO_BIN_EXE_quarry"));
-        command.env("QUARRY_DATADIR", folder.path()).arg("reindex");
+        let mut command = in_pid_namespace(env!("CARGO_BIN_EXE_quarry"));
+        command.env("QUARRY_DATADIR", datadir.path()).arg("reindex");
         let ran = output_of(&mut command).expect("run the command");
-        let said = String::from_utf8_lossy(&ran.stderr).into_owned();
-        (ran.status.success(), said)
+        let output = String::from_utf8_lossy(&ran.stderr).into_owned();
+        (ran.status.success(), output)
     };
     // Take the lock that RocksDB takes when it opens the database.
     let lock = File::options().write(true).open(network.join("db/LOCK"));
     let lock = lock.expect("open the LOCK file");
     fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).expect("the database is unlocked");
-    let (is_done, said) = reindex();
+    let (is_done, output) = reindex();
     assert!(
-        !is_done && said.contains("in use by another quarry process"),
-        "{said}"
+        !is_done && output.contains("in use by another quarry process"),
+        "{output}"
     );
     assert!(
         !network.join("db.rebuild").exists(),
         "the reindex must not start"
     );
     drop(lock);
-    let (is_done, said) = reindex();
-    assert!(is_done, "{said}");
+    let (is_done, output) = reindex();
+    assert!(is_done, "{output}");
 }

@@ -5,33 +5,33 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::support::{Folder, Node, wait_until};
+use super::support::{DataDir, Node, wait_until};
 
 struct Network {
-    folder: Folder,
+    datadir: DataDir,
     program: Node,
 }
 
 impl Network {
     fn start(more: &[&str]) -> Self {
-        Self::start_in(Folder::new(), more)
+        Self::start_in(DataDir::new(), more)
     }
 
-    fn start_in(folder: Folder, more: &[&str]) -> Self {
-        let program = folder.spawn(&[&["network", "--json"], more].concat());
-        Self { folder, program }
+    fn start_in(datadir: DataDir, more: &[&str]) -> Self {
+        let program = datadir.spawn(&[&["network", "--json"], more].concat());
+        Self { datadir, program }
     }
 
-    fn datadir(&self, node: usize) -> PathBuf {
-        self.folder.file(&format!("network/node-{node}"))
+    fn node_dir(&self, node: usize) -> PathBuf {
+        self.datadir.file(&format!("network/node-{node}"))
     }
 
     /// Runs a command with a node's data directory and returns its standard output, which is empty
     /// if the node is not up yet.
     fn ask(&self, node: usize, words: &[&str]) -> String {
-        let datadir = self.datadir(node);
+        let datadir = self.node_dir(node);
         let datadir = ["--datadir", datadir.to_str().expect("valid UTF-8")];
-        let run = self.folder.run(&[&datadir, words].concat());
+        let run = self.datadir.run(&[&datadir, words].concat());
         run.stdout.trim_end().to_owned()
     }
 
@@ -56,7 +56,7 @@ impl Network {
     /// each database.
     fn assert_stopped(&self, nodes: usize) {
         for node in 1..=nodes {
-            let file = self.datadir(node).join("dev/node.json");
+            let file = self.node_dir(node).join("dev/node.json");
             wait_until("the nodes have stopped", || !file.exists());
             let checked = self.ask(node, &["verify-chain", "--json"]);
             assert!(!checked.is_empty(), "node {node} still has its chain open");
@@ -69,25 +69,25 @@ impl Network {
 ///           \ 3' - 4'    nodes 3 and 4; all nodes after healing
 /// ```
 #[test]
-fn a_network_is_cut_and_healed() {
+fn partition_forks_the_chain_and_healing_reorgs_it() {
     let mut network = Network::start(&["--num-nodes", "4", "--no-mine"]);
     network.wait_for_peers(4);
     // The parent data directory has no chain or node itself.
     for command in ["status", "peers", "mine 1", "--chain dev mine 1"] {
         let words: Vec<_> = command.split(' ').collect();
-        let alone = network.folder.run(&words);
+        let alone = network.datadir.run(&words);
         alone.fails(1, &["`quarry network` is running", "node-1 status`"]);
     }
-    let wallet = network.folder.file("wallet.json");
+    let wallet = network.datadir.file("wallet.json");
     assert!(!wallet.exists(), "a failed `mine` created a wallet");
     let regtest = ["--chain", "regtest", "mine", "1"];
-    network.folder.run(&regtest).ok();
+    network.datadir.run(&regtest).ok();
     network.ask(2, &["mine", "2"]);
     network.wait_for_tip(&[1, 2, 3, 4], &network.tip(2));
 
-    let cut = network.folder.run(&["network", "cut"]).ok();
+    let cut = network.datadir.run(&["network", "cut"]).ok();
     assert_eq!(cut, "cut: nodes 1-2 | 3-4");
-    network.folder.run(&["network", "cut"]).ok();
+    network.datadir.run(&["network", "cut"]).ok();
     network.ask(1, &["mine", "1"]);
     network.ask(4, &["mine", "2"]);
     let (loses, wins) = (network.tip(1), network.tip(4));
@@ -96,43 +96,43 @@ fn a_network_is_cut_and_healed() {
     assert_ne!(loses, wins);
 
     // The supervisor polls the nodes and prints each change.
-    let mut told = network.program.lines().map(|line| {
+    let mut reported = network.program.lines().map(|line| {
         let change: Value = serde_json::from_str(&line).expect("JSON on each line");
         change
     });
-    assert!(told.any(|change| change["tip"] == loses.as_str()));
-    let healed = network.folder.run(&["network", "heal"]).ok();
+    assert!(reported.any(|change| change["tip"] == loses.as_str()));
+    let healed = network.datadir.run(&["network", "heal"]).ok();
     assert!(healed.starts_with("healed"), "{healed}");
-    let again = network.folder.run(&["network", "heal"]).ok();
+    let again = network.datadir.run(&["network", "heal"]).ok();
     assert!(again.starts_with("not cut"), "{again}");
     network.wait_for_tip(&[1, 2, 3, 4], &wins);
     network.wait_for_peers(4);
-    let reorg = told.find(|change| change["replaced"] == 1);
+    let reorg = reported.find(|change| change["replaced"] == 1);
     assert_eq!(reorg.expect("the reorg is reported")["tip"], wins.as_str());
 
     network.program.signal("-TERM");
     assert_eq!(network.program.wait(), Some(0));
     network.assert_stopped(4);
-    let gone = network.folder.run(&["network", "heal"]);
+    let gone = network.datadir.run(&["network", "heal"]);
     gone.fails(1, &["no network is running", "start one with"]);
-    let alone = network.folder.run(&["peers"]);
+    let alone = network.datadir.run(&["peers"]);
     alone.fails(1, &["start one with", " up`"]);
 }
 
 /// The double spend in `docs/lesson.md`: one coin pays a shop in one partition and another
 /// recipient in the partition that wins.
 #[test]
-fn a_coin_is_spent_in_both_halves_and_the_shop_loses_it() {
+fn double_spend_across_a_partition_reverses_the_losing_payment() {
     let network = Network::start(&["--nodes", "2", "--no-mine"]);
     network.wait_for_peers(2);
     network.ask(1, &["mine", "1"]);
     network.wait_for_tip(&[1, 2], &network.tip(1));
     let buyer = network.ask(1, &["list-addresses"]);
-    let [one, two] = [1, 2].map(|node| network.datadir(node).join("wallet.json"));
+    let [one, two] = [1, 2].map(|node| network.node_dir(node).join("wallet.json"));
     std::fs::copy(one, two).expect("copy the wallet");
-    let [shop, other] = [(); 2].map(|()| network.folder.new_address());
+    let [shop, other] = [(); 2].map(|()| network.datadir.new_address());
 
-    network.folder.run(&["network", "cut"]).ok();
+    network.datadir.run(&["network", "cut"]).ok();
     for (node, payee, blocks) in [(1, &shop, "1"), (2, &other, "2")] {
         let pay = ["send", "--from", &buyer, "--to", payee, "--amount", "50"];
         let paid = network.ask(node, &pay);
@@ -140,30 +140,30 @@ fn a_coin_is_spent_in_both_halves_and_the_shop_loses_it() {
         network.ask(node, &["mine", blocks]);
     }
     let owns = |payee: &str, amount: &str| {
-        let said = network.ask(1, &["get-balance", "--address", payee]);
-        said.lines().next() == Some(&format!("Balance of '{payee}': {amount}"))
+        let output = network.ask(1, &["get-balance", "--address", payee]);
+        output.lines().next() == Some(&format!("Balance of '{payee}': {amount}"))
     };
     assert!(owns(&shop, "50") && owns(&other, "0"));
 
     let wins = network.tip(2);
     // `network heal` returns only after the nodes converge, so the next query sees the reorg.
-    network.folder.run(&["network", "heal"]).ok();
+    network.datadir.run(&["network", "heal"]).ok();
     assert!(owns(&shop, "0") && owns(&other, "50"));
     assert_eq!(network.tip(1), wins);
 
     network.ask(2, &["rpc", "stop"]);
-    let alone = network.folder.run(&["network", "cut"]);
+    let alone = network.datadir.run(&["network", "cut"]);
     alone.fails(1, &["only one running node", "node 2 is stopped"]);
 }
 
 #[test]
-fn on_regtest_nothing_is_mined_unasked_and_a_cut_finds_the_network() {
-    let folder = Folder::new();
-    folder.run(&["--chain", "regtest", "mine", "1"]).ok();
-    let network = Network::start_in(folder, &["--chain", "regtest", "--nodes", "2"]);
+fn regtest_network_does_not_mine_and_cut_needs_no_chain_flag() {
+    let datadir = DataDir::new();
+    datadir.run(&["--chain", "regtest", "mine", "1"]).ok();
+    let network = Network::start_in(datadir, &["--chain", "regtest", "--nodes", "2"]);
     network.wait_for_peers(2);
     // The chain in the parent data directory does not belong to any of the nodes.
-    let beside = network.folder.run(&["--chain", "regtest", "status"]);
+    let beside = network.datadir.run(&["--chain", "regtest", "status"]);
     assert!(
         beside.stderr.contains("the data directory's own chain"),
         "{beside:?}"
@@ -172,19 +172,19 @@ fn on_regtest_nothing_is_mined_unasked_and_a_cut_finds_the_network() {
     let status = network.ask(1, &["status"]);
     assert!(status.contains("Mining       off"), "{status}");
     // `network cut` finds the nodes without --chain.
-    let cut = network.folder.run(&["network", "cut"]).ok();
+    let cut = network.datadir.run(&["network", "cut"]).ok();
     assert_eq!(cut, "cut: nodes 1 | 2");
 }
 
 #[test]
-fn nodes_that_mine_agree_and_end_with_a_program_that_is_killed() {
+fn mining_nodes_converge_and_exit_when_the_supervisor_is_killed() {
     let mut network = Network::start(&["--nodes", "2"]);
     // Compare a fixed height, because the newest blocks may still be reorganised.
     wait_until("both nodes have the same blocks", || {
         let [one, other] = [1, 2].map(|node| network.ask(node, &["rpc", "getblockhash", "3"]));
         !one.is_empty() && one == other
     });
-    let again = network.folder.run(&["network", "--nodes", "2"]);
+    let again = network.datadir.run(&["network", "--nodes", "2"]);
     again.fails(1, &["is running in", "already"]);
     network.program.signal("-KILL");
     assert_eq!(network.program.wait(), None);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::{Folder, wait_until};
+use super::support::{DataDir, wait_until};
 
 fn keys(object: &Value) -> Vec<&String> {
     object.as_object().unwrap().keys().collect()
@@ -10,7 +10,7 @@ fn keys(object: &Value) -> Vec<&String> {
 
 #[test]
 fn pychain_walk_through_runs_as_typed() {
-    let mut datadir = Folder::new();
+    let mut datadir = DataDir::new();
     for variable in [
         "QUARRY_LISTEN",
         "QUARRY_RPC_LISTEN",

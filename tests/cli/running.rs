@@ -4,34 +4,34 @@ use std::net::TcpListener;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::support::{Folder, wait_until};
+use super::support::{DataDir, wait_until};
 
 #[test]
-fn from_an_empty_folder_it_mines_to_a_wallet_of_its_own() {
-    let folder = Folder::new();
-    let mut node = folder.up(&["--threads", "1"]);
-    let address = folder.run(&["list-addresses"]).ok();
-    assert_eq!(node.facts["mining_address"], address.as_str());
-    assert_eq!(node.facts["network"], "dev");
+fn first_start_creates_a_wallet_and_mines_to_it() {
+    let datadir = DataDir::new();
+    let mut node = datadir.up(&["--threads", "1"]);
+    let address = datadir.run(&["list-addresses"]).ok();
+    assert_eq!(node.summary["mining_address"], address.as_str());
+    assert_eq!(node.summary["network"], "dev");
     wait_until("a block is mined", || {
-        folder.run(&["rpc", "getblockcount"]).ok() != "0"
+        datadir.run(&["rpc", "getblockcount"]).ok() != "0"
     });
-    let balance: f64 = folder
+    let balance: f64 = datadir
         .run(&["rpc", "getbalance"])
         .ok()
         .parse()
         .expect("a number");
     assert!(balance >= 50.0);
-    assert_eq!(folder.run(&["rpc", "stop"]).status, 0);
+    assert_eq!(datadir.run(&["rpc", "stop"]).status, 0);
     assert_eq!(node.wait(), Some(0));
 }
 
 #[test]
-fn signals_stop_it_in_order() {
-    let folder = Folder::new();
+fn signals_cause_a_graceful_shutdown() {
+    let datadir = DataDir::new();
     for signal in ["-TERM", "-INT"] {
-        let mut node = folder.up(&["--no-mine"]);
-        let network = folder.file("dev");
+        let mut node = datadir.up(&["--no-mine"]);
+        let network = datadir.file("dev");
         assert!(network.join("node.json").exists() && network.join(".cookie").exists());
         let start = Instant::now();
         node.signal(signal);
@@ -44,22 +44,22 @@ fn signals_stop_it_in_order() {
         assert!(!network.join("node.json").exists() && !network.join(".cookie").exists());
     }
     assert!(
-        !folder.file("wallet.json").exists(),
+        !datadir.file("wallet.json").exists(),
         "without mining no wallet is needed"
     );
 }
 
 /// A failure to write `fees.dat` must not fail `savemempool` or be logged as a lost mempool.
 #[test]
-fn fees_that_cannot_be_kept_are_told_of_as_such() {
-    let folder = Folder::new();
-    let mut node = folder.up(&["--no-mine"]);
-    let fees = folder.file("dev/fees.dat");
+fn unwritable_fee_file_is_not_reported_as_a_mempool_failure() {
+    let datadir = DataDir::new();
+    let mut node = datadir.up(&["--no-mine"]);
+    let fees = datadir.file("dev/fees.dat");
     std::fs::create_dir(&fees).expect("fees.dat does not exist yet");
-    folder.run(&["rpc", "savemempool"]).ok();
+    datadir.run(&["rpc", "savemempool"]).ok();
     node.signal("-TERM");
     assert_eq!(node.wait(), Some(0));
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
+    let log = std::fs::read_to_string(datadir.file("test.log")).expect("read the log");
     assert!(
         log.contains("the file of fees cannot be written")
             && log.contains(&fees.display().to_string())
@@ -71,24 +71,24 @@ fn fees_that_cannot_be_kept_are_told_of_as_such() {
 /// A process supervisor may send SIGTERM during startup. The shutdown must be graceful, unless the
 /// program has not written anything yet.
 #[test]
-fn a_signal_while_it_starts_stops_it_in_order() {
+fn signal_during_startup_causes_a_graceful_shutdown() {
     for delay in [0, 2, 5, 10, 20, 40, 80, 160, 320, 640] {
-        let folder = Folder::new();
-        let mut node = folder.start(&["--threads", "1"]);
+        let datadir = DataDir::new();
+        let mut node = datadir.start(&["--threads", "1"]);
         sleep(Duration::from_millis(delay));
         let start = Instant::now();
         node.signal("-TERM");
         let status = node.wait();
         let took = start.elapsed();
         assert!(took < Duration::from_secs(10), "{delay} ms: {took:?}");
-        let untouched = !folder.file("wallet.json").exists() && !folder.file("dev").exists();
+        let untouched = !datadir.file("wallet.json").exists() && !datadir.file("dev").exists();
         assert!(
             status == Some(0) || status.is_none() && untouched,
             "{delay} ms: {status:?}"
         );
-        assert!(!folder.file("dev/node.json").exists() && !folder.file("dev/.cookie").exists());
-        if folder.file("dev/db").exists() {
-            folder.run(&["verify-chain"]).ok();
+        assert!(!datadir.file("dev/node.json").exists() && !datadir.file("dev/.cookie").exists());
+        if datadir.file("dev/db").exists() {
+            datadir.run(&["verify-chain"]).ok();
         }
     }
 }
@@ -103,12 +103,12 @@ fn two_nodes_on_one_machine_take_different_ports() {
         "--listen",
         "127.0.0.1",
     ];
-    let (one, other) = (Folder::new(), Folder::new());
+    let (one, other) = (DataDir::new(), DataDir::new());
     let first = one.up_at(&offset);
     let second = other.up_at(&offset);
     let ports = |node: &super::support::Node| {
         ["p2p", "rpc", "explorer"].map(|service| {
-            node.facts[service]
+            node.summary[service]
                 .as_str()
                 .expect("valid address")
                 .to_owned()
@@ -117,65 +117,74 @@ fn two_nodes_on_one_machine_take_different_ports() {
     for (a, b) in ports(&first).iter().zip(ports(&second)) {
         assert_ne!(*a, b);
     }
-    let told = second.facts["stepped_over"].to_string();
+    let reported = second.summary["stepped_over"].to_string();
     for port in ["28667", "28668", "28669"] {
-        assert!(told.contains(port), "{told}");
+        assert!(reported.contains(port), "{reported}");
     }
 }
 
 #[test]
 fn an_explicit_busy_port_is_an_error() {
-    let folder = Folder::new();
+    let datadir = DataDir::new();
     let taken = TcpListener::bind("127.0.0.1:0").expect("bind a port");
-    let place = taken.local_addr().expect("the socket is bound").to_string();
+    let address = taken.local_addr().expect("the socket is bound").to_string();
     for flag in ["--listen", "--rpc-listen", "--explorer-listen"] {
         let mut words = vec!["up", "--no-mine", "--no-mdns"];
         for other in ["--listen", "--rpc-listen", "--explorer-listen"] {
-            words.extend([other, if other == flag { &place } else { "127.0.0.1:0" }]);
+            words.extend([
+                other,
+                if other == flag {
+                    &address
+                } else {
+                    "127.0.0.1:0"
+                },
+            ]);
         }
-        folder.run(&words).fails(1, &[&place, flag]);
-        assert!(!folder.file("dev/node.json").exists());
+        datadir.run(&words).fails(1, &[&address, flag]);
+        assert!(!datadir.file("dev/node.json").exists());
     }
 }
 
 #[test]
-fn a_folder_in_use_is_refused_with_the_process() {
-    let folder = Folder::new();
-    let node = folder.up(&["--no-mine"]);
+fn datadir_in_use_is_reported_with_the_process_id() {
+    let datadir = DataDir::new();
+    let node = datadir.up(&["--no-mine"]);
     let pid = node.pid().to_string();
-    folder
+    datadir
         .run(&["up", "--no-mine", "--no-mdns"])
         .fails(1, &["in use", &pid]);
-    folder.run(&["verify-chain"]).fails(1, &[&pid, "rpc stop"]);
+    datadir.run(&["verify-chain"]).fails(1, &[&pid, "rpc stop"]);
 }
 
 /// `rpc stop` returns only after the node has released its data directory.
 #[test]
 fn a_stopped_node_starts_again_at_once() {
-    let folder = Folder::new();
+    let datadir = DataDir::new();
     // Keep the handles: dropping one waits for the process, and only `rpc stop` should wait here.
     let mut nodes = Vec::new();
     for _ in 0..3 {
-        nodes.push(folder.up(&["--no-mine"]));
-        folder.run(&["rpc", "stop"]).ok();
-        assert!(!folder.file("dev/node.json").exists());
+        nodes.push(datadir.up(&["--no-mine"]));
+        datadir.run(&["rpc", "stop"]).ok();
+        assert!(!datadir.file("dev/node.json").exists());
     }
 }
 
 #[test]
 fn health_status_and_peers() {
-    let folder = Folder::new();
-    folder.run(&["health"]).fails(1, &["no node is running"]);
-    folder.run(&["peers"]).fails(1, &["start one with", " up`"]);
-    let node = folder.up(&["--no-mine"]);
-    assert_eq!(folder.run(&["health"]).ok(), "healthy");
-    assert_eq!(folder.run(&["peers"]).ok(), "no peers");
-    assert_eq!(folder.json(&["status"])["node"]["pid"], node.pid());
+    let datadir = DataDir::new();
+    datadir.run(&["health"]).fails(1, &["no node is running"]);
+    datadir
+        .run(&["peers"])
+        .fails(1, &["start one with", " up`"]);
+    let node = datadir.up(&["--no-mine"]);
+    assert_eq!(datadir.run(&["health"]).ok(), "healthy");
+    assert_eq!(datadir.run(&["peers"]).ok(), "no peers");
+    assert_eq!(datadir.json(&["status"])["node"]["pid"], node.pid());
     // The endpoint behind `quarry health` is also available over plain HTTP.
     assert_eq!(node.page("healthy"), "healthy\n");
     // Dropping the handle kills the node without a graceful shutdown.
     drop(node);
-    folder
+    datadir
         .run(&["peers"])
         .fails(1, &["no node answers", "restart it with", " up`"]);
 }
@@ -183,35 +192,35 @@ fn health_status_and_peers() {
 /// The image's health check runs without the container's arguments, such as `--chain`.
 #[test]
 fn health_finds_the_node_of_any_network() {
-    let folder = Folder::new();
-    let _node = folder.up(&["--chain", "regtest", "--no-mine"]);
-    assert_eq!(folder.run(&["health"]).ok(), "healthy");
-    let other = folder.run(&["--chain", "dev", "health"]);
+    let datadir = DataDir::new();
+    let _node = datadir.up(&["--chain", "regtest", "--no-mine"]);
+    assert_eq!(datadir.run(&["health"]).ok(), "healthy");
+    let other = datadir.run(&["--chain", "dev", "health"]);
     other.fails(1, &["no node is running"]);
 }
 
 /// Without `--chain`, commands must point to the running node, and `mine` must not create a `dev`
 /// chain next to it.
 #[test]
-fn a_forgotten_chain_is_told_of() {
-    let folder = Folder::new();
-    folder.new_address();
-    let _node = folder.up(&["--chain", "regtest", "--no-mine"]);
+fn omitted_chain_flag_points_to_the_running_node() {
+    let datadir = DataDir::new();
+    datadir.new_address();
+    let _node = datadir.up(&["--chain", "regtest", "--no-mine"]);
     for words in [&["status"][..], &["mine", "1"], &["rpc", "getblockcount"]] {
-        let run = folder.run(words);
+        let run = datadir.run(words);
         run.fails(1, &["'regtest' is running here: add --chain regtest"]);
     }
-    assert!(!folder.file("dev").exists());
+    assert!(!datadir.file("dev").exists());
     // An explicit --chain does create the other chain.
-    folder.run(&["--chain", "dev", "mine", "1"]).ok();
+    datadir.run(&["--chain", "dev", "mine", "1"]).ok();
 }
 
 /// Without `--chain` and without a node, the error must point to the existing chain.
 #[test]
-fn a_forgotten_chain_is_told_of_without_a_node() {
-    let folder = Folder::new();
-    folder.run(&["--chain", "regtest", "mine", "1"]).ok();
-    let run = folder.run(&["status"]);
+fn omitted_chain_flag_points_to_the_existing_chain() {
+    let datadir = DataDir::new();
+    datadir.run(&["--chain", "regtest", "mine", "1"]).ok();
+    let run = datadir.run(&["status"]);
     run.fails(
         1,
         &["to use the existing 'regtest' chain add --chain regtest"],
@@ -220,10 +229,10 @@ fn a_forgotten_chain_is_told_of_without_a_node() {
 
 #[test]
 fn a_peer_is_added_once_and_removed_once_even_if_it_was_never_reached() {
-    let folder = Folder::new();
-    let _node = folder.up(&["--no-mine"]);
+    let datadir = DataDir::new();
+    let _node = datadir.up(&["--no-mine"]);
     // Nothing listens on this port.
-    let addnode = |command| folder.run(&["rpc", "addnode", "127.0.0.1:9", command]);
+    let addnode = |command| datadir.run(&["rpc", "addnode", "127.0.0.1:9", command]);
     addnode("remove").fails(1, &["-24"]);
     addnode("add").ok();
     addnode("add").fails(1, &["-23", "already added"]);
@@ -232,17 +241,17 @@ fn a_peer_is_added_once_and_removed_once_even_if_it_was_never_reached() {
 }
 
 #[test]
-fn peers_are_kept_and_banned_by_hand() {
-    let folder = Folder::new();
-    let _node = folder.up(&["--no-mine"]);
-    let peers = |words: &[&str]| folder.run(&[&["peers"], words].concat());
+fn peers_command_manages_manual_peers_and_bans() {
+    let datadir = DataDir::new();
+    let _node = datadir.up(&["--no-mine"]);
+    let peers = |words: &[&str]| datadir.run(&[&["peers"], words].concat());
     assert_eq!(peers(&["list-added"]).ok(), "no manual peers");
     peers(&["add", "127.0.0.1:9"]).ok();
     assert!(peers(&["list-added"]).ok().contains("not connected"));
     peers(&["remove", "127.0.0.1:9"]).ok();
     peers(&["try", "127.0.0.1:9"]).ok();
     peers(&["ban", "10.1.2.3/8", "--hours", "2"]).ok();
-    let bans = folder.json(&["peers", "list-banned"]);
+    let bans = datadir.json(&["peers", "list-banned"]);
     assert_eq!(bans[0]["address"], "10.0.0.0/8");
     assert_eq!(bans[0]["ban_duration"], 7_200);
     peers(&["ban", "10.0.0.0/8"]).fails(1, &["-23", "already banned"]);
@@ -252,31 +261,31 @@ fn peers_are_kept_and_banned_by_hand() {
     peers(&["unban", "10.0.0.0/8"]).ok();
     peers(&["unban", "10.0.0.0/8"]).fails(1, &["-30"]);
     peers(&["disconnect", "10.0.0.1:1"]).fails(1, &["-29"]);
-    let totals = folder.json(&["rpc", "getnettotals"]);
+    let totals = datadir.json(&["rpc", "getnettotals"]);
     assert_eq!(totals["totalbytesrecv"], 0);
 }
 
 #[test]
 fn flag_beats_environment_beats_file_beats_default() {
-    let mut folder = Folder::new();
-    let chain = |folder: &Folder, words: &[&str]| {
-        folder.json(&[words, &["chain", "show"]].concat())["name"].to_string()
+    let mut datadir = DataDir::new();
+    let chain = |datadir: &DataDir, words: &[&str]| {
+        datadir.json(&[words, &["chain", "show"]].concat())["name"].to_string()
     };
-    assert_eq!(chain(&folder, &[]), "\"dev\"");
-    let (own, ..) = Folder::with_network();
+    assert_eq!(chain(&datadir, &[]), "\"dev\"");
+    let (own, ..) = DataDir::with_network();
     let spec = own.file("network.toml");
     std::fs::write(
-        folder.file("quarry.toml"),
+        datadir.file("quarry.toml"),
         format!("chain = '{}'\nno-mine = true\n", spec.display()),
     )
     .expect("write the file");
-    assert_eq!(chain(&folder, &[]), "\"mine\"");
-    folder.set("QUARRY_CHAIN", "regtest");
-    assert_eq!(chain(&folder, &[]), "\"regtest\"");
-    assert_eq!(chain(&folder, &["--chain", "dev"]), "\"dev\"");
-    folder.set("QUARRY_CHAIN", "");
+    assert_eq!(chain(&datadir, &[]), "\"mine\"");
+    datadir.set("QUARRY_CHAIN", "regtest");
+    assert_eq!(chain(&datadir, &[]), "\"regtest\"");
+    assert_eq!(chain(&datadir, &["--chain", "dev"]), "\"dev\"");
+    datadir.set("QUARRY_CHAIN", "");
     assert_eq!(
-        chain(&folder, &[]),
+        chain(&datadir, &[]),
         "\"mine\"",
         "an empty variable counts as unset"
     );
@@ -287,19 +296,19 @@ fn flag_beats_environment_beats_file_beats_default() {
         "QUARRY_NO_MINE",
         "QUARRY_PORT_OFFSET",
     ] {
-        folder.set(other, "");
+        datadir.set(other, "");
     }
-    let node = folder.up(&[]);
-    assert_eq!(node.facts["mining_address"], serde_json::Value::Null);
+    let node = datadir.up(&[]);
+    assert_eq!(node.summary["mining_address"], serde_json::Value::Null);
 }
 
 #[test]
 fn logs_can_be_json() {
-    let folder = Folder::new();
-    let mut node = folder.up(&["--no-mine", "--log-format", "json"]);
+    let datadir = DataDir::new();
+    let mut node = datadir.up(&["--no-mine", "--log-format", "json"]);
     node.signal("-TERM");
     node.wait();
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
+    let log = std::fs::read_to_string(datadir.file("test.log")).expect("read the log");
     assert!(log.lines().count() >= 2, "{log}");
     for line in log.lines() {
         let event: serde_json::Value =
@@ -313,39 +322,39 @@ fn logs_can_be_json() {
 
 /// Otherwise the user would learn of the problem only when a later wallet call fails.
 #[test]
-fn wallets_that_cannot_be_used_are_told_at_the_start() {
+fn unusable_wallets_are_logged_at_startup() {
     use std::os::unix::fs::PermissionsExt;
 
-    let folder = Folder::new();
-    folder.new_address();
-    let wallet = folder.file("wallet.json");
-    let list = folder.file("startup-wallets.json");
+    let datadir = DataDir::new();
+    datadir.new_address();
+    let wallet = datadir.file("wallet.json");
+    let list = datadir.file("startup-wallets.json");
     std::fs::set_permissions(&wallet, PermissionsExt::from_mode(0o644))
         .expect("the test owns the file");
     std::fs::write(&list, "{").expect("write the file");
-    let _node = folder.up(&["--no-mine"]);
-    let log = std::fs::read_to_string(folder.file("test.log")).expect("read the log");
+    let _node = datadir.up(&["--no-mine"]);
+    let log = std::fs::read_to_string(datadir.file("test.log")).expect("read the log");
     let close = format!("chmod 600 {}", wallet.display());
     assert!(log.contains(&close), "{log}");
     assert!(log.contains(&list.display().to_string()), "{log}");
     std::fs::remove_file(&wallet).expect("the test owns the file");
-    let asked = folder.run(&["rpc", "getnewaddress"]);
+    let asked = datadir.run(&["rpc", "getnewaddress"]);
     assert!(asked.stderr.contains("the same --datadir"), "{asked:?}");
 }
 
 /// As with `bitcoin-cli -stdin`, this keeps secrets out of the process list.
 #[test]
-fn r13_parameters_may_come_by_standard_input() {
-    let folder = Folder::new();
-    let node = folder.up(&["--no-mine"]);
+fn r13_rpc_parameters_can_come_from_stdin() {
+    let datadir = DataDir::new();
+    let node = datadir.up(&["--no-mine"]);
     let words = ["rpc", "--stdin", "getblockhash"];
-    let hash = folder.run_with_input(&words, "0\n");
+    let hash = datadir.run_with_input(&words, "0\n");
     assert_eq!(hash.status, 0, "{}", hash.stderr);
     assert_eq!(
         hash.stdout,
-        folder.run(&["rpc", "getblockhash", "0"]).stdout
+        datadir.run(&["rpc", "getblockhash", "0"]).stdout
     );
-    let two = folder.run_with_input(&["rpc", "--stdin", "getblockhash", "0"], "1\n");
+    let two = datadir.run_with_input(&["rpc", "--stdin", "getblockhash", "0"], "1\n");
     assert_ne!(two.status, 0, "one parameter too many");
     drop(node);
 }
@@ -353,16 +362,16 @@ fn r13_parameters_may_come_by_standard_input() {
 /// A second data directory stands in for a remote machine. The password never appears on a command
 /// line.
 #[test]
-fn a_node_elsewhere_is_asked_by_its_users() {
-    let home = Folder::new();
+fn remote_rpc_authenticates_with_user_and_password() {
+    let home = DataDir::new();
     let made = home.json(&["rpc-auth", "alice"]);
     let text = |name: &str| made[name].as_str().expect("a string").to_owned();
     let node = home.up(&["--no-mine", "--rpc-auth", &text("rpc-auth")]);
-    let address = node.facts["rpc"]
+    let address = node.summary["rpc"]
         .as_str()
         .expect("the endpoint is available")
         .to_owned();
-    let mut away = Folder::new();
+    let mut away = DataDir::new();
     let ask = [
         "rpc",
         "--connect",

@@ -6,7 +6,7 @@ use std::io::{Read, Seek, SeekFrom};
 
 use quarry::wallet::{KdfParams, Wallet};
 
-use super::support::Folder;
+use super::support::DataDir;
 
 const PASSPHRASE: &str = "correct horse battery staple";
 const NEXT_PASSPHRASE: &str = "nobody knows this one either";
@@ -29,23 +29,23 @@ fn command_lines() -> Vec<String> {
 /// Uses the wallet's secrets in many RPC calls on a node that logs at `trace`. No secret may appear
 /// in the output, the log, the metrics or the process list.
 #[test]
-fn r13_no_secret_is_logged_or_told() {
-    let mut folder = Folder::new();
-    folder.set("QUARRY_CHAIN", "regtest");
-    folder.set("QUARRY_PASSPHRASE", PASSPHRASE);
-    let made = folder.run(&["create-wallet", "--encrypt", "--show-phrase", "--json"]);
+fn r13_no_secret_is_logged_or_printed() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir.set("QUARRY_PASSPHRASE", PASSPHRASE);
+    let made = datadir.run(&["create-wallet", "--encrypt", "--show-phrase", "--json"]);
     let made: serde_json::Value = serde_json::from_str(&made.ok()).expect("JSON");
     let phrase = made["recovery_phrase"]
         .as_str()
         .expect("--show-phrase prints the phrase")
         .to_owned();
     assert!(phrase.split(' ').count() == 12, "{phrase}");
-    let mut node = folder.up(&["--no-mine", "--log-level", "trace"]);
-    let mut told = Vec::new();
+    let mut node = datadir.up(&["--no-mine", "--log-level", "trace"]);
+    let mut reported = Vec::new();
     let mut rpc = |method: &str, lines: &[&str]| {
-        let run = folder.run_with_input(&["rpc", "--stdin", method], &lines.join("\n"));
-        told.push(format!("{} {}", run.stdout, run.stderr));
-        told.extend(command_lines());
+        let run = datadir.run_with_input(&["rpc", "--stdin", method], &lines.join("\n"));
+        reported.push(format!("{} {}", run.stdout, run.stderr));
+        reported.extend(command_lines());
         run.status
     };
     assert_ne!(rpc("walletpassphrase", &[WRONG_PASSPHRASE, "60"]), 0);
@@ -78,14 +78,14 @@ fn r13_no_secret_is_logged_or_told() {
         0
     );
     assert_eq!(rpc("getwalletinfo", &[]), 0);
-    told.push(node.page("metrics"));
+    reported.push(node.page("metrics"));
     node.signal("-INT");
     node.wait();
-    let log = fs::read_to_string(folder.file("test.log")).expect("the node's log");
+    let log = fs::read_to_string(datadir.file("test.log")).expect("the node's log");
     assert!(log.contains("TRACE"), "trace logging is enabled");
-    told.push(log);
+    reported.push(log);
     let passphrases = [PASSPHRASE, NEXT_PASSPHRASE, WRONG_PASSPHRASE];
-    for text in &told {
+    for text in &reported {
         for secret in passphrases
             .into_iter()
             .chain([phrase.as_str(), WIF, BAD_WIF])
@@ -100,7 +100,7 @@ fn r13_no_secret_is_logged_or_told() {
 const MASK: u8 = 0xa5;
 /// Overlap between consecutive memory chunks, so that no match is split. A phrase of twelve words
 /// has at most 107 bytes.
-const SHARED: u64 = 128;
+const OVERLAP: u64 = 128;
 
 /// Counts the occurrences of each masked pattern in this process's writable memory.
 fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
@@ -122,8 +122,8 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
                 for (text, count) in wanted.iter().zip(&mut counts) {
                     let windows = buffer[..length].windows(text.len()).enumerate();
                     *count += windows
-                        .filter(|(place, window)| {
-                            let is_own = own.contains(&(at + *place as u64));
+                        .filter(|(offset, window)| {
+                            let is_own = own.contains(&(at + *offset as u64));
                             !is_own && window.iter().zip(text).all(|(a, b)| a ^ MASK == *b)
                         })
                         .count();
@@ -133,7 +133,7 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
             at += if length < buffer.len() {
                 length as u64
             } else {
-                length as u64 - SHARED
+                length as u64 - OVERLAP
             };
         }
     }
@@ -142,8 +142,8 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
 
 #[test]
 fn w10_no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
-    let folder = tempfile::tempdir().expect("create a directory");
-    let path = folder.path().join("wallet.json");
+    let datadir = tempfile::tempdir().expect("create a directory");
+    let path = datadir.path().join("wallet.json");
     let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
     // Use a random phrase, because a fixed one would be found among the test's own constants.
     let (entropy, phrase) = {
@@ -175,11 +175,11 @@ fn w10_no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
 
 /// A new data directory has mode 0700, regardless of the umask.
 #[test]
-fn a_new_data_folder_is_closed_to_others() {
+fn new_datadir_is_private() {
     use std::os::unix::fs::PermissionsExt;
-    let folder = Folder::new();
+    let datadir = DataDir::new();
     let line = "umask 0; \"$quarry\" --datadir \"$QUARRY_DATADIR/new\" network-key new";
-    folder.shell(line).ok();
-    let found = fs::metadata(folder.file("new")).expect("the directory was created");
+    datadir.shell(line).ok();
+    let found = fs::metadata(datadir.file("new")).expect("the directory was created");
     assert_eq!(found.permissions().mode() & 0o777, 0o700);
 }

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use super::support::Folder;
+use super::support::DataDir;
 
 #[test]
 fn bash_completes_commands_and_flags() {
-    let datadir = Folder::new();
+    let datadir = DataDir::new();
     let script = datadir.run(&["completions", "bash"]).ok();
     let complete = |previous: &str, word: &str| {
         let words = if previous == "quarry" { "" } else { previous };
@@ -23,7 +23,7 @@ fn bash_completes_commands_and_flags() {
 
 #[test]
 fn completions_need_a_known_shell_but_no_valid_settings() {
-    let datadir = Folder::new();
+    let datadir = DataDir::new();
     fs::write(datadir.file("quarry.toml"), "not TOML").unwrap();
     for shell in ["zsh", "fish"] {
         let script = datadir.run(&["completions", shell]).ok();
@@ -36,7 +36,7 @@ fn completions_need_a_known_shell_but_no_valid_settings() {
 
 #[test]
 fn man_writes_a_page_for_each_command() {
-    let datadir = Folder::new();
+    let datadir = DataDir::new();
     let pages = datadir.file("man/man1");
     datadir.run(&["man", pages.to_str().unwrap()]).ok();
     let page = |name: &str| fs::read_to_string(pages.join(name)).unwrap();

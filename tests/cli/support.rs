@@ -15,7 +15,7 @@ use super::watchdog::Watchdog;
 
 /// Timeout for a node to start or stop. It is far above the node's own timeouts, to allow for a
 /// loaded machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags that bind every service to an ephemeral loopback port.
 const FREE_PORTS: [&str; 6] = [
@@ -56,12 +56,12 @@ impl Run {
 }
 
 /// A temporary data directory, with environment variables for the commands run in it.
-pub struct Folder {
+pub struct DataDir {
     dir: TempDir,
     variables: Vec<(&'static str, String)>,
 }
 
-impl Folder {
+impl DataDir {
     pub fn new() -> Self {
         Self {
             dir: tempfile::tempdir().expect("create a temporary directory"),
@@ -72,13 +72,13 @@ impl Folder {
     /// Creates a data directory with a wallet and a custom network. Also returns two addresses; the
     /// genesis block pays the first.
     pub fn with_network() -> (Self, String, String) {
-        let folder = Self::new();
-        let addresses = [(); 2].map(|()| folder.new_address());
-        folder
+        let datadir = Self::new();
+        let addresses = [(); 2].map(|()| datadir.new_address());
+        datadir
             .run(&["init-blockchain", "--address", &addresses[0]])
             .ok();
         let [a, b] = addresses;
-        (folder, a, b)
+        (datadir, a, b)
     }
 
     /// Sets an environment variable for later commands.
@@ -118,7 +118,7 @@ impl Folder {
     pub fn shell(&self, line: &str) -> Run {
         let mut shell = self.other_program("sh");
         shell.env("quarry", env!("CARGO_BIN_EXE_quarry"));
-        run_to_its_end(shell.args(["-c", line]), "")
+        run_to_completion(shell.args(["-c", line]), "")
     }
 
     /// Starts a shell command line on a new pseudo-terminal, which closes when the returned process
@@ -138,7 +138,7 @@ impl Folder {
         Node {
             _watchdog: Watchdog::over(&child),
             child,
-            facts: Value::Null,
+            summary: Value::Null,
         }
     }
 
@@ -147,7 +147,7 @@ impl Folder {
     }
 
     pub fn run_with_input(&self, words: &[&str], input: &str) -> Run {
-        run_to_its_end(&mut self.command(words), input)
+        run_to_completion(&mut self.command(words), input)
     }
 
     pub fn new_address(&self) -> String {
@@ -167,8 +167,8 @@ impl Folder {
     /// Returns the confirmed balance of an address, from the first line of `get-balance`.
     #[track_caller]
     pub fn balance(&self, address: &str) -> String {
-        let said = self.run(&["get-balance", "--address", address]).ok();
-        let line = said.lines().next().unwrap_or_default();
+        let output = self.run(&["get-balance", "--address", address]).ok();
+        let line = output.lines().next().unwrap_or_default();
         let start = format!("Balance of '{address}': ");
         line.strip_prefix(&start)
             .expect("the output has the expected prefix")
@@ -202,7 +202,7 @@ impl Folder {
         Node {
             _watchdog: Watchdog::over(&child),
             child,
-            facts: Value::Null,
+            summary: Value::Null,
         }
     }
 
@@ -216,7 +216,7 @@ impl Folder {
                 break;
             }
         }
-        node.facts = serde_json::from_str(&text).unwrap_or_else(|error| {
+        node.summary = serde_json::from_str(&text).unwrap_or_else(|error| {
             let log = std::fs::read_to_string(self.file("test.log")).unwrap_or_default();
             panic!("the node did not start ({error}): {text}\n{log}")
         });
@@ -226,12 +226,12 @@ impl Folder {
     /// Returns the paths and contents of all files, except the database and the wallet's lock file.
     pub fn snapshot(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let mut files = Vec::new();
-        let mut folders = vec![self.path().to_owned()];
-        while let Some(folder) = folders.pop() {
-            for entry in std::fs::read_dir(folder).expect("list the directory") {
+        let mut dirs = vec![self.path().to_owned()];
+        while let Some(datadir) = dirs.pop() {
+            for entry in std::fs::read_dir(datadir).expect("list the directory") {
                 let path = entry.expect("list the directory").path();
                 if path.is_dir() && path.file_name().is_some_and(|name| name != "db") {
-                    folders.push(path);
+                    dirs.push(path);
                 } else if path.is_file() && !path.ends_with("wallet.json.lock") {
                     let contents = std::fs::read(&path).expect("the read succeeds");
                     files.push((path, contents));
@@ -243,7 +243,7 @@ impl Folder {
     }
 }
 
-fn run_to_its_end(command: &mut Command, input: &str) -> Run {
+fn run_to_completion(command: &mut Command, input: &str) -> Run {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -270,7 +270,7 @@ fn run_to_its_end(command: &mut Command, input: &str) -> Run {
 pub struct Node {
     child: Child,
     _watchdog: Watchdog,
-    pub facts: Value,
+    pub summary: Value,
 }
 
 impl Node {
@@ -280,10 +280,10 @@ impl Node {
 
     /// Fetches `path` from the node's explorer.
     pub fn page(&self, path: &str) -> String {
-        let explorer = self.facts["explorer"].as_str().expect("a URL");
+        let explorer = self.summary["explorer"].as_str().expect("a URL");
         let page = ureq::get(format!("{explorer}{path}"));
         // Ignore any proxy configured in the environment.
-        let page = page.config().proxy(None).timeout_global(Some(PATIENCE));
+        let page = page.config().proxy(None).timeout_global(Some(TIMEOUT));
         let mut answer = page.build().call().expect("the endpoint is available");
         answer.body_mut().read_to_string().expect("valid UTF-8")
     }
@@ -304,7 +304,7 @@ impl Node {
                 }
             }
         });
-        iter::from_fn(move || lines.recv_timeout(PATIENCE).ok())
+        iter::from_fn(move || lines.recv_timeout(TIMEOUT).ok())
     }
 
     /// Sends keystrokes to the process's pseudo-terminal.
@@ -330,7 +330,7 @@ impl Node {
             if let Some(status) = self.child.try_wait().expect("poll the child process") {
                 return status.code();
             }
-            assert!(start.elapsed() < PATIENCE, "the node did not exit in time");
+            assert!(start.elapsed() < TIMEOUT, "the node did not exit in time");
             sleep(Duration::from_millis(20));
         }
     }
@@ -349,7 +349,7 @@ impl Drop for Node {
 pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "timed out waiting until {what}");
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting until {what}");
         sleep(Duration::from_millis(50));
     }
 }

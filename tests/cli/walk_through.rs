@@ -1,6 +1,6 @@
 //! The README's walk-through, with and without a running node, and related everyday use.
 
-use super::support::Folder;
+use super::support::DataDir;
 use serde_json::json;
 
 fn is_hash(text: &str) -> bool {
@@ -9,8 +9,8 @@ fn is_hash(text: &str) -> bool {
 
 /// Checks that sending 51 coins fails, then sends the sender's whole balance of 50 and returns the
 /// txid.
-fn pay_50_of_50(folder: &Folder, from: &str, to: &str) -> String {
-    let send = |amount| folder.run(&["send", "--from", from, "--to", to, "--amount", amount]);
+fn pay_50_of_50(datadir: &DataDir, from: &str, to: &str) -> String {
+    let send = |amount| datadir.run(&["send", "--from", from, "--to", to, "--amount", amount]);
     let too_much = send("51");
     assert_eq!(
         (
@@ -27,42 +27,42 @@ fn pay_50_of_50(folder: &Folder, from: &str, to: &str) -> String {
 }
 
 #[test]
-fn offline_line_for_line() {
-    let folder = Folder::new();
-    let (a, b) = (folder.new_address(), folder.new_address());
-    assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
+fn readme_walk_through_works_without_a_node() {
+    let datadir = DataDir::new();
+    let (a, b) = (datadir.new_address(), datadir.new_address());
+    assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
 
-    let made = folder.run(&["init-blockchain", "--address", &a]).ok();
+    let made = datadir.run(&["init-blockchain", "--address", &a]).ok();
     let lines: Vec<_> = made.lines().collect();
     assert_eq!(lines.len(), 3, "{made}");
     let genesis = lines[0].strip_prefix("Genesis block: ").expect("the hash");
     assert_eq!(
         lines[1],
-        format!("Spec: {}", folder.file("network.toml").display())
+        format!("Spec: {}", datadir.file("network.toml").display())
     );
     assert_eq!(lines[2], "Done");
-    assert_eq!(folder.run(&["print-blockchain"]).ok(), genesis);
+    assert_eq!(datadir.run(&["print-blockchain"]).ok(), genesis);
 
     let blocks: serde_json::Value =
-        serde_json::from_str(&folder.run(&["print-blockchain", "--full"]).ok()).expect("JSON");
+        serde_json::from_str(&datadir.run(&["print-blockchain", "--full"]).ok()).expect("JSON");
     assert_eq!(blocks[0]["hash"], genesis);
     assert_eq!(blocks[0]["height"], 0);
     assert_eq!(blocks[0]["prev_block_hash"], "0".repeat(64));
     assert_eq!(blocks[0]["transactions"][0]["vin"][0]["vout"], -1);
     assert_eq!(blocks[0]["transactions"][0]["vout"][0]["value"], json!(50));
 
-    assert_eq!(folder.balance(&a), "50");
-    assert_eq!(folder.balance(&b), "0");
-    let txid = pay_50_of_50(&folder, &a, &b);
+    assert_eq!(datadir.balance(&a), "50");
+    assert_eq!(datadir.balance(&b), "0");
+    let txid = pay_50_of_50(&datadir, &a, &b);
     // The sender received the reward of the block that contains the transaction.
     assert_eq!(
-        (folder.balance(&a), folder.balance(&b)),
+        (datadir.balance(&a), datadir.balance(&b)),
         ("50".into(), "50".into())
     );
-    let whole = folder.run(&["get-balance"]).ok();
+    let whole = datadir.run(&["get-balance"]).ok();
     assert!(whole.starts_with("Balance of the wallet: 100"), "{whole}");
 
-    let blocks = folder.run(&["print-blockchain", "--full"]).ok();
+    let blocks = datadir.run(&["print-blockchain", "--full"]).ok();
     let blocks: serde_json::Value = serde_json::from_str(&blocks).expect("JSON");
     assert_eq!(blocks[1]["hash"], genesis, "the newest block comes first");
     assert_eq!(blocks[0]["transactions"][1]["id"], txid);
@@ -70,39 +70,39 @@ fn offline_line_for_line() {
         blocks[0]["transactions"][1]["vin"][0]["txid"],
         blocks[1]["transactions"][0]["id"]
     );
-    assert!(folder.json(&["verify-chain"])["sound"] == true);
+    assert!(datadir.json(&["verify-chain"])["sound"] == true);
 }
 
 #[test]
-fn online_line_for_line() {
-    let (folder, a, b) = Folder::with_network();
-    let node = folder.up(&["--no-mine"]);
-    assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
-    let c = folder.new_address();
-    let hashes = folder.run(&["print-blockchain"]).ok();
+fn readme_walk_through_works_with_a_node() {
+    let (datadir, a, b) = DataDir::with_network();
+    let node = datadir.up(&["--no-mine"]);
+    assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
+    let c = datadir.new_address();
+    let hashes = datadir.run(&["print-blockchain"]).ok();
     assert!(is_hash(&hashes), "{hashes}");
-    let full = folder.run(&["print-blockchain", "--full"]).ok();
+    let full = datadir.run(&["print-blockchain", "--full"]).ok();
     assert!(full.contains(&hashes), "{full}");
 
-    assert_eq!(folder.balance(&a), "50");
-    let txid = pay_50_of_50(&folder, &a, &b);
+    assert_eq!(datadir.balance(&a), "50");
+    let txid = pay_50_of_50(&datadir, &a, &b);
     // The transaction is in the mempool, and its inputs cannot be spent again.
-    assert_eq!(folder.json(&["rpc", "getrawmempool"]), json!([txid]));
-    assert_eq!(folder.balance(&b), "0");
+    assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([txid]));
+    assert_eq!(datadir.balance(&b), "0");
     assert_eq!(
-        folder
+        datadir
             .run(&["send", "--from", &a, "--to", &b, "--amount", "50"])
             .status,
         1
     );
 
-    folder.run(&["rpc", "generatetoaddress", "1", &a]).ok();
+    datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
     assert_eq!(
-        (folder.balance(&a), folder.balance(&b)),
+        (datadir.balance(&a), datadir.balance(&b)),
         ("50".into(), "50".into())
     );
     // Change returns to the sender.
-    folder
+    datadir
         .run(&[
             "send",
             "--from",
@@ -115,21 +115,21 @@ fn online_line_for_line() {
             "2",
         ])
         .ok();
-    folder.run(&["rpc", "generatetoaddress", "1", &a]).ok();
-    assert_eq!(folder.balance(&c), "0.00000001");
-    assert_eq!(folder.run(&["rpc", "getblockcount"]).ok(), "2");
+    datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
+    assert_eq!(datadir.balance(&c), "0.00000001");
+    assert_eq!(datadir.run(&["rpc", "getblockcount"]).ok(), "2");
     drop(node);
     // The node was killed. The next command finds a stale node.json and an intact chain.
-    assert_eq!(folder.balance(&c), "0.00000001");
-    assert!(folder.json(&["verify-chain"])["sound"] == true);
+    assert_eq!(datadir.balance(&c), "0.00000001");
+    assert!(datadir.json(&["verify-chain"])["sound"] == true);
 }
 
 /// The rewards go to `--address` or else to the wallet's first address. Hashes are printed oldest
 /// first.
 #[test]
 fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
-    let folder = Folder::new();
-    let regtest = |words: &[&str]| folder.run(&[&["--chain", "regtest"], words].concat());
+    let datadir = DataDir::new();
+    let regtest = |words: &[&str]| datadir.run(&[&["--chain", "regtest"], words].concat());
     let mined = regtest(&["mine", "3"]).ok();
     let mut hashes: Vec<_> = mined.lines().map(str::to_owned).collect();
     assert!(hashes.len() == 3 && hashes.iter().all(|hash| is_hash(hash)));
@@ -159,8 +159,8 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
         )
     );
 
-    let node = folder.up(&["--chain", "regtest", "--no-mine"]);
-    let more = folder.json(&["--chain", "regtest", "mine", "20", "--address", other]);
+    let node = datadir.up(&["--chain", "regtest", "--no-mine"]);
+    let more = datadir.json(&["--chain", "regtest", "mine", "20", "--address", other]);
     assert_eq!(more["address"], other);
     let blocks = more["blocks"].as_array().expect("a list");
     assert_eq!(blocks.len(), 20);
@@ -186,36 +186,36 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     let mut printed: Vec<_> = printed.lines().collect();
     printed.reverse();
     assert_eq!(printed[1..], hashes);
-    let verified = folder.json(&["--chain", "regtest", "verify-chain"]);
+    let verified = datadir.json(&["--chain", "regtest", "verify-chain"]);
     assert_eq!(verified["sound"], true);
 }
 
 /// `quarry mine 101 | head -n 1` must still mine all blocks.
 #[test]
-fn all_blocks_are_mined_whoever_reads_their_hashes() {
-    let folder = Folder::new();
-    folder
+fn mining_continues_after_stdout_closes() {
+    let datadir = DataDir::new();
+    datadir
         .shell("\"$quarry\" --chain regtest mine 500 | true")
         .ok();
-    let status = folder.json(&["--chain", "regtest", "status"]);
+    let status = datadir.json(&["--chain", "regtest", "status"]);
     assert_eq!(status["height"], 500);
 }
 
 /// Block timestamps may be at most `max_future_drift` ahead of the clock, which limits how many
 /// blocks can be mined at once. The error must give the number mined and the command for the rest.
 #[test]
-fn blocks_are_counted_and_the_rest_explained_where_there_is_no_room_for_all() {
-    let folder = Folder::new();
-    let regtest = folder.run(&["--chain", "regtest", "chain", "show"]).ok();
+fn future_drift_limit_reports_the_mined_and_remaining_blocks() {
+    let datadir = DataDir::new();
+    let regtest = datadir.run(&["--chain", "regtest", "chain", "show"]).ok();
     let short_drift = regtest
         .replacen("name = \"regtest\"", "name = \"short-drift\"", 1)
         .replacen("max_future_drift = 7200", "max_future_drift = 20", 1);
-    std::fs::write(folder.file("network.toml"), short_drift).expect("write the file");
-    folder.run(&["mine", "500"]).ok();
+    std::fs::write(datadir.file("network.toml"), short_drift).expect("write the file");
+    datadir.run(&["mine", "500"]).ok();
 
-    let run = folder.run(&["mine", "500", "--json"]);
-    let told: serde_json::Value = serde_json::from_str(&run.stdout).expect("JSON");
-    let mined = told["blocks"].as_array().expect("a list").len();
+    let run = datadir.run(&["mine", "500", "--json"]);
+    let reported: serde_json::Value = serde_json::from_str(&run.stdout).expect("JSON");
+    let mined = reported["blocks"].as_array().expect("a list").len();
     assert!((90..500).contains(&mined), "{mined}");
     assert_eq!(run.status, 1);
     for part in [
@@ -228,36 +228,36 @@ fn blocks_are_counted_and_the_rest_explained_where_there_is_no_room_for_all() {
 }
 
 #[test]
-fn verbs_go_by_letter_and_every_answer_has_a_json_form() {
-    let (folder, a, b) = Folder::with_network();
-    assert_eq!(folder.run(&["l"]).ok(), format!("{a}\n{b}"));
-    assert!(is_hash(&folder.run(&["p"]).ok()));
+fn commands_have_letter_aliases_and_json_output() {
+    let (datadir, a, b) = DataDir::with_network();
+    assert_eq!(datadir.run(&["l"]).ok(), format!("{a}\n{b}"));
+    assert!(is_hash(&datadir.run(&["p"]).ok()));
     assert_eq!(
-        folder.run(&["g", "--address", &a]).ok(),
+        datadir.run(&["g", "--address", &a]).ok(),
         format!("Balance of '{a}': 50")
     );
-    assert_eq!(folder.json(&["list-addresses"])[0]["address"], a.as_str());
+    assert_eq!(datadir.json(&["list-addresses"])[0]["address"], a.as_str());
     assert_eq!(
-        folder.json(&["get-balance", "--address", &a])["balance"],
+        datadir.json(&["get-balance", "--address", &a])["balance"],
         json!(50)
     );
     assert_eq!(
-        folder
+        datadir
             .json(&["print-blockchain"])
             .as_array()
             .expect("a list")
             .len(),
         1
     );
-    assert_eq!(folder.json(&["status"])["height"], 0);
-    assert_eq!(folder.json(&["chain", "show"])["name"], "mine");
-    let sent = folder.json(&["s", "--from", &a, "--to", &b, "--amount", "20"]);
+    assert_eq!(datadir.json(&["status"])["height"], 0);
+    assert_eq!(datadir.json(&["chain", "show"])["name"], "mine");
+    let sent = datadir.json(&["s", "--from", &a, "--to", &b, "--amount", "20"]);
     assert_eq!(sent["success"], true);
     assert!(is_hash(
         sent["block"].as_str().expect("the block that was mined")
     ));
-    assert_eq!(folder.balance(&a), "80");
-    let refused = folder.run(&["send", "--from", &b, "--to", &a, "--amount", "21", "--json"]);
+    assert_eq!(datadir.balance(&a), "80");
+    let refused = datadir.run(&["send", "--from", &b, "--to", &a, "--amount", "21", "--json"]);
     assert_eq!(refused.status, 1);
     assert!(refused.stdout.contains("Not enough funds!"));
 }
@@ -265,16 +265,16 @@ fn verbs_go_by_letter_and_every_answer_has_a_json_form() {
 /// Bitcoin Core stores blocks in download order. A block that precedes its parent is reread after
 /// the parent is imported.
 #[test]
-fn a_file_may_hold_its_blocks_in_any_order() {
-    let (folder, a, b) = Folder::with_network();
+fn import_accepts_blocks_in_any_order() {
+    let (datadir, a, b) = DataDir::with_network();
     for amount in ["1", "2", "3", "4"] {
-        folder
+        datadir
             .run(&["send", "--from", &a, "--to", &b, "--amount", amount])
             .ok();
     }
-    let path = folder.file("blocks.dat");
+    let path = datadir.file("blocks.dat");
     let file = path.to_str().expect("valid UTF-8");
-    folder.run(&["export-blocks", file]).ok();
+    datadir.run(&["export-blocks", file]).ok();
     let bytes = std::fs::read(&path).expect("the path exists");
     let (mut rest, mut records) = (&bytes[..], Vec::new());
     while let Some(length) = rest.get(4..8) {
@@ -284,13 +284,13 @@ fn a_file_may_hold_its_blocks_in_any_order() {
         rest = after;
     }
     assert_eq!(records.len(), 5);
-    let spec = folder.file("network.toml");
+    let spec = datadir.file("network.toml");
     let spec = spec.to_str().expect("valid UTF-8");
     let orders = [[4, 3, 2, 1, 0], [2, 4, 1, 3, 0], [0, 3, 2, 4, 1]];
     for (with_node, order) in [false, true, false].into_iter().zip(orders) {
-        let file = folder.file("shuffled.dat");
+        let file = datadir.file("shuffled.dat");
         std::fs::write(&file, order.map(|index| records[index]).concat()).expect("write the file");
-        let other = Folder::new();
+        let other = DataDir::new();
         let node = with_node.then(|| other.up(&["--chain", spec, "--no-mine"]));
         let file = file.to_str().expect("valid UTF-8");
         let imported = other.json(&["--chain", spec, "import-blocks", file]);
@@ -304,25 +304,25 @@ fn a_file_may_hold_its_blocks_in_any_order() {
 }
 
 #[test]
-fn blocks_go_into_a_file_and_into_another_folder() {
-    let (folder, a, b) = Folder::with_network();
-    folder
+fn exported_blocks_import_into_another_datadir() {
+    let (datadir, a, b) = DataDir::with_network();
+    datadir
         .run(&["send", "--from", &a, "--to", &b, "--amount", "7"])
         .ok();
-    let file = folder.file("blocks.dat");
+    let file = datadir.file("blocks.dat");
     let file = file.to_str().expect("valid UTF-8");
     assert!(
-        folder
+        datadir
             .run(&["export-blocks", file])
             .ok()
             .starts_with("Exported 2 blocks")
     );
-    folder
+    datadir
         .run(&["export-blocks", file])
         .fails(1, &["blocks.dat already exists", "--force"]);
 
-    let other = Folder::new();
-    let spec = folder.file("network.toml");
+    let other = DataDir::new();
+    let spec = datadir.file("network.toml");
     let spec = spec.to_str().expect("valid UTF-8");
     let imported = other.json(&["--chain", spec, "import-blocks", file]);
     assert_eq!(
@@ -331,10 +331,10 @@ fn blocks_go_into_a_file_and_into_another_folder() {
     );
     assert_eq!(
         other.json(&["--chain", spec, "status"])["tip"],
-        folder.json(&["status"])["tip"]
+        datadir.json(&["status"])["tip"]
     );
     // The import also works through a running node.
-    let third = Folder::new();
+    let third = DataDir::new();
     let node = third.up(&["--chain", spec, "--no-mine"]);
     let imported = third.json(&["--chain", spec, "import-blocks", file]);
     assert_eq!(
@@ -363,21 +363,22 @@ fn blocks_go_into_a_file_and_into_another_folder() {
 
 #[test]
 fn a_wallet_is_restored_from_its_phrase() {
-    let (folder, a, b) = Folder::with_network();
-    folder
+    let (datadir, a, b) = DataDir::with_network();
+    datadir
         .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
         .ok();
-    let phrase = folder.run(&["wallet", "phrase"]).ok();
+    let phrase = datadir.run(&["wallet", "phrase"]).ok();
     assert_eq!(phrase.split(' ').count(), 12);
-    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("rename the file");
-    folder
+    std::fs::rename(datadir.file("wallet.json"), datadir.file("old.json"))
+        .expect("rename the file");
+    datadir
         .run_with_input(&["restore-wallet"], &phrase.replacen(' ', " x", 1))
         .fails(1, &["word 2"]);
-    assert!(!folder.file("wallet.json").exists());
-    let restored = folder.run_with_input(&["restore-wallet"], &phrase).ok();
+    assert!(!datadir.file("wallet.json").exists());
+    let restored = datadir.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(restored.contains("2 used addresses"), "{restored}");
-    assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
-    folder
+    assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
+    datadir
         .run_with_input(&["restore-wallet"], &phrase)
         .fails(1, &["already"]);
 }
@@ -385,24 +386,24 @@ fn a_wallet_is_restored_from_its_phrase() {
 /// The newest addresses are recorded only in the journal. Without it, `get-balance` must rediscover
 /// them from the chain.
 #[test]
-fn a_wallet_without_its_log_has_the_same_balance() {
-    let (folder, a, b) = Folder::with_network();
-    folder
+fn wallet_without_its_journal_has_the_same_balance() {
+    let (datadir, a, b) = DataDir::with_network();
+    datadir
         .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
         .ok();
-    let whole = folder.run(&["get-balance"]).ok();
-    std::fs::remove_file(folder.file("wallet.json.sent")).expect("the test owns the file");
-    assert_eq!(folder.run(&["list-addresses"]).ok(), a);
-    assert_eq!(folder.run(&["get-balance"]).ok(), whole);
+    let whole = datadir.run(&["get-balance"]).ok();
+    std::fs::remove_file(datadir.file("wallet.json.sent")).expect("the test owns the file");
+    assert_eq!(datadir.run(&["list-addresses"]).ok(), a);
+    assert_eq!(datadir.run(&["get-balance"]).ok(), whole);
 }
 
 #[test]
 fn a_wallet_is_restored_before_there_is_a_chain() {
-    let folder = Folder::new();
-    folder.new_address();
-    let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::remove_file(folder.file("wallet.json")).expect("the test owns the file");
-    let restored = folder.run_with_input(&["restore-wallet"], &phrase).ok();
+    let datadir = DataDir::new();
+    datadir.new_address();
+    let phrase = datadir.run(&["wallet", "phrase"]).ok();
+    std::fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    let restored = datadir.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(
         restored.contains("There is no local chain yet"),
         "{restored}"
@@ -412,47 +413,48 @@ fn a_wallet_is_restored_before_there_is_a_chain() {
 /// The error must say that the restore succeeded, and the wallet must have an address from which a
 /// node can continue the scan.
 #[test]
-fn a_wallet_is_restored_beside_a_damaged_chain() {
-    let (folder, a, b) = Folder::with_network();
-    let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::remove_file(folder.file("wallet.json")).expect("the test owns the file");
-    std::fs::write(folder.file("mine/db/CURRENT"), "").expect("write the file");
-    folder
+fn wallet_is_restored_despite_a_corrupt_database() {
+    let (datadir, a, b) = DataDir::with_network();
+    let phrase = datadir.run(&["wallet", "phrase"]).ok();
+    std::fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    std::fs::write(datadir.file("mine/db/CURRENT"), "").expect("write the file");
+    datadir
         .run_with_input(&["restore-wallet"], &phrase)
         .fails(1, &["the wallet is restored"]);
     // The journal was not deleted, and it records the second address.
-    let listed = folder.run(&["list-addresses"]).ok();
+    let listed = datadir.run(&["list-addresses"]).ok();
     assert_eq!(listed, format!("{a}\n{b}"));
 }
 
 /// An address whose coins are all spent still counts as used.
 #[test]
-fn a_wallet_is_restored_beside_a_running_node() {
-    let (folder, a, b) = Folder::with_network();
-    let _node = folder.up(&["--no-mine"]);
+fn wallet_is_restored_while_a_node_runs() {
+    let (datadir, a, b) = DataDir::with_network();
+    let _node = datadir.up(&["--no-mine"]);
     for (from, to, amount) in [(&a, &b, "1"), (&b, &a, "1")] {
-        folder
+        datadir
             .run(&["send", "--from", from, "--to", to, "--amount", amount])
             .ok();
-        folder.run(&["rpc", "generatetoaddress", "1", &a]).ok();
+        datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
     }
-    assert_eq!(folder.balance(&b), "0");
-    let phrase = folder.run(&["wallet", "phrase"]).ok();
-    std::fs::rename(folder.file("wallet.json"), folder.file("old.json")).expect("rename the file");
-    let restored = folder.run_with_input(&["restore-wallet"], &phrase).ok();
+    assert_eq!(datadir.balance(&b), "0");
+    let phrase = datadir.run(&["wallet", "phrase"]).ok();
+    std::fs::rename(datadir.file("wallet.json"), datadir.file("old.json"))
+        .expect("rename the file");
+    let restored = datadir.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(restored.contains("2 used addresses"), "{restored}");
-    assert_eq!(folder.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
+    assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
 }
 
 /// Each `send` relocks the wallet when it finishes, possibly before the other has paid.
 #[test]
-fn w04_two_payments_from_a_locked_wallet_at_a_time_both_succeed() {
-    let mut folder = Folder::new();
-    folder.set("QUARRY_PASSPHRASE", "right");
-    let [a, b] = [(); 2].map(|()| folder.new_address());
-    folder.run(&["init-blockchain", "--address", &a]).ok();
-    let _node = folder.up(&["--no-mine"]);
-    let send = || folder.run(&["send", "--from", &a, "--to", &b, "--amount", "1"]);
+fn w04_concurrent_payments_from_a_locked_wallet_both_succeed() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_PASSPHRASE", "right");
+    let [a, b] = [(); 2].map(|()| datadir.new_address());
+    datadir.run(&["init-blockchain", "--address", &a]).ok();
+    let _node = datadir.up(&["--no-mine"]);
+    let send = || datadir.run(&["send", "--from", &a, "--to", &b, "--amount", "1"]);
     std::thread::scope(|scope| {
         let other = scope.spawn(send);
         send().ok();

@@ -60,10 +60,10 @@ pub(super) fn grouped(command: Command) -> Command {
     let entries = entries(&list);
     let names: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();
     let groups = GROUPS.map(|(heading, members)| {
-        let places = members
+        let indexes = members
             .iter()
             .filter_map(|member| names.iter().position(|name| name == member));
-        let lines = places.filter_map(|place| entries.get(place).cloned());
+        let lines = indexes.filter_map(|index| entries.get(index).cloned());
         format!("{heading}:\n{}", lines.collect::<Vec<_>>().join("\n"))
     });
     command
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_is_in_one_group_and_says_there_what_it_does() {
+    fn every_command_appears_once_with_its_description() {
         for width in [40, 80, 200] {
             let mut command = grouped(Args::command().term_width(width));
             let help = command.render_help().to_string();

@@ -5,10 +5,10 @@
 
 mod examples;
 mod help;
-mod mistakes;
 mod network;
 mod peers;
 mod rpc;
+mod suggestions;
 mod usage;
 
 #[cfg(test)]
@@ -22,7 +22,8 @@ use std::str::FromStr;
 
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::node::{LogFormat, Settings, ThreadCount};
+use crate::miner::ThreadCount;
+use crate::node::{LogFormat, Settings};
 use crate::primitives::Amount;
 
 pub(in crate::cli) use network::{NODES, NetworkArgs, NetworkCommand};
@@ -62,14 +63,14 @@ impl Args {
     ) -> Result<Self, clap::Error> {
         let command = without_empty_variables(Self::command());
         let command = help::grouped(usage::fixed(command));
-        let mut command = mistakes::prepared(command);
+        let mut command = suggestions::add_hidden_heal(command);
         let arguments: Vec<_> = arguments.into_iter().collect();
         let matches = command.try_get_matches_from_mut(&arguments);
         let mut matches = matches.map_err(|error| {
-            let help = mistakes::help_instead(&error, &arguments, &mut command);
-            help.unwrap_or_else(|| mistakes::explained(error, &command))
+            let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
+            help.unwrap_or_else(|| suggestions::improve(error, &command))
         })?;
-        if let Some(error) = mistakes::misplaced(&matches, &mut command) {
+        if let Some(error) = suggestions::reject_hidden_heal(&matches, &mut command) {
             return Err(error);
         }
         Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
@@ -82,9 +83,12 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
         let value = arg.get_env().and_then(env::var_os);
         value.is_some_and(|value| value.is_empty())
     };
-    let command = command.mut_args(|arg| match is_empty(&arg) {
-        true => arg.env(None::<&'static str>),
-        false => arg,
+    let command = command.mut_args(|arg| {
+        if is_empty(&arg) {
+            arg.env(None::<&'static str>)
+        } else {
+            arg
+        }
     });
     command.mut_subcommands(without_empty_variables)
 }
@@ -331,9 +335,10 @@ pub(in crate::cli) struct MineArgs {
 /// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.
 fn one_or_more<N: FromStr>(text: &str) -> Result<N, String> {
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    let wrong = match is_number && text.bytes().any(|byte| byte != b'0') {
-        true => "the number is too large",
-        false => "expected a positive whole number",
+    let wrong = if is_number && text.bytes().any(|byte| byte != b'0') {
+        "the number is too large"
+    } else {
+        "expected a positive whole number"
     };
     text.parse().map_err(|_| wrong.to_owned())
 }

@@ -17,12 +17,12 @@ fn name(words: &[&str]) -> String {
 }
 
 #[test]
-fn clap_finds_no_contradiction() {
+fn clap_definitions_are_consistent() {
     Args::command().debug_assert();
 }
 
 #[test]
-fn verbs_go_by_name_prefix_or_first_letter() {
+fn commands_match_by_name_prefix_or_letter() {
     for (words, command) in [
         (vec!["create-wallet"], "CreateWallet"),
         (vec!["cr"], "CreateWallet"),
@@ -62,19 +62,19 @@ fn verbs_go_by_name_prefix_or_first_letter() {
 
 /// Suggestions omit aliases such as `n` and `ne`, and include nested commands and RPC methods.
 #[test]
-fn a_mistyped_command_is_told_what_was_probably_meant() {
-    let said = |words: &[&str]| {
+fn mistyped_command_gets_a_suggestion() {
+    let error_text = |words: &[&str]| {
         let words = ["quarry"].iter().chain(words).map(Into::into);
         let error = Args::read(words).expect_err("the command is unknown");
         assert_eq!(error.exit_code(), 2);
         error.to_string()
     };
-    let mistyped = said(&["netwrok"]);
+    let mistyped = error_text(&["netwrok"]);
     assert!(mistyped.contains("'network'"), "{mistyped}");
     for alias in ["'n'", "'ne'", "'net'", "'netw'", "'netwo'", "'networ'"] {
         assert!(!mistyped.contains(alias), "{mistyped}");
     }
-    let missing = said(&["--json"]);
+    let missing = error_text(&["--json"]);
     assert!(
         missing.contains("'--help'") && !missing.contains("hea,"),
         "{missing}"
@@ -86,8 +86,8 @@ fn a_mistyped_command_is_told_what_was_probably_meant() {
         // Must not be parsed as a prefix of `health`.
         ("heal", "'quarry network heal'"),
     ] {
-        let said = said(&[word]);
-        assert!(said.contains(line), "{said}");
+        let error_text = error_text(&[word]);
+        assert!(error_text.contains(line), "{error_text}");
     }
     for prefix in ["hea", "healt"] {
         let args = Args::read(["quarry", prefix].map(Into::into));
@@ -96,11 +96,11 @@ fn a_mistyped_command_is_told_what_was_probably_meant() {
             Command::Health
         ));
     }
-    assert!(!said(&["nonsense"]).contains("did you mean '"));
+    assert!(!error_text(&["nonsense"]).contains("did you mean '"));
 }
 
 #[test]
-fn global_flags_stand_before_or_after() {
+fn global_flags_work_before_and_after_the_command() {
     for words in [
         [
             "quarry",
@@ -129,11 +129,11 @@ fn global_flags_stand_before_or_after() {
 }
 
 #[test]
-fn numbers_are_refused_with_what_would_be_right() {
+fn invalid_values_are_rejected_with_the_expected_format() {
     let send = [
         "quarry", "send", "--from", "a", "--to", "b", "--amount", "1",
     ];
-    for (words, says) in [
+    for (words, expected) in [
         (
             [&send[..], &["--fee-rate", "0.5"]].concat(),
             "whole number of satoshis",
@@ -182,13 +182,13 @@ fn numbers_are_refused_with_what_would_be_right() {
     ] {
         let error = Args::try_parse_from(words).unwrap_err();
         assert_eq!(error.exit_code(), 2);
-        assert!(error.to_string().contains(says), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 
 #[test]
-fn amounts_are_refused_with_what_would_be_right() {
-    for (amount, says) in [
+fn invalid_amounts_are_rejected_with_the_reason() {
+    for (amount, expected) in [
         ("0", "minimum is 0.00000001"),
         ("0.0", "minimum is 0.00000001"),
         ("-5", "negative"),
@@ -201,7 +201,7 @@ fn amounts_are_refused_with_what_would_be_right() {
         ];
         let error = Args::try_parse_from(words).unwrap_err();
         assert_eq!(error.exit_code(), 2);
-        assert!(error.to_string().contains(says), "{amount}: {error}");
+        assert!(error.to_string().contains(expected), "{amount}: {error}");
     }
 }
 
@@ -261,7 +261,7 @@ fn examples_in_the_help_use_existing_commands_and_flags() {
 }
 
 #[test]
-fn documents_tell_to_type_what_can_be_typed() {
+fn commands_quoted_in_the_docs_exist() {
     let mut command = Args::command();
     command.build();
     assert_eq!(

@@ -4,11 +4,11 @@ use std::collections::HashSet;
 
 use serde_json::json;
 
-use super::super::access::{Access, Missing};
 use super::super::args::BalanceArgs;
+use super::super::backend::{Backend, IfMissing};
 use super::super::context::Context;
 use super::super::error::CliResult;
-use super::super::funds::{Funds, search_used};
+use super::super::funds::{Funds, discover_addresses};
 use super::super::output::coins;
 use super::super::wallet_access;
 use crate::keys::Address;
@@ -27,33 +27,33 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
         .is_none()
         .then(|| wallet_access::open(context))
         .transpose()?;
-    let access = Access::find(context, Missing::Refuse)?;
+    let backend = Backend::find(context, IfMissing::Fail)?;
     let mut owners: HashSet<_> = address.iter().map(|it| it.pubkey_hash()).collect();
     if let Some(wallet) = wallet {
         let coin_type = context.spec.coin_type;
         owners.extend(wallet.addresses(coin_type).iter().map(|owned| owned.hash));
         // Include used addresses that the wallet has no record of, because its journal was lost or
         // another copy of the wallet revealed them.
-        owners.extend(search_used(context, &access, |is_used| {
+        owners.extend(discover_addresses(context, &backend, |is_used| {
             wallet.undiscovered(coin_type, is_used)
         })?);
     }
     let mut tries = 0;
     let funds = loop {
-        let tip = access.tip()?;
+        let tip = backend.tip()?;
         let mut funds = Funds::default();
         for owner in &owners {
-            let more = Funds::of(&access, &context.spec, &context.address_of(*owner))?;
+            let more = Funds::of(&backend, &context.spec, &context.address_of(*owner))?;
             funds = funds.plus(&more)?;
         }
         tries += 1;
         // A new block can move coins between addresses while they are queried one by one, so retry
         // if the tip has changed.
-        if tries == MAX_TRIES || access.tip()? == tip {
+        if tries == MAX_TRIES || backend.tip()? == tip {
             break funds;
         }
     };
-    access.close()?;
+    backend.close()?;
     context.out.show(
         || {
             json!({

@@ -8,7 +8,7 @@ use super::super::args::BenchMinerArgs;
 use super::super::context::Context;
 use super::super::error::CliResult;
 use super::super::text;
-use crate::node::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
+use crate::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
 
 /// Duration of one measurement. It must be much longer than a scheduler time slice.
 const SAMPLE: Duration = Duration::from_millis(100);
@@ -16,9 +16,10 @@ const SAMPLE: Duration = Duration::from_millis(100);
 /// Prints one row per kernel, with its speedup over the first kernel (the `sha2` crate).
 pub(super) fn run(context: &Context, args: &BenchMinerArgs) -> CliResult {
     let threads = args.threads.unwrap_or_else(ThreadCount::all_cores);
-    let base = match args.cpu_time {
-        true => TimeBase::Processor,
-        false => TimeBase::Day,
+    let base = if args.cpu_time {
+        TimeBase::Processor
+    } else {
+        TimeBase::Day
     };
     let speeds = measure_kernels(threads, SAMPLE, args.rounds, base);
     let threads = threads.get().get();

@@ -7,27 +7,28 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
 use super::super::args::{ExportArgs, ImportArgs};
+use super::super::backend::{Backend, IfMissing};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::progress;
+use crate::chain::PreparedBlock;
 use crate::consensus::ChainSpec;
-use crate::node::{BlockFileReader, PreparedBlock, Submitted, UnderWay, write_record};
+use crate::node::{BlockFileReader, PendingBlock, Submitted, write_record};
 use crate::os::files::{NewFile, Readers};
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
 use crate::rpc::Client;
 
 /// Maximum number of missing parent blocks during an import. Bitcoin Core's block files are out of
 /// order by fewer blocks than this.
-const MAX_WAITING: usize = 2048;
+const MAX_MISSING_PARENTS: usize = 2048;
 
 /// Maximum number of blocks submitted to the chain writer and not yet processed. It is large enough
 /// for the writer to batch many blocks per write.
-const MAX_UNDER_WAY: usize = 2048;
+const MAX_IN_FLIGHT: usize = 2048;
 /// Maximum serialized size of the blocks in flight. Decoded, they use about four times as much
 /// memory.
-const MAX_BYTES_UNDER_WAY: usize = 24 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 24 << 20;
 
 /// Size in bytes of the read and write buffers for block files.
 const BUFFER: usize = 1 << 20;
@@ -47,19 +48,19 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
         .next_prepared(spec)
         .or_fail_to(format!("import {shown}"))?;
     let mut import = Import {
-        access: Access::find(context, Missing::Make)?,
+        backend: Backend::find(context, IfMissing::Create)?,
         file: &args.file,
         spec,
-        waiting: HashMap::new(),
-        under_way: VecDeque::new(),
-        bytes_under_way: 0,
+        out_of_order: HashMap::new(),
+        in_flight: VecDeque::new(),
+        bytes_in_flight: 0,
         sent: HashSet::new(),
         count: Count::default(),
     };
     let bar = progress::bytes("Importing", length);
     while let Some(block) = next {
         import
-            .take(block, offset)
+            .import_block(block, offset)
             .map_err(|error| import.explain(error, &shown.to_string()))?;
         bar.set_position(reader.offset());
         bar.set_message(format!("{} blocks", import.count.new + import.count.known));
@@ -68,16 +69,16 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
             .next_prepared(spec)
             .map_err(|error| import.explain(CliError::failure(error), &shown.to_string()))?;
     }
-    while !import.under_way.is_empty() {
+    while !import.in_flight.is_empty() {
         import
             .await_oldest()
             .map_err(|error| import.explain(error, &shown.to_string()))?;
     }
     bar.finish_and_clear();
-    let orphans: usize = import.waiting.values().map(Vec::len).sum();
-    let Import { access, count, .. } = import;
-    let (height, tip) = access.tip()?;
-    access.close()?;
+    let orphans: usize = import.out_of_order.values().map(Vec::len).sum();
+    let Import { backend, count, .. } = import;
+    let (height, tip) = backend.tip()?;
+    backend.close()?;
     let Count { new, known } = count;
     context.out.show(
         || json!({ "new": new, "known": known, "without_parent": orphans, "height": height, "tip": tip }),
@@ -112,41 +113,41 @@ impl Count {
 
 /// State of an import in progress.
 struct Import<'a> {
-    access: Access,
+    backend: Backend,
     file: &'a Path,
     spec: &'a ChainSpec,
     /// File offsets of blocks whose parent has not been seen yet, keyed by the parent's hash. The
     /// blocks are read again once the parent is imported.
-    waiting: HashMap<BlockHash, Vec<u64>>,
+    out_of_order: HashMap<BlockHash, Vec<u64>>,
     /// Blocks submitted to the chain writer and not yet processed, oldest first.
-    under_way: VecDeque<Sent>,
-    bytes_under_way: usize,
+    in_flight: VecDeque<InFlight>,
+    bytes_in_flight: usize,
     /// Hashes of the blocks in flight.
     sent: HashSet<BlockHash>,
     count: Count,
 }
 
 /// A block submitted to the chain writer, with the handle for its result.
-struct Sent {
+struct InFlight {
     hash: BlockHash,
     bytes: usize,
-    answer: UnderWay,
+    response: PendingBlock,
 }
 
 impl Import<'_> {
     /// Imports `block` and then any descendants that came earlier in the file.
-    fn take(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
+    fn import_block(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
         let mut ready = Vec::new();
         let mut next = Some((block, offset));
         while let Some((block, offset)) = next {
             let (hash, parent) = (block.hash(), block.block().header.prev_block);
             if self.submit(block)? {
-                ready.extend(self.waiting.remove(&hash).unwrap_or_default());
-            } else if self.waiting.len() < MAX_WAITING {
-                self.waiting.entry(parent).or_default().push(offset);
+                ready.extend(self.out_of_order.remove(&hash).unwrap_or_default());
+            } else if self.out_of_order.len() < MAX_MISSING_PARENTS {
+                self.out_of_order.entry(parent).or_default().push(offset);
             } else {
                 return Err(CliError::Failure(format!(
-                    "more than {MAX_WAITING} blocks have an unknown parent, most recently {hash}"
+                    "more than {MAX_MISSING_PARENTS} blocks have an unknown parent, most recently {hash}"
                 )));
             }
             next = match ready.pop() {
@@ -179,14 +180,14 @@ impl Import<'_> {
     fn submit(&mut self, block: PreparedBlock) -> CliResult<bool> {
         let (hash, parent) = (block.hash(), block.block().header.prev_block);
         let bytes = block.raw_len();
-        let answer = match &self.access {
-            Access::Online(client) => {
+        let response = match &self.backend {
+            Backend::Online(client) => {
                 let outcome = submit_to_node(client, block.block())?;
                 return Ok(!self.count.add(outcome));
             }
-            Access::Offline(chain) => {
+            Backend::Offline(chain) => {
                 let is_first = parent == BlockHash::ZERO;
-                if !is_first && !self.sent.contains(&parent) && !chain.knows(&parent) {
+                if !is_first && !self.sent.contains(&parent) && !chain.has_header(&parent) {
                     return Ok(false);
                 }
                 // No fsync per block: closing the chain syncs once at the end of the import.
@@ -194,24 +195,24 @@ impl Import<'_> {
                 sent.or_fail_to(format!("import block {hash}"))
             }
         };
-        let answer = match answer {
-            Ok(answer) => answer,
+        let response = match response {
+            Ok(response) => response,
             // The chain writer has stopped. The results of earlier blocks hold the cause.
             Err(ended) => {
-                while !self.under_way.is_empty() {
+                while !self.in_flight.is_empty() {
                     self.await_oldest()?;
                 }
                 return Err(ended);
             }
         };
-        self.bytes_under_way += bytes;
+        self.bytes_in_flight += bytes;
         self.sent.insert(hash);
-        self.under_way.push_back(Sent {
+        self.in_flight.push_back(InFlight {
             hash,
             bytes,
-            answer,
+            response,
         });
-        while self.under_way.len() > MAX_UNDER_WAY || self.bytes_under_way > MAX_BYTES_UNDER_WAY {
+        while self.in_flight.len() > MAX_IN_FLIGHT || self.bytes_in_flight > MAX_BYTES_IN_FLIGHT {
             self.await_oldest()?;
         }
         Ok(true)
@@ -219,31 +220,32 @@ impl Import<'_> {
 
     /// Waits for the validation result of the oldest block in flight.
     fn await_oldest(&mut self) -> CliResult {
-        let Some(Sent {
+        let Some(InFlight {
             hash,
             bytes,
-            answer,
-        }) = self.under_way.pop_front()
+            response,
+        }) = self.in_flight.pop_front()
         else {
             return Ok(());
         };
-        self.bytes_under_way -= bytes;
+        self.bytes_in_flight -= bytes;
         self.sent.remove(&hash);
-        let outcome = answer.wait().or_fail_to(format!("import block {hash}"))?;
-        match self.count.add(outcome) {
-            true => Err(CliError::Failure(format!(
+        let outcome = response.wait().or_fail_to(format!("import block {hash}"))?;
+        if self.count.add(outcome) {
+            Err(CliError::Failure(format!(
                 "block {hash} does not descend from the genesis block of network '{}'",
                 self.spec.name
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
     /// Waits for the blocks in flight and adds the block counts to `error`. Nothing is rolled back,
     /// because every imported block is valid regardless of the rest of the file.
     fn explain(&mut self, error: CliError, file: &str) -> CliError {
-        while let Some(sent) = self.under_way.pop_front() {
-            if let Ok(outcome) = sent.answer.wait() {
+        while let Some(sent) = self.in_flight.pop_front() {
+            if let Ok(outcome) = sent.response.wait() {
                 self.count.add(outcome);
             }
         }
@@ -258,16 +260,16 @@ impl Import<'_> {
 
 /// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
-    let answer = client
+    let response = client
         .call("submitblock", json!([hex::encode(block.to_bytes())]))
         .or_fail()?;
-    match answer.as_str() {
-        None if answer == Value::Null => Ok(Submitted::New),
+    match response.as_str() {
+        None if response == Value::Null => Ok(Submitted::New),
         Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
         _ => Err(CliError::Failure(format!(
-            "block {} was rejected: {answer}",
+            "block {} was rejected: {response}",
             block.hash()
         ))),
     }
@@ -281,8 +283,8 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
             "{shown} already exists; choose another name, or overwrite it with --force"
         )));
     }
-    let access = Access::find(context, Missing::Refuse)?;
-    let (height, _) = access.tip()?;
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let (height, _) = backend.tip()?;
     // The file is replaced atomically, so an interrupted export leaves an existing file intact.
     let file = NewFile::create(&args.file, Readers::AsUsual);
     let file = file.or_fail_to(format!("write {shown}"))?;
@@ -290,8 +292,8 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let bar = progress::blocks("Exporting", u64::from(height) + 1);
     let mut parent = BlockHash::ZERO;
     let written = (0..=height).try_for_each(|height| {
-        let hash = access.hash_at(height)?;
-        let raw = access.raw_block(&hash)?;
+        let hash = backend.hash_at(height)?;
+        let raw = backend.raw_block(&hash)?;
         check_parent(&raw, &parent)?;
         parent = hash;
         bar.inc(1);
@@ -304,7 +306,7 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
         .map_err(io::IntoInnerError::into_error)
         .or_fail_to(format!("write {shown}"))?;
     file.finish().or_fail_to(format!("write {shown}"))?;
-    access.close()?;
+    backend.close()?;
     let blocks = u64::from(height) + 1;
     context.out.show(
         || json!({ "blocks": blocks, "file": args.file }),
@@ -336,11 +338,12 @@ fn is_file_to_replace(path: &Path) -> CliResult<bool> {
 fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult {
     let header = raw.get(..HEADER_LEN).unwrap_or(raw);
     let header = BlockHeader::from_bytes(header).or_fail_to("decode a block header")?;
-    match header.prev_block == *parent {
-        true => Ok(()),
-        false => Err(CliError::failure(
+    if header.prev_block == *parent {
+        Ok(())
+    } else {
+        Err(CliError::failure(
             "the chain was reorganised during the export; try again",
-        )),
+        ))
     }
 }
 
@@ -349,21 +352,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_files_are_replaced() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let at = |name: &str| folder.path().join(name);
+    fn export_replaces_only_regular_files() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let at = |name: &str| datadir.path().join(name);
         assert!(!is_file_to_replace(&at("nothing")).expect("a missing path is allowed"));
         fs::write(at("file"), "").expect("write the file");
         assert!(is_file_to_replace(&at("file")).expect("a regular file is allowed"));
-        let error = is_file_to_replace(folder.path()).unwrap_err().to_string();
+        let error = is_file_to_replace(datadir.path()).unwrap_err().to_string();
         assert!(error.contains("is a directory"), "{error}");
     }
 
     #[cfg(unix)]
     #[test]
     fn links_and_devices_are_not_replaced() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let link = folder.path().join("link");
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let link = datadir.path().join("link");
         std::os::unix::fs::symlink("nowhere", &link).expect("create a symlink");
         let error = is_file_to_replace(&link).unwrap_err().to_string();
         assert!(error.contains("is a symbolic link"), "{error}");

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::super::args::GlobalArgs;
-use super::super::context::{chosen_chain, chosen_flags, folder_of, quarry_command};
+use super::super::context::{datadir_of, quarry_command, selected_chain, selection_flags};
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::output::Output;
 use super::super::progress;
@@ -14,33 +14,34 @@ use crate::wallet::wallet_file;
 /// it does not build a `Context`.
 pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let out = Output::new(global.json);
-    let folder = folder_of(global)?;
+    let datadir = datadir_of(global)?;
     let config = global.config.clone();
-    let file = config.unwrap_or_else(|| folder.settings_file());
+    let file = config.unwrap_or_else(|| datadir.settings_file());
     let settings = Settings::read(&file).unwrap_or_default();
-    let choice = chosen_chain(global).or(settings.chain);
-    let chosen = chosen_flags(global);
+    let choice = selected_chain(global).or(settings.chain);
+    let chosen = selection_flags(global);
     let wallet = global.wallet.as_deref();
     // An invalid wallet name is a usage error, not a finding.
-    wallet_file(folder.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
+    wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");
     let diagnosis = node::diagnose(
-        &folder,
+        &datadir,
         choice.as_deref(),
         wallet,
         &file,
-        &|command| quarry_command(&folder, &chosen, command),
+        &|command| quarry_command(&datadir, &chosen, command),
         &mut |what| spinner.set_message(what.to_owned()),
     );
     spinner.finish_and_clear();
-    let verify = quarry_command(&folder, &chosen, "verify-chain --full");
+    let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
         || as_json(&diagnosis, &verify),
-        || for_people(&diagnosis, &verify),
+        || format_text(&diagnosis, &verify),
     )?;
-    match diagnosis.is_sound() {
-        true => Ok(()),
-        false => Err(CliError::Told),
+    if diagnosis.is_healthy() {
+        Ok(())
+    } else {
+        Err(CliError::Reported)
     }
 }
 
@@ -63,10 +64,10 @@ fn as_json(diagnosis: &Diagnosis, verify: &str) -> Value {
         })
         .collect();
     json!({
-        "sound": diagnosis.is_sound(),
+        "sound": diagnosis.is_healthy(),
         "facts": facts,
         "findings": findings,
-        "next": (diagnosis.is_sound() && diagnosis.has_chain && !diagnosis.is_used).then_some(verify),
+        "next": (diagnosis.is_healthy() && diagnosis.has_chain && !diagnosis.is_used).then_some(verify),
     })
 }
 
@@ -77,7 +78,7 @@ const fn word(level: Level) -> &'static str {
     }
 }
 
-fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
+fn format_text(diagnosis: &Diagnosis, verify: &str) -> String {
     let mut lines: Vec<_> = diagnosis
         .facts
         .iter()
@@ -98,16 +99,17 @@ fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
             finding.what
         ));
         lines.push(format!("  why   {}", finding.why));
-        if let Some(mend) = &finding.mend {
-            lines.push(format!("  fix   {mend}"));
+        if let Some(fix) = &finding.mend {
+            lines.push(format!("  fix   {fix}"));
         }
     }
-    let next = match (diagnosis.is_sound(), diagnosis.has_chain) {
+    let next = match (diagnosis.is_healthy(), diagnosis.has_chain) {
         (true, true) => Some(format!(
             "No problems found. To revalidate every block, {}run:\n  {verify}",
-            match diagnosis.is_used {
-                true => "stop the node and ",
-                false => "",
+            if diagnosis.is_used {
+                "stop the node and "
+            } else {
+                ""
             }
         )),
         // There is no chain to verify.

@@ -11,7 +11,7 @@ use crate::node::Endpoints;
 use crate::rpc::NodeFile;
 
 /// Request timeout. It is below the 5 s timeout of the Dockerfile's `HEALTHCHECK`.
-const PATIENCE: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Succeeds if the node's `/healthy` endpoint returns a success status.
 pub(super) fn run(context: &Context) -> CliResult {
@@ -19,13 +19,16 @@ pub(super) fn run(context: &Context) -> CliResult {
     let explorer = find(context)?
         .and_then(|node| node.explorer)
         .ok_or_else(|| {
-            let folder = context.network();
-            unhealthy(format!("no node is running in {}", folder.path().display()))
+            let datadir = context.network();
+            unhealthy(format!(
+                "no node is running in {}",
+                datadir.path().display()
+            ))
         })?;
     let explorer = Endpoints::local(explorer);
     let agent: ureq::Agent = ureq::Agent::config_builder()
         .proxy(None)
-        .timeout_global(Some(PATIENCE))
+        .timeout_global(Some(REQUEST_TIMEOUT))
         .build()
         .into();
     match agent.get(format!("http://{explorer}/healthy")).call() {
@@ -40,13 +43,13 @@ pub(super) fn run(context: &Context) -> CliResult {
 /// data directory. An image's health check does not see the container's arguments, such as `--chain
 /// regtest up`.
 fn find(context: &Context) -> CliResult<Option<NodeFile>> {
-    let folder = context.network();
-    let node = NodeFile::read(folder.path());
-    let node = node.or_fail_to(format!("read {}", folder.node_file().display()))?;
+    let datadir = context.network();
+    let node = NodeFile::read(datadir.path());
+    let node = node.or_fail_to(format!("read {}", datadir.node_file().display()))?;
     if node.is_some() || context.settings.chain.is_some() {
         return Ok(node);
     }
-    let entries = fs::read_dir(context.folder.path());
+    let entries = fs::read_dir(context.datadir.path());
     let mut networks = entries.into_iter().flatten().flatten();
     Ok(networks.find_map(|network| NodeFile::read(&network.path()).ok().flatten()))
 }

@@ -11,14 +11,14 @@ use super::super::output::Output;
 use super::super::progress;
 use crate::consensus::{ChainSpec, check_network_name};
 use crate::keys::Address;
-use crate::node::{DataFolder, OfflineChain, Settings};
+use crate::node::{DataDir, OfflineChain, Settings};
 use crate::os::files::{make_folder, make_new_folder};
 use crate::primitives::unix_now;
 
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
-    let (folder, settings) = context::folder_and_settings(global, Settings::default())?;
+    let (datadir, settings) = context::datadir_and_settings(global, Settings::default())?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
             "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
@@ -28,21 +28,21 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let version = ChainSpec::dev().address_version;
     let address = Address::parse(&args.address, version).or_bad("--address")?;
     check_network_name(&args.name).or_bad("--name")?;
-    check_vacant(&folder, &args.name)?;
+    check_vacant(&datadir, &args.name)?;
 
     let time = u32::try_from(unix_now()).or_fail_to("use the system time as a block timestamp")?;
     let spinner = progress::spinner("Mining the genesis block");
     let spec = ChainSpec::new_network(&args.name, address.pubkey_hash(), time);
     spinner.finish_and_clear();
     // Another process may have created a network while the genesis block was being mined.
-    check_vacant(&folder, &args.name)?;
+    check_vacant(&datadir, &args.name)?;
 
-    let (file, network) = (folder.spec_file(), folder.network(&spec));
+    let (file, network) = (datadir.spec_file(), datadir.network(&spec));
     // Creating the network directory is exclusive, so only one of two concurrent commands proceeds.
-    make_folder(folder.path())
+    make_folder(datadir.path())
         .and_then(|()| make_new_folder(network.path()))
         .or_fail_to(format!("create directory {}", network.path().display()))?;
-    if let Err(error) = write(&folder, &spec) {
+    if let Err(error) = write(&datadir, &spec) {
         // A partial network would block the next attempt. Neither path existed before, so removing
         // them is safe.
         let _ = fs::remove_file(&file);
@@ -64,34 +64,34 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
 }
 
 /// Writes the chain spec, and creates the database with the genesis block.
-fn write(folder: &DataFolder, spec: &ChainSpec) -> CliResult {
-    let (network, file) = (folder.network(spec), folder.spec_file());
-    folder
+fn write(datadir: &DataDir, spec: &ChainSpec) -> CliResult {
+    let (network, file) = (datadir.network(spec), datadir.spec_file());
+    datadir
         .write_spec(spec)
         .or_fail_to(format!("write {}", file.display()))?;
     let chain = OfflineChain::open(&network, spec).or_fail()?;
     chain.close().or_fail()
 }
 
-fn check_vacant(folder: &DataFolder, name: &str) -> CliResult {
-    let spec = folder.spec_file();
-    let network = folder.path().join(name);
+fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
+    let spec = datadir.spec_file();
+    let network = datadir.path().join(name);
     for path in [spec, network] {
         if path.exists() {
             return Err(CliError::Failure(format!(
                 "{} already has a custom network ({} exists): use another --datadir",
-                folder.path().display(),
+                datadir.path().display(),
                 path.display()
             )));
         }
     }
     // Commands without --chain use `dev` so far. A custom network would hide its chain.
     let seen = ChainSpec::dev();
-    let network = folder.network(&seen);
+    let network = datadir.network(&seen);
     if network.has_chain() || network.node_file().exists() {
         return Err(CliError::Failure(format!(
             "{} already has a '{}' chain, which a new default network would hide: use another --datadir",
-            folder.path().display(),
+            datadir.path().display(),
             seen.name
         )));
     }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::super::access::{Access, Missing, told};
 use super::super::args::MineArgs;
+use super::super::backend::{Backend, IfMissing, rpc_failure};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::progress;
@@ -17,9 +17,9 @@ use crate::primitives::BlockHash;
 
 /// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
 /// after a faster batch and halves after a slower one.
-const PART_TIME: Duration = Duration::from_millis(500);
+const BATCH_TIME: Duration = Duration::from_millis(500);
 /// Maximum number of blocks per batch, which bounds the size of the RPC response.
-const MAX_PART: u32 = 10_000;
+const MAX_BATCH: u32 = 10_000;
 
 /// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
@@ -28,7 +28,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         None if context.named_wallet().is_some() => Some(wallet_access::payout(context)?),
         None => None,
     };
-    let access = Access::find(context, Missing::Make)?;
+    let backend = Backend::find(context, IfMissing::Create)?;
     let payout = match known {
         Some(payout) => payout,
         // This may create the default wallet, so it comes after the chain has been opened
@@ -37,16 +37,16 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     };
     let address = context.address_of(payout).to_string();
     let mine = |count: u32, more: u32| -> CliResult<Vec<BlockHash>> {
-        match &access {
-            Access::Online(client) => client
+        match &backend {
+            Backend::Online(client) => client
                 .get("generatetoaddress", json!([count, address, null, more]))
-                .map_err(told),
-            Access::Offline(chain) => chain.mine(payout, count, more).or_fail(),
+                .map_err(rpc_failure),
+            Backend::Offline(chain) => chain.mine(payout, count, more).or_fail(),
         }
     };
     let mut hashes = Vec::new();
-    let ended = in_parts(context, args.count.get(), mine, &mut hashes);
-    access.close()?;
+    let ended = in_batches(context, args.count.get(), mine, &mut hashes);
+    backend.close()?;
     if context.out.is_json() && (ended.is_ok() || !hashes.is_empty()) {
         context
             .out
@@ -75,21 +75,22 @@ fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> Strin
 /// Mines `count` blocks in batches and appends their hashes to `hashes`. `mine` receives the batch
 /// size and the number of blocks remaining after the batch. Each batch is printed immediately, so
 /// an interrupted command has reported nearly all of its blocks.
-fn in_parts(
+fn in_batches(
     context: &Context,
     count: u32,
     mine: impl Fn(u32, u32) -> CliResult<Vec<BlockHash>>,
     hashes: &mut Vec<BlockHash>,
 ) -> CliResult {
     let bar = progress::blocks("Mining", count.into());
-    let (mut left, mut part) = (count, 1);
+    let (mut left, mut batch) = (count, 1);
     while left > 0 {
         let begin = Instant::now();
-        let count = part.min(left);
+        let count = batch.min(left);
         let mined = mine(count, left - count)?;
-        part = match begin.elapsed() < PART_TIME {
-            true => (part * 2).min(MAX_PART),
-            false => (part / 2).max(1),
+        batch = if begin.elapsed() < BATCH_TIME {
+            (batch * 2).min(MAX_BATCH)
+        } else {
+            (batch / 2).max(1)
         };
         left = left.saturating_sub(u32::try_from(mined.len()).unwrap_or(u32::MAX));
         bar.inc(mined.len() as u64);
@@ -97,7 +98,7 @@ fn in_parts(
             match bar.suspend(|| mined.iter().try_for_each(|hash| context.out.line(hash))) {
                 // Keep mining if the reader has closed the pipe, as in `quarry mine 101 | head`.
                 Err(CliError::PipeClosed) => {}
-                told => told?,
+                printed => printed?,
             }
         }
         hashes.extend(mined);

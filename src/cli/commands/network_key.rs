@@ -5,7 +5,7 @@ use serde_json::json;
 use super::super::args::NetworkKeyCommand;
 use super::super::context::Context;
 use super::super::error::{CliResult, Context as _};
-use crate::node::create_network_key;
+use crate::network::create_network_key;
 use crate::os::files::make_folder;
 
 /// Writes a new key file and prints its path. The key itself is never printed.
@@ -14,10 +14,10 @@ pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
     let path = match out {
         Some(path) => path.clone(),
         None => {
-            let folder = context.folder.path();
-            make_folder(folder)
-                .or_fail_to(format_args!("create directory {}", folder.display()))?;
-            folder.join("network.key")
+            let datadir = context.datadir.path();
+            make_folder(datadir)
+                .or_fail_to(format_args!("create directory {}", datadir.display()))?;
+            datadir.join("network.key")
         }
     };
     create_network_key(&path).or_fail()?;

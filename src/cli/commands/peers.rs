@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::super::access::{self, running_node};
 use super::super::args::PeersCommand;
+use super::super::backend::{self, running_node};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult};
 use super::super::text;
@@ -66,7 +66,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
 /// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
 /// because the CLI adds its own.
 fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
-    access::call(client, method, params).map_err(|error| {
+    backend::call(client, method, params).map_err(|error| {
         error.map_message(|text| match text.strip_prefix("Error: ") {
             Some(bare) => bare.to_owned(),
             None => text,

@@ -5,14 +5,14 @@ use serde_json::json;
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult};
 use super::super::{progress, text};
-use super::verify::tell_percent;
-use crate::node::{self, MendError, Mended, shell_word};
+use super::verify::log_percent;
+use crate::node::{self, RebuildError, Rebuilt, shell_word};
 use crate::rpc::Client;
 
 /// Rebuilds the database from its stored blocks. Fails if a node is running.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
-    let folder = context.network();
-    if let Ok(client) = Client::find(folder.path()) {
+    let datadir = context.network();
+    if let Ok(client) = Client::find(datadir.path()) {
         return Err(CliError::Failure(format!(
             "a running node (process {}) is using the database; stop it first with `{}`",
             client.node().pid,
@@ -21,30 +21,30 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     }
     let bar = progress::blocks("Reindexing", 0);
     let mut percent = 0;
-    let result = node::reindex(&folder, &context.spec, salvage, &mut |done, total| {
+    let result = node::reindex(&datadir, &context.spec, salvage, &mut |done, total| {
         bar.set_length(total);
         bar.set_position(done);
-        tell_percent(&mut percent, done, total);
+        log_percent(&mut percent, done, total);
         true
     });
     bar.finish_and_clear();
     match result {
-        Ok(mended) => show(context, &mended),
+        Ok(rebuilt) => show(context, &rebuilt),
         Err(error) => Err(explain(context, error, salvage)),
     }
 }
 
-fn show(context: &Context, mended: &Mended) -> CliResult {
-    let kept = mended.kept.as_ref().map(|kept| {
+fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
+    let kept = rebuilt.kept.as_ref().map(|kept| {
         format!(
             "The old database was kept. Once you no longer need it, run: rm -r {}",
             shell_word(kept)
         )
     });
-    let Some(done) = &mended.reindexed else {
+    let Some(done) = &rebuilt.reindexed else {
         let said = "Completed an interrupted reindex. The rebuilt database is now in use.";
         return context.out.show(
-            || json!({ "reindexed": null, "kept": mended.kept }),
+            || json!({ "reindexed": null, "kept": rebuilt.kept }),
             || {
                 [said]
                     .into_iter()
@@ -69,10 +69,10 @@ fn show(context: &Context, mended: &Mended) -> CliResult {
                 "total_units": done.stats.total,
                 "digest": done.stats.accumulator.to_hex(),
             },
-            "kept": mended.kept,
+            "kept": rebuilt.kept,
         })
     };
-    let for_people = || {
+    let format_text = || {
         let were = |blocks| match blocks {
             1 => "1 block was".to_owned(),
             blocks => format!("{blocks} blocks were"),
@@ -103,37 +103,40 @@ fn show(context: &Context, mended: &Mended) -> CliResult {
         lines.extend(kept.clone());
         lines.join("\n")
     };
-    context.out.show(json, for_people)
+    context.out.show(json, format_text)
 }
 
-fn explain(context: &Context, error: MendError, salvage: bool) -> CliError {
-    let folder = context.network();
-    let again = context.command(match salvage {
-        true => "reindex --salvage",
-        false => "reindex",
+fn explain(context: &Context, error: RebuildError, salvage: bool) -> CliError {
+    let datadir = context.network();
+    let again = context.command(if salvage {
+        "reindex --salvage"
+    } else {
+        "reindex"
     });
     let then = match &error {
-        MendError::Unopenable(_) => format!(
+        RebuildError::Unopenable(_) => format!(
             "to recover the readable data, run\n  {}",
             context.command("reindex --salvage")
         ),
-        MendError::NothingLeft(_) => format!(
+        RebuildError::NothingLeft(_) => format!(
             "move the database aside and download the blocks from peers:\n  mv {} {} && {}",
-            shell_word(&folder.database()),
-            shell_word(&folder.free_damaged_name()),
+            shell_word(&datadir.database()),
+            shell_word(&datadir.next_backup_path()),
             context.command("up")
         ),
-        MendError::Fixed(_) => "nothing was changed".to_owned(),
-        MendError::NoChain(_) => format!("to create a chain, run\n  {}", context.command("up")),
+        RebuildError::Fixed(_) => "nothing was changed".to_owned(),
+        RebuildError::NoChain(_) => format!("to create a chain, run\n  {}", context.command("up")),
         // A partial new database exists, and the next run resumes from it.
-        MendError::Target(_) | MendError::Io { .. } if folder.has_unfinished_reindex() => format!(
-            "the old database is unchanged, but the chain is unusable until the reindex finishes; to resume it, run\n  {again}"
-        ),
-        MendError::InUse { .. }
-        | MendError::NoSpace { .. }
-        | MendError::Source(_)
-        | MendError::Target(_)
-        | MendError::Io { .. } => {
+        RebuildError::Target(_) | RebuildError::Io { .. } if datadir.has_unfinished_reindex() => {
+            format!(
+                "the old database is unchanged, but the chain is unusable until the reindex finishes; to resume it, run\n  {again}"
+            )
+        }
+        RebuildError::InUse { .. }
+        | RebuildError::NoSpace { .. }
+        | RebuildError::Source(_)
+        | RebuildError::Target(_)
+        | RebuildError::Io { .. } => {
             format!("nothing was changed; fix the problem, then run\n  {again}")
         }
     };

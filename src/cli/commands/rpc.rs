@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::super::access::running_node;
 use super::super::args::RpcArgs;
+use super::super::backend::running_node;
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::passphrase::rpc_password;
@@ -19,9 +19,9 @@ const MAX_STDIN: u64 = 10 << 20;
 
 /// How long `rpc stop` waits for the node to exit. The node enforces its own, shorter shutdown
 /// timeout.
-const STOP_PATIENCE: Duration = Duration::from_secs(15);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval between checks for the node's exit.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Calls the method and prints its result: strings unquoted, nothing for null, and anything else as
 /// JSON.
@@ -32,8 +32,8 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     }
     let params =
         positional_params(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
-    let remote = elsewhere(context, args)?;
-    let is_ours = remote.is_none();
+    let remote = remote_client(context, args)?;
+    let is_local = remote.is_none();
     let client = match remote {
         Some(client) => client,
         None => running_node(context)?,
@@ -42,15 +42,15 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
         Some(name) => client.for_wallet(name),
         None => client,
     };
-    let holder = context.network().chain_holder();
+    let holder = context.network().lock_holder_pid();
     let result = client
         .call(&args.method, params)
         .map_err(|error| match error {
             ClientError::Rpc(error) => CliError::Node(like_core(&error)),
             other => CliError::failure(other),
         })?;
-    if args.method == "stop" && is_ours {
-        wait_for_end(context, client.node().pid, holder);
+    if args.method == "stop" && is_local {
+        wait_for_exit(context, client.node().pid, holder);
     }
     match result {
         Value::Null if !context.out.is_json() => Ok(()),
@@ -60,12 +60,12 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
 }
 
 /// Returns a client for the remote node given by `--connect`, if any.
-fn elsewhere(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
+fn remote_client(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
     let (Some(host), Some(user)) = (&args.connect, &args.user) else {
         return Ok(None);
     };
     let password = rpc_password(args.password_file.as_deref(), user)?;
-    let client = Client::elsewhere(host, user, &password).or_bad("--connect")?;
+    let client = Client::remote_client(host, user, &password).or_bad("--connect")?;
     if !client.is_on_this_machine() {
         context.out.note(format!(
             "warning: the password and responses are exchanged with {host} unencrypted; on an untrusted network, use an `ssh -L` tunnel"
@@ -77,13 +77,14 @@ fn elsewhere(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
 /// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
 /// following command such as `up` can open it. `holder` is the process that held the database lock
 /// before the `stop` call.
-fn wait_for_end(context: &Context, pid: u32, holder: Option<u32>) {
-    let folder = context.network();
-    let is_told_of = || matches!(NodeFile::read(folder.path()), Ok(Some(node)) if node.pid == pid);
-    let has_chain = || holder.is_some() && folder.chain_holder() == holder;
+fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) {
+    let datadir = context.network();
+    let has_node_file =
+        || matches!(NodeFile::read(datadir.path()), Ok(Some(node)) if node.pid == pid);
+    let has_chain = || holder.is_some() && datadir.lock_holder_pid() == holder;
     let start = Instant::now();
-    while (is_told_of() || has_chain()) && start.elapsed() < STOP_PATIENCE {
-        sleep(PAUSE);
+    while (has_node_file() || has_chain()) && start.elapsed() < STOP_TIMEOUT {
+        sleep(POLL_INTERVAL);
     }
 }
 
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_input_is_taken_whole_or_refused() {
+    fn oversized_or_non_utf8_stdin_is_rejected() {
         let read = |bytes: &[u8]| lines_of(bytes).map_err(|error| error.to_string());
         assert_eq!(read(b""), Ok(Vec::new()));
         assert_eq!(

@@ -8,8 +8,8 @@ use std::collections::HashSet;
 use itertools::Itertools;
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing, told};
 use super::super::args::SendArgs;
+use super::super::backend::{Backend, IfMissing, rpc_failure};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::funds::{self, Funds};
@@ -37,12 +37,12 @@ struct Receipt {
 }
 
 /// The reason a payment failed.
-enum Unpaid {
+enum SendError {
     Funds,
     Other(CliError),
 }
 
-impl From<CliError> for Unpaid {
+impl From<CliError> for SendError {
     fn from(error: CliError) -> Self {
         Self::Other(error)
     }
@@ -59,30 +59,30 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
             context.wallet_command("list-addresses")
         )));
     }
-    let (paid, access) = match Access::find(context, Missing::Refuse)? {
-        Access::Online(client) => {
-            let client = wallet_access::through_node(context, client)?;
-            let paid = through_node(context, &client, args, &from, &to);
-            (paid, Access::Online(client))
+    let (paid, backend) = match Backend::find(context, IfMissing::Fail)? {
+        Backend::Online(client) => {
+            let client = wallet_access::load_in_node(context, client)?;
+            let paid = pay_online(context, &client, args, &from, &to);
+            (paid, Backend::Online(client))
         }
-        Access::Offline(chain) => {
-            let paid = in_database(context, wallet, &chain, args, &from, &to);
-            (paid, Access::Offline(chain))
+        Backend::Offline(chain) => {
+            let paid = pay_offline(context, wallet, &chain, args, &from, &to);
+            (paid, Backend::Offline(chain))
         }
     };
     let parts = match &paid {
         // The balance breakdown is optional: report insufficient funds even if this query fails.
-        Err(Unpaid::Funds) => Funds::of(&access, &context.spec, &from).ok(),
+        Err(SendError::Funds) => Funds::of(&backend, &context.spec, &from).ok(),
         _ => None,
     };
     let parts = parts.and_then(|funds| funds.parts(&context.spec));
-    access.close()?;
+    backend.close()?;
     match paid {
         Ok(Receipt { txid, fee, block }) => context.out.show(
             || json!({ "success": true, "txid": txid, "fee": fee, "block": block }),
             || format!("Success!\n{}", txid.as_str().unwrap_or_default()),
         ),
-        Err(Unpaid::Funds) => {
+        Err(SendError::Funds) => {
             context.out.show(
                 || json!({ "success": false, "error": "Not enough funds!" }),
                 || "Not enough funds!".to_owned(),
@@ -92,20 +92,20 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
                     .out
                     .note(format_args!("Balance of '{from}': {parts}."));
             }
-            Err(CliError::Told)
+            Err(CliError::Reported)
         }
-        Err(Unpaid::Other(error)) => Err(error),
+        Err(SendError::Other(error)) => Err(error),
     }
 }
 
 /// Pays through the running node, and unlocks its wallet temporarily if necessary.
-fn through_node(
+fn pay_online(
     context: &Context,
     client: &Client,
     args: &SendArgs,
     from: &Address,
     to: &Address,
-) -> Result<Receipt, Unpaid> {
+) -> Result<Receipt, SendError> {
     let params = json!([
         from.to_string(),
         to.to_string(),
@@ -113,35 +113,35 @@ fn through_node(
         args.fee_rate
     ]);
     let pay = || client.call("sendfrom", params.clone());
-    let mut answer = pay();
-    if is_locked(&answer) {
+    let mut response = pay();
+    if is_locked(&response) {
         let passphrase = context.passphrase.existing()?;
         for _ in 0..UNLOCK_TRIES {
             let unlocked = client.call(
                 "walletpassphrase",
                 json!([passphrase.as_str(), UNLOCK_SECONDS]),
             );
-            unlocked.map_err(told)?;
-            answer = pay();
-            if !is_locked(&answer) {
+            unlocked.map_err(rpc_failure)?;
+            response = pay();
+            if !is_locked(&response) {
                 break;
             }
         }
         // If this fails, the unlock timeout relocks the wallet.
         let _ = client.call("walletlock", json!([]));
     }
-    let answer = answer.map_err(|error| match error {
+    let response = response.map_err(|error| match error {
         error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
             if let Some(advice) = abandon_advice(context, client) {
                 context.out.note(advice);
             }
-            Unpaid::Funds
+            SendError::Funds
         }
-        error => Unpaid::Other(told(error)),
+        error => SendError::Other(rpc_failure(error)),
     })?;
     Ok(Receipt {
-        txid: answer["txid"].clone(),
-        fee: answer["fee"].clone(),
+        txid: response["txid"].clone(),
+        fee: response["fee"].clone(),
         block: Value::Null,
     })
 }
@@ -189,19 +189,19 @@ fn is_stuck(client: &Client, txid: &str) -> Result<bool, ClientError> {
     Ok(has_unspent && has_missing)
 }
 
-fn is_locked(answer: &Result<Value, ClientError>) -> bool {
-    matches!(answer, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
+fn is_locked(response: &Result<Value, ClientError>) -> bool {
+    matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
 /// Pays without a node: builds the transaction from the database and mines it into a block.
-fn in_database(
+fn pay_offline(
     context: &Context,
     mut wallet: Wallet,
     chain: &OfflineChain,
     args: &SendArgs,
     from: &Address,
     to: &Address,
-) -> Result<Receipt, Unpaid> {
+) -> Result<Receipt, SendError> {
     let ledger = funds::ledger(chain, &context.spec, from)?;
     let payment = Payment::new(
         vec![(to.pubkey_hash(), args.amount)],
@@ -212,7 +212,7 @@ fn in_database(
     let signed = sign(context, &mut wallet, &payment)?;
     let (txid, fee) = (signed.txid, signed.fee);
     let spinner = progress::spinner("Mining the block");
-    let mined = chain.mine_payment(signed.tx, from.pubkey_hash());
+    let mined = chain.mine_transaction(signed.tx, from.pubkey_hash());
     spinner.finish_and_clear();
     Ok(Receipt {
         txid: json!(txid),
@@ -226,7 +226,7 @@ fn sign(
     context: &Context,
     wallet: &mut Wallet,
     payment: &Payment,
-) -> Result<SignedPayment, Unpaid> {
+) -> Result<SignedPayment, SendError> {
     let result = match wallet.pay(&context.spec, payment) {
         Err(PaymentError::Wallet(WalletError::Locked)) => {
             wallet_access::unlock(context, wallet)?;
@@ -235,8 +235,8 @@ fn sign(
         other => other,
     };
     result.map_err(|error| match error {
-        PaymentError::NotEnoughFunds { .. } => Unpaid::Funds,
-        other => Unpaid::Other(CliError::failure(other)),
+        PaymentError::NotEnoughFunds { .. } => SendError::Funds,
+        other => SendError::Other(CliError::failure(other)),
     })
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
+use super::super::backend::{Backend, IfMissing};
 use super::super::context::Context;
 use super::super::error::{CliResult, Context as _};
 use super::super::text;
@@ -22,27 +22,27 @@ struct Status {
 
 /// Prints the node status, or the stored chain tip if no node is running.
 pub(super) fn run(context: &Context) -> CliResult {
-    let access = Access::find(context, Missing::Refuse)?;
-    let status = match &access {
-        Access::Online(client) => of_node(client, &access)?,
-        Access::Offline(chain) => of_chain(chain),
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let status = match &backend {
+        Backend::Online(client) => online_status(client, &backend)?,
+        Backend::Offline(chain) => offline_status(chain),
     };
-    access.close()?;
+    backend.close()?;
     if context.out.is_json() {
         return context.out.json(&json!({
             "network": context.spec.name,
             "chain_id": context.spec.chain_id().to_string(),
-            "datadir": context.folder.path(),
+            "datadir": context.datadir.path(),
             "height": status.height,
             "tip": status.tip,
             "tip_time": status.tip_time,
             "node": status.node,
         }));
     }
-    context.out.line(for_people(context, &status))
+    context.out.line(format_text(context, &status))
 }
 
-fn of_chain(chain: &OfflineChain) -> Status {
+fn offline_status(chain: &OfflineChain) -> Status {
     let tip = chain.tip();
     Status {
         node: None,
@@ -52,8 +52,8 @@ fn of_chain(chain: &OfflineChain) -> Status {
     }
 }
 
-fn of_node(client: &Client, access: &Access) -> CliResult<Status> {
-    let (height, tip) = access.tip()?;
+fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
+    let (height, tip) = backend.tip()?;
     let header: String = client
         .get("getblockheader", json!([tip, false]))
         .or_fail()?;
@@ -88,7 +88,7 @@ fn mining(client: &Client) -> CliResult<Value> {
     }
 }
 
-fn for_people(context: &Context, status: &Status) -> String {
+fn format_text(context: &Context, status: &Status) -> String {
     let age = text::age(status.tip_time, unix_now());
     let mut rows = vec![
         (
@@ -99,7 +99,7 @@ fn for_people(context: &Context, status: &Status) -> String {
                 context.spec.chain_id().short()
             ),
         ),
-        ("Data dir", context.folder.path().display().to_string()),
+        ("Data dir", context.datadir.path().display().to_string()),
     ];
     match &status.node {
         None => rows.push(("Node", "not running".to_owned())),
@@ -120,8 +120,8 @@ fn for_people(context: &Context, status: &Status) -> String {
             rows.push(("Explorer", explorer));
             rows.push(("Peers", node["peers"].to_string()));
             rows.push(("Mining", miner(&node["mining"]["miner"])));
-            let waiting = node["mempool"].as_u64().unwrap_or(0);
-            rows.push(("Mempool", text::count(waiting, "transaction")));
+            let mempool_size = node["mempool"].as_u64().unwrap_or(0);
+            rows.push(("Mempool", text::count(mempool_size, "transaction")));
         }
     }
     let headers = status
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_is_told_while_blocks_are_missing() {
+    fn height_shows_sync_progress_while_behind_the_headers() {
         assert_eq!(progress(5, None), "5");
         assert_eq!(progress(5, Some(5)), "5");
         assert_eq!(progress(0, Some(0)), "0");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
+use super::super::backend::{Backend, IfMissing};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::progress;
@@ -12,9 +12,9 @@ use crate::primitives::{Amount, CoinStats};
 /// Compares the stored UTXO set and indexes with values recomputed from the blocks. With `full`,
 /// also revalidates every block.
 pub(super) fn run(context: &Context, full: bool) -> CliResult {
-    let chain = match Access::find(context, Missing::Refuse)? {
-        Access::Offline(chain) => chain,
-        Access::Online(client) => {
+    let chain = match Backend::find(context, IfMissing::Fail)? {
+        Backend::Offline(chain) => chain,
+        Backend::Online(client) => {
             return Err(CliError::Failure(format!(
                 "a running node (process {}) is using the database; stop it first with `{}`",
                 client.node().pid,
@@ -22,14 +22,15 @@ pub(super) fn run(context: &Context, full: bool) -> CliResult {
             )));
         }
     };
-    let sound = compare(context, &chain, full)?;
+    let consistent = compare(context, &chain, full)?;
     chain.close().or_fail()?;
-    match sound {
-        true => Ok(()),
-        false => Err(CliError::Failure(format!(
+    if consistent {
+        Ok(())
+    } else {
+        Err(CliError::Failure(format!(
             "the database is inconsistent with its blocks; to rebuild it, run\n  {}",
             context.command("reindex")
-        ))),
+        )))
     }
 }
 
@@ -42,20 +43,19 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
         .or_fail();
     bar.finish_and_clear();
     let audit = audit?;
-    let revalidation = match full {
-        true => {
-            let bar = progress::blocks("Validating", blocks);
-            let mut percent = 0;
-            let result = chain.revalidate(&context.network(), &mut |done, total| {
-                bar.set_position(done + 1);
-                tell_percent(&mut percent, done, total);
-            });
-            bar.finish_and_clear();
-            Some(result.or_fail()?)
-        }
-        false => None,
+    let revalidation = if full {
+        let bar = progress::blocks("Validating", blocks);
+        let mut percent = 0;
+        let result = chain.revalidate(&context.network(), &mut |done, total| {
+            bar.set_position(done + 1);
+            log_percent(&mut percent, done, total);
+        });
+        bar.finish_and_clear();
+        Some(result.or_fail()?)
+    } else {
+        None
     };
-    let sound = audit.is_sound() && revalidation.as_ref().is_none_or(|it| it.is_sound());
+    let consistent = audit.is_sound() && revalidation.as_ref().is_none_or(|it| it.is_sound());
     let columns: Vec<_> = audit
         .columns
         .iter()
@@ -71,8 +71,9 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
     let json = || {
         let columns: serde_json::Map<_, _> = columns
             .iter()
-            .map(|(name, sound, stored, recomputed)| {
-                let account = json!({ "sound": sound, "stored": stored, "recomputed": recomputed });
+            .map(|(name, consistent, stored, recomputed)| {
+                let account =
+                    json!({ "sound": consistent, "stored": stored, "recomputed": recomputed });
                 ((*name).to_owned(), account)
             })
             .collect();
@@ -91,7 +92,7 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
             })
         });
         json!({
-            "sound": sound,
+            "sound": consistent,
             "height": audit.recorded.height,
             "tip": audit.recorded.tip,
             "recorded": stats(&audit.recorded),
@@ -113,14 +114,14 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
                 it.accumulator.to_hex()
             )
         };
-        let verdict = if sound {
+        let summary = if consistent {
             "The database is consistent"
         } else {
             "THE DATABASE IS CORRUPT"
         };
         let mut lines = vec![
             format!(
-                "{verdict} at height {}, block {}",
+                "{summary} at height {}, block {}",
                 audit.recorded.height, audit.recorded.tip
             ),
             account("recorded", &audit.recorded),
@@ -130,38 +131,40 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
         lines.extend(
             columns
                 .iter()
-                .map(|(name, sound, stored, recomputed)| match *sound {
-                    true => format!("{name:<15} {stored} entries, ok"),
-                    false => format!(
+                .map(|(name, consistent, stored, recomputed)| if *consistent {
+format!("{name:<15} {stored} entries, ok")
+} else {
+format!(
                         "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected from the blocks; their contents differ"
-                    ),
-                }),
+                    )
+}),
         );
-        lines.extend(told(&audit.faults, audit.fault_count));
+        lines.extend(format_list(&audit.faults, audit.fault_count));
         if let Some(full) = &revalidation {
-            lines.push(match full.is_sound() {
-                true => format!("All blocks up to height {} are valid", full.validated.height),
-                false => format!(
+            lines.push(if full.is_sound() {
+format!("All blocks up to height {} are valid", full.validated.height)
+} else {
+format!(
                     "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or descend from a missing block, {} entries differ",
                     full.validated.height, full.invalid, full.missing, full.difference_count
-                ),
-            });
+                )
+});
             let rows: Vec<_> = full
                 .differences
                 .iter()
                 .map(|row| format!("{}/{} {}", row.column, row.key, row.what))
                 .collect();
-            lines.extend(told(&rows, full.difference_count));
+            lines.extend(format_list(&rows, full.difference_count));
         }
         lines.join("\n")
     };
     context.out.show(json, text)?;
-    Ok(sound)
+    Ok(consistent)
 }
 
 /// Formats the listed inconsistencies, one per line, and notes how many of the `count` found are
 /// not listed.
-fn told(faults: &[String], count: u64) -> Vec<String> {
+fn format_list(faults: &[String], count: u64) -> Vec<String> {
     let mut lines: Vec<_> = faults.iter().map(|fault| format!("  {fault}")).collect();
     let left_out = count.saturating_sub(faults.len() as u64);
     if left_out > 0 {
@@ -171,7 +174,7 @@ fn told(faults: &[String], count: u64) -> Vec<String> {
 }
 
 /// Logs progress once per whole percent, because the progress bar is shown only on a terminal.
-pub(super) fn tell_percent(last: &mut u64, done: u64, total: u64) {
+pub(super) fn log_percent(last: &mut u64, done: u64, total: u64) {
     let percent = done.saturating_mul(100) / total.max(1);
     if percent > *last {
         *last = percent;

@@ -2,29 +2,31 @@
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
 use super::super::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
+use super::super::backend::{Backend, IfMissing};
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
-use super::super::funds::search_used;
+use super::super::funds::discover_addresses;
 use super::super::passphrase::{self, Secret};
 use super::super::wallet_access;
 use crate::wallet::Wallet;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
-    let mut wallet = match args.encrypt {
-        true => make_encrypted(context)?,
-        false => wallet_access::open_or_make(context)?,
+    let mut wallet = if args.encrypt {
+        create_encrypted(context)?
+    } else {
+        wallet_access::open_or_create(context)?
     };
     if args.show_phrase {
         wallet_access::unlock(context, &mut wallet)?;
     }
     let hash = wallet_access::new_address(context, &mut wallet)?;
     let address = context.address_of(hash).to_string();
-    let phrase = match args.show_phrase {
-        true => Some(wallet.recovery_phrase().or_fail()?),
-        false => None,
+    let phrase = if args.show_phrase {
+        Some(wallet.recovery_phrase().or_fail()?)
+    } else {
+        None
     };
     if context.out.is_json() {
         let mut value = json!({ "address": address });
@@ -42,7 +44,7 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     Ok(())
 }
 
-fn make_encrypted(context: &Context) -> CliResult<Wallet> {
+fn create_encrypted(context: &Context) -> CliResult<Wallet> {
     let file = &context.wallet_file;
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
@@ -51,15 +53,16 @@ fn make_encrypted(context: &Context) -> CliResult<Wallet> {
             context.wallet_command("wallet passphrase")
         )));
     }
-    let passphrase = context.passphrase.new_one()?;
+    let passphrase = context.passphrase.new_passphrase()?;
     Wallet::create(file, Some(&passphrase)).or_fail()
 }
 
 /// Returns the passphrase for a restored wallet. It is optional unless `ask` is set.
 fn passphrase_for_new(context: &Context, ask: bool) -> CliResult<Option<Secret>> {
-    match ask {
-        true => context.passphrase.new_one().map(Some),
-        false => context.passphrase.given(),
+    if ask {
+        context.passphrase.new_passphrase().map(Some)
+    } else {
+        context.passphrase.given()
     }
 }
 
@@ -101,9 +104,10 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let passphrase = passphrase.as_deref().map(String::as_str);
     let file = &context.wallet_file;
     let mut wallet = Wallet::restore(file, &phrase, passphrase).or_fail()?;
-    let found = match context.network().has_chain() {
-        true => find_used(context, &mut wallet).map(Some),
-        false => Ok(None),
+    let found = if context.network().has_chain() {
+        find_used(context, &mut wallet).map(Some)
+    } else {
+        Ok(None)
     };
     // A node scans for further addresses only if the wallet has at least one.
     if wallet.addresses(context.spec.coin_type).is_empty() {
@@ -134,11 +138,11 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
 
 /// Scans the chain for used addresses of the wallet and returns their number.
 fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
-    let access = Access::find(context, Missing::Refuse)?;
-    let found = search_used(context, &access, |is_used| {
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let found = discover_addresses(context, &backend, |is_used| {
         wallet.discover(context.spec.coin_type, is_used)
     })?;
-    access.close().map(|()| found)
+    backend.close().map(|()| found)
 }
 
 /// Runs `wallet phrase` or `wallet passphrase`.
@@ -162,11 +166,11 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
                 // one.
                 (false, true) => {
                     let change = context.wallet_command("rpc --stdin walletpassphrasechange");
-                    Some(context.passphrase.ask_new(&format!(
+                    Some(context.passphrase.prompt_new(&format!(
                         "run this command in a terminal or, with a running node, use `{change}`, which reads the old and the new passphrase on separate lines"
                     ))?)
                 }
-                (false, false) => Some(context.passphrase.new_one()?),
+                (false, false) => Some(context.passphrase.new_passphrase()?),
             };
             wallet
                 .set_passphrase(new.as_deref().map(String::as_str))
@@ -174,10 +178,13 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
             let encrypted = wallet.is_encrypted();
             context.out.show(
                 || json!({ "encrypted": encrypted }),
-                || match encrypted {
-                    true => "The wallet is encrypted. Earlier copies and backups are not affected."
-                        .to_owned(),
-                    false => "The wallet is stored without a passphrase.".to_owned(),
+                || {
+                    if encrypted {
+                        "The wallet is encrypted. Earlier copies and backups are not affected."
+                            .to_owned()
+                    } else {
+                        "The wallet is stored without a passphrase.".to_owned()
+                    }
                 },
             )
         }

@@ -11,17 +11,17 @@ use super::super::args::NetworkArgs;
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
-use crate::node::CpuShare;
+use crate::miner::CpuShare;
 use crate::os::files::make_folder;
 
 /// Between the ports of one node and those of the next.
 const PORTS: usize = 10;
 /// How long a folder may still be in use: the nodes of a program that was killed take a moment to end.
-const FREE_PATIENCE: Duration = Duration::from_secs(5);
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the nodes may take to stop; each has a shorter limit of its own.
-const STOP_PATIENCE: Duration = Duration::from_secs(15);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long between two looks.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// What only one program at a time holds, beside the folders of its nodes.
 const LOCK: &str = "lock";
 /// The log of a node, in its data folder.
@@ -100,10 +100,10 @@ impl Children {
         }
         let begin = Instant::now();
         while self.ended()?.len() < self.len() {
-            if begin.elapsed() > STOP_PATIENCE {
+            if begin.elapsed() > STOP_TIMEOUT {
                 return self.kill();
             }
-            sleep(PAUSE);
+            sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Children {
             child.kill().or_fail_to("end a node")?;
             child.wait().or_fail_to("wait for a node")?;
         }
-        let seconds = STOP_PATIENCE.as_secs();
+        let seconds = STOP_TIMEOUT.as_secs();
         Err(CliError::Failure(format!(
             "not every node stopped within {seconds} s; those that did not were killed, which their data survives"
         )))
@@ -123,15 +123,15 @@ impl Children {
 
 /// Refuses a second program on the same folders; the lock ends with its holder.
 fn lock(context: &Context) -> CliResult<File> {
-    let folder = context.folder.path().join("network");
-    make_folder(&folder).or_fail_to(format!("make the folder {}", folder.display()))?;
-    let path = folder.join(LOCK);
+    let datadir = context.datadir.path().join("network");
+    make_folder(&datadir).or_fail_to(format!("make the folder {}", datadir.display()))?;
+    let path = datadir.join(LOCK);
     let file = File::create(&path).or_fail_to(format!("write {}", path.display()))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(CliError::Failure(format!(
             "a network is running in {} already; a second one needs another --datadir",
-            context.folder.path().display()
+            context.datadir.path().display()
         ))),
         Err(TryLockError::Error(error)) => {
             Err(error).or_fail_to(format!("lock {}", path.display()))
@@ -140,31 +140,31 @@ fn lock(context: &Context) -> CliResult<File> {
 }
 
 fn wait_until_free(context: &Context, number: usize, begin: Instant) -> CliResult {
-    let folder = context.member(number).network(&context.spec);
-    while let Some(pid) = folder.chain_holder() {
-        if begin.elapsed() > FREE_PATIENCE {
+    let datadir = context.member(number).network(&context.spec);
+    while let Some(pid) = datadir.lock_holder_pid() {
+        if begin.elapsed() > UNLOCK_TIMEOUT {
             return Err(CliError::Failure(format!(
                 "a network is running in {} already (process {pid} is its node {number}); a second one needs another --datadir",
-                context.folder.path().display()
+                context.datadir.path().display()
             )));
         }
-        sleep(PAUSE);
+        sleep(POLL_INTERVAL);
     }
     Ok(())
 }
 
 /// A node that only this machine reaches. It gets nothing of our environment: that may hold settings for one node.
 fn command(context: &Context, number: usize, share: CpuShare) -> CliResult<Command> {
-    let folder = context.member(number);
-    folder
+    let datadir = context.member(number);
+    datadir
         .network(&context.spec)
         .create()
-        .or_fail_to(format!("make the folder {}", folder.path().display()))?;
+        .or_fail_to(format!("make the folder {}", datadir.path().display()))?;
     // So commands for this folder need not be told the network.
-    folder
+    datadir
         .write_spec(&context.spec)
-        .or_fail_to(format!("write {}", folder.spec_file().display()))?;
-    let path = folder.path().join(LOG);
+        .or_fail_to(format!("write {}", datadir.spec_file().display()))?;
+    let path = datadir.path().join(LOG);
     let log = File::create(&path).or_fail_to(format!("write {}", path.display()))?;
     let mut command = Command::new(env::current_exe().or_fail_to("find this program")?);
     for (name, _) in env::vars_os() {
@@ -183,7 +183,7 @@ fn command(context: &Context, number: usize, share: CpuShare) -> CliResult<Comma
         .args(["--port-offset", &(PORTS * number).to_string()])
         .args(["--cpu-share", &share.get().to_string()])
         .arg("--datadir")
-        .arg(folder.path());
+        .arg(datadir.path());
     if let Some(level) = &context.settings.log_level {
         command.args(["--log-level", level]);
     }

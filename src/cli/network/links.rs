@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::super::access::call;
 use super::super::args::NODES;
+use super::super::backend::call;
 use super::super::context::Context;
 use super::super::error::{CliError, CliResult, Context as _};
 use super::super::text;
@@ -21,9 +21,9 @@ use crate::rpc::{Client, code};
 /// How long a cut lasts if nobody heals it, seconds: ten years.
 const CUT_TIME: u64 = 10 * 365 * 86_400;
 /// How long [`heal`] waits for the nodes to be one network.
-const AGREE_PATIENCE: Duration = Duration::from_secs(10);
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long between two looks.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running node.
 struct Member {
@@ -67,8 +67,8 @@ pub(super) fn cut(context: &Context) -> CliResult<String> {
 /// Why a single running node cannot be cut in two, with those that have a folder and do not run.
 fn alone(context: &Context, running: u64) -> String {
     let stopped = NODES.filter(|number| {
-        let folder = context.member(number);
-        *number != running && folder.path().exists()
+        let datadir = context.member(number);
+        *number != running && datadir.path().exists()
     });
     let why = "one node alone cannot be cut in two";
     match &stopped.collect::<Vec<_>>()[..] {
@@ -88,13 +88,11 @@ pub(super) fn join(context: &Context) -> CliResult<String> {
 pub(super) fn heal(context: &Context) -> CliResult<String> {
     let members = members(context)?;
     let was_cut = connect(&members)?;
-    let was = match was_cut {
-        true => "healed",
-        false => "not cut",
-    };
-    Ok(match agree(&members)? {
-        true => format!("{was}: the nodes are one network"),
-        false => format!("{was}: the nodes still look for each other or exchange blocks"),
+    let was = if was_cut { "healed" } else { "not cut" };
+    Ok(if agree(&members)? {
+        format!("{was}: the nodes are one network")
+    } else {
+        format!("{was}: the nodes still look for each other or exchange blocks")
     })
 }
 
@@ -115,10 +113,10 @@ fn agree(members: &[Member]) -> CliResult<bool> {
         if are_one(&nodes) {
             return Ok(true);
         }
-        if begin.elapsed() > AGREE_PATIENCE {
+        if begin.elapsed() > CONVERGE_TIMEOUT {
             return Ok(false);
         }
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -156,13 +154,13 @@ fn members(context: &Context) -> CliResult<Vec<Member>> {
     if !members.is_empty() {
         return Ok(members);
     }
-    let folder = context.folder.path().display();
+    let datadir = context.datadir.path().display();
     Err(CliError::Failure(match chain {
         Some(chain) if !members_of(context, None)?.is_empty() => {
-            format!("the network that runs in {folder} is not '{chain}': leave out --chain")
+            format!("the network that runs in {datadir} is not '{chain}': leave out --chain")
         }
         _ => format!(
-            "no network is running in {folder}; start one with `{}`",
+            "no network is running in {datadir}; start one with `{}`",
             context.command("network")
         ),
     }))
@@ -172,12 +170,12 @@ fn members(context: &Context) -> CliResult<Vec<Member>> {
 fn members_of(context: &Context, chain: Option<&str>) -> CliResult<Vec<Member>> {
     let mut members = Vec::new();
     for number in NODES {
-        let folder = context.member(number);
+        let datadir = context.member(number);
         // Each has the spec of the network that runs in it, so --chain need not be said again.
-        let Ok(spec) = folder.chain(chain) else {
+        let Ok(spec) = datadir.chain(chain) else {
             continue;
         };
-        let client = match Client::find(folder.network(&spec).path()) {
+        let client = match Client::find(datadir.network(&spec).path()) {
             Err(error) if error.is_offline() => continue,
             found => found.or_fail()?,
         };

@@ -82,10 +82,10 @@ async fn follow(
     stop: &CancellationToken,
 ) -> CliResult {
     let (tell, mut told) = mpsc::channel(1);
-    for (place, pid) in children.pids().into_iter().enumerate() {
-        let folder = context.member(place + 1).network(&context.spec);
+    for (index, pid) in children.pids().into_iter().enumerate() {
+        let datadir = context.member(index + 1).network(&context.spec);
         let (tell, stop) = (tell.clone(), stop.clone());
-        spawn_blocking(move || watch::watch(place, folder.path(), pid, &tell, &stop));
+        spawn_blocking(move || watch::watch(index, datadir.path(), pid, &tell, &stop));
     }
     drop(tell);
     let (press, mut pressed) = mpsc::channel(1);
@@ -102,8 +102,8 @@ async fn follow(
     loop {
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
-            Some((place, seen)) = told.recv() => {
-                view.see(place, seen)?;
+            Some((index, seen)) = told.recv() => {
+                view.see(index, seen)?;
                 if !is_connected && view.is_complete() {
                     is_connected = true;
                     view.greet();
@@ -122,11 +122,11 @@ async fn follow(
                 }
             }
             _ = ticks.tick() => {
-                for place in children.ended()? {
+                for index in children.ended()? {
                     if !is_connected {
-                        return Err(children::why_it_ended(context, place + 1));
+                        return Err(children::why_it_ended(context, index + 1));
                     }
-                    view.lose(place)?;
+                    view.lose(index)?;
                 }
                 if view.is_empty() {
                     return match children.failed()? {

@@ -51,7 +51,7 @@ mod tests {
 
     // `quarry network heal` was once done some seconds before the nodes had heard of each other.
     #[test]
-    fn nodes_are_one_network_with_one_tip_and_connections() {
+    fn convergence_requires_one_tip_and_connectivity() {
         let node = |id: &str, peer: &str, tip: &str| Seen {
             id: id.to_owned(),
             peers: vec![peer.to_owned()],

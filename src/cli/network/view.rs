@@ -92,26 +92,26 @@ impl<'a> View<'a> {
     }
 
     /// Records a status report of the node at `index`.
-    pub(super) fn see(&mut self, place: usize, seen: Seen) -> CliResult {
+    pub(super) fn see(&mut self, index: usize, seen: Seen) -> CliResult {
         // The report may have been queued just before the node exited.
-        if self.nodes[place] == State::Stopped {
+        if self.nodes[index] == State::Stopped {
             return Ok(());
         }
-        self.change(place, State::Up(seen))
+        self.change(index, State::Up(seen))
     }
 
     /// Records that the node at `index` has exited.
-    pub(super) fn lose(&mut self, place: usize) -> CliResult {
-        self.change(place, State::Stopped)
+    pub(super) fn lose(&mut self, index: usize) -> CliResult {
+        self.change(index, State::Stopped)
     }
 
-    fn change(&mut self, place: usize, state: State) -> CliResult {
-        let before = std::mem::replace(&mut self.nodes[place], state);
-        let state = &self.nodes[place];
+    fn change(&mut self, index: usize, state: State) -> CliResult {
+        let before = std::mem::replace(&mut self.nodes[index], state);
+        let state = &self.nodes[index];
         match self.screen {
             None if is_news(&before, state) => self.context.out.show_line(
-                || json(self.context, place + 1, state),
-                || line(place + 1, state),
+                || json(self.context, index + 1, state),
+                || line(index + 1, state),
             )?,
             None => {}
             Some(screen) => {
@@ -123,7 +123,7 @@ impl<'a> View<'a> {
                 if let State::Up(seen) = state
                     && seen.replaced > 0
                 {
-                    screen.line(&loud(place + 1, seen));
+                    screen.line(&reorg_line(index + 1, seen));
                 }
                 self.draw();
             }
@@ -137,18 +137,19 @@ impl<'a> View<'a> {
         let member = self.context.member(1);
         let one = quarry_command(&member, "", "");
         // A node that does not mine has no wallet yet; `mine` creates one.
-        let first = match member.wallet_file().exists() {
-            true => "rpc getbalance",
-            false => "mine 1",
+        let first = if member.wallet_file().exists() {
+            "rpc getbalance"
+        } else {
+            "mine 1"
         };
-        let folder = self.context.folder.path().join("network");
+        let datadir = self.context.datadir.path().join("network");
         let lines = [
             format!(
                 "Quarry {}: {} on network {}, in {}",
                 env!("CARGO_PKG_VERSION"),
                 text::count(self.nodes.len() as u64, "node"),
                 self.context.spec.name,
-                folder.display()
+                datadir.display()
             ),
             String::new(),
             "Try in another terminal, with any node's data directory:".to_owned(),
@@ -186,7 +187,7 @@ fn is_news(before: &State, now: &State) -> bool {
 }
 
 fn json(context: &Context, number: usize, state: &State) -> serde_json::Value {
-    let folder = context.member(number);
+    let datadir = context.member(number);
     match state {
         State::Starting | State::Stopped => json!({ "node": number, "up": false }),
         State::Up(seen) => json!({
@@ -198,7 +199,7 @@ fn json(context: &Context, number: usize, state: &State) -> serde_json::Value {
             "peers": seen.peers.len(),
             "blocks_found": seen.found,
             "explorer": seen.explorer,
-            "datadir": folder.path(),
+            "datadir": datadir.path(),
         }),
     }
 }
@@ -237,7 +238,7 @@ fn news(before: &Links, now: &Links) -> Option<String> {
     }
 }
 
-fn loud(number: usize, seen: &Seen) -> String {
+fn reorg_line(number: usize, seen: &Seen) -> String {
     let what = format!(
         " REORG  node {number}: {} replaced, the tip is now {} at height {} ",
         seen.replaced,
@@ -285,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_told_once_and_a_hash_rate_is_none() {
+    fn changes_are_reported_once_and_hash_rate_is_ignored() {
         let up = |tip: &str, hash_rate| {
             State::Up(Seen {
                 tip: tip.to_owned(),
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_says_how_many_chains_there_are() {
+    fn table_counts_distinct_tips() {
         let up = |tip: &str| {
             State::Up(Seen {
                 tip: tip.to_owned(),
@@ -324,7 +325,7 @@ mod tests {
 
     // The view must also detect a `quarry network cut` that was run in another terminal.
     #[test]
-    fn a_cut_is_shown_whoever_made_it_until_it_is_healed() {
+    fn partition_is_shown_until_the_nodes_converge() {
         let apart = [linked("a", &[]), linked("b", &[]), linked("c", &[])];
         let whole = [
             linked("a", &["b"]),

@@ -14,7 +14,7 @@ use crate::rpc::{Client, ClientError};
 /// How long between two questions.
 const PERIOD: Duration = Duration::from_millis(500);
 /// How long between two looks for a node that is starting.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a node is doing.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -36,7 +36,7 @@ pub(super) struct Seen {
 /// Tells how the node of a process is doing, until `stop` or until nobody listens. Blocks.
 pub(super) fn watch(
     place: usize,
-    folder: &Path,
+    datadir: &Path,
     pid: u32,
     tell: &Sender<(usize, Seen)>,
     stop: &CancellationToken,
@@ -46,10 +46,10 @@ pub(super) fn watch(
     while !stop.is_cancelled() {
         let Some(client) = &found else {
             // The files may still be those of a node before.
-            let client = Client::find(folder).ok();
+            let client = Client::find(datadir).ok();
             found = client.filter(|client| client.node().pid == pid);
             if found.is_none() {
-                sleep(PAUSE);
+                sleep(POLL_INTERVAL);
             }
             continue;
         };

@@ -11,7 +11,7 @@ use crate::node::{Endpoints, NodeConfig};
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
-pub(super) struct Facts {
+pub(super) struct Summary {
     version: &'static str,
     pid: u32,
     network: String,
@@ -40,7 +40,7 @@ pub(super) struct Facts {
     network_key: Option<PathBuf>,
 }
 
-impl Facts {
+impl Summary {
     /// Builds the summary of a node that has just started.
     pub(super) fn new(
         context: &Context,
@@ -58,13 +58,14 @@ impl Facts {
             )
         });
         // A node that does not mine does not create a wallet.
-        let wallet = match context.wallet_file.exists() {
-            true => "list-addresses",
-            false => "create-wallet",
+        let wallet = if context.wallet_file.exists() {
+            "list-addresses"
+        } else {
+            "create-wallet"
         };
         let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
-        let is_own = ![ChainSpec::dev(), ChainSpec::regtest()].contains(spec);
+        let is_custom = ![ChainSpec::dev(), ChainSpec::regtest()].contains(spec);
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
@@ -84,11 +85,11 @@ impl Facts {
             stepped_over: stepped_over.collect(),
             commands: commands.map(|words| context.command(words)).into(),
             start_another: match spec {
-                _ if is_own => "quarry --chain NETWORK.toml up",
+                _ if is_custom => "quarry --chain NETWORK.toml up",
                 spec if *spec == ChainSpec::regtest() => "quarry --chain regtest up",
                 _ => "quarry up",
             },
-            show_network: is_own.then(|| context.command("chain show")),
+            show_network: is_custom.then(|| context.command("chain show")),
             network_key: config.network_key_file.clone(),
         }
     }
@@ -199,23 +200,23 @@ mod tests {
         };
         let context = Context::new(&global, *up).expect("valid context");
         let config = super::super::config(&context).expect("valid settings");
-        let place = "127.0.0.1:1".parse().expect("valid address");
+        let address = "127.0.0.1:1".parse().expect("valid address");
         let endpoints = Endpoints {
-            p2p: place,
-            rpc: place,
-            explorer: place,
+            p2p: address,
+            rpc: address,
+            explorer: address,
             stratum: None,
             stepped_over: Vec::new(),
         };
         let peer = "/ip4/10.0.0.7/tcp/1".to_owned();
-        Facts::new(&context, &config, &endpoints, vec![peer]).banner()
+        Summary::new(&context, &config, &endpoints, vec![peer]).banner()
     }
 
     // The suggested commands must select the node's network, not the default one.
     #[test]
-    fn the_commands_that_it_shows_reach_this_node_and_its_network() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let datadir = folder.path().join("a node");
+    fn suggested_commands_select_this_node_and_network() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let datadir = tmp.path().join("a node");
         std::fs::create_dir(&datadir).expect("create a directory");
         let own = ChainSpec {
             name: "mine".into(),
@@ -246,11 +247,11 @@ mod tests {
         }
     }
     #[test]
-    fn another_node_of_a_closed_network_needs_its_key() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let datadir = folder.path().to_str().expect("valid UTF-8");
-        let key = folder.path().join("swarm.key");
-        let settings = folder.path().join("quarry.toml");
+    fn join_command_includes_the_pre_shared_key() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let datadir = tmp.path().to_str().expect("valid UTF-8");
+        let key = tmp.path().join("swarm.key");
+        let settings = tmp.path().join("quarry.toml");
         std::fs::write(settings, "network-key-file = 'swarm.key'").expect("write the file");
         let banner = banner(&["quarry", "--datadir", datadir]);
         let another = "  quarry up --network-key-file KEY --peer /ip4/10.0.0.7/tcp/1\n";

@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-use super::access::running_beside;
+use super::backend::other_network_hint;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::screen::{LogWriter, Screen};
@@ -24,17 +24,17 @@ use crate::consensus::ChainSpec;
 use crate::node::{self, Node, NodeConfig, RunningNode, StartError, StratumSettings};
 use crate::primitives::PubkeyHash;
 use crate::rpc::RpcUser;
-use banner::Facts;
+use banner::Summary;
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
 /// own threads.
 const MAX_WORKERS: usize = 4;
 
 /// How long the banner waits for libp2p to report the node's listen addresses.
-const ADDRESS_PATIENCE: Duration = Duration::from_secs(2);
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shutdown timeout of the tokio runtime, after the node has stopped.
-const RUNTIME_PATIENCE: Duration = Duration::from_millis(500);
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs a node until it is stopped or fails.
 pub(super) fn run(context: Context) -> CliResult {
@@ -75,7 +75,7 @@ pub(super) fn run_until_stopped<W: Future<Output = CliResult>>(
         work(stop).await
     });
     // A blocking DNS lookup for a peer may still be in progress; do not wait for it.
-    runtime.shutdown_timeout(RUNTIME_PATIENCE);
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     result
 }
 
@@ -83,7 +83,7 @@ async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliRes
     // If another network's node is running here and --chain was omitted, the user probably forgot
     // the flag. Do not create a second chain by accident.
     if !context.network().has_chain()
-        && let Some(hint) = running_beside(&context)
+        && let Some(hint) = other_network_hint(&context)
     {
         return Err(CliError::Failure(format!(
             "{hint}; to create a new chain alongside it, add --chain {}",
@@ -120,7 +120,7 @@ fn runtime() -> CliResult<Runtime> {
 /// a terminal and without `--json`.
 pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
     let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && keys::are_ours();
+    let interactive = !context.out.is_json() && on_terminal && keys::is_foreground();
     let screen = interactive.then(|| Arc::new(Screen::default()));
     start_logs(context, screen.as_ref())?;
     Ok(screen)
@@ -157,7 +157,7 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
         }),
     };
     Ok(NodeConfig {
-        folder: context.folder.clone(),
+        folder: context.datadir.clone(),
         spec: context.spec.clone(),
         listen: settings.listen.unwrap_or_default(),
         rpc_listen: settings.rpc_listen.unwrap_or_default(),
@@ -202,12 +202,12 @@ fn is_on_regtest(context: &Context) -> bool {
 
 /// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
 /// generated on demand.
-fn is_to_mine(context: &Context) -> bool {
+fn mining_enabled(context: &Context) -> bool {
     let settings = &context.settings;
-    let is_asked_for = settings.threads.is_some() || settings.mining_address.is_some();
+    let is_requested = settings.threads.is_some() || settings.mining_address.is_some();
     match settings.no_mine {
         Some(no_mine) => !no_mine,
-        None => is_asked_for || !is_on_regtest(context),
+        None => is_requested || !is_on_regtest(context),
     }
 }
 
@@ -215,7 +215,7 @@ fn is_to_mine(context: &Context) -> bool {
 /// wallet's first address; the wallet is created if necessary.
 fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
     let given = mining_address(context)?;
-    if !is_to_mine(context) {
+    if !mining_enabled(context) {
         return Ok(None);
     }
     match given {
@@ -233,17 +233,18 @@ async fn run_node(
 ) -> CliResult {
     let (view, stop) = (node.view(), node.stop_token());
     let endpoints = node.endpoints().clone();
-    let facts = async {
-        let addresses = view.peer_addresses(ADDRESS_PATIENCE).await;
-        Facts::new(context, config, &endpoints, addresses)
+    let summary = async {
+        let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
+        Summary::new(context, config, &endpoints, addresses)
     };
     let Some(screen) = screen else {
         let announce = async {
-            let facts = facts.await;
-            facts.log();
-            match context.out.is_json() {
-                true => context.out.json(&json!(facts)),
-                false => Ok(()),
+            let summary = summary.await;
+            summary.log();
+            if context.out.is_json() {
+                context.out.json(&json!(summary))
+            } else {
+                Ok(())
             }
         };
         let (announced, ended) = tokio::join!(announce, node.run_with_cause());
@@ -251,7 +252,7 @@ async fn run_node(
         return announced;
     };
     let show = async {
-        facts.await.print(&screen);
+        summary.await.print(&screen);
         let keys = keys::watch(stop.clone(), |_| {});
         status_line::run(&screen, &view, stop.clone()).await;
         keys
@@ -287,11 +288,11 @@ mod tests {
 
     /// With mDNS, two independent regtest nodes on one LAN would merge their chains.
     #[test]
-    fn a_node_on_regtest_looks_for_others_only_if_that_is_asked_for() {
-        let folder = tempfile::tempdir().expect("create a directory");
+    fn mdns_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
         let looks = |chain: &str, flags: &[&str]| {
             let flags = [&["--no-mine"], flags].concat();
-            let context = context(folder.path(), chain, &flags);
+            let context = context(datadir.path(), chain, &flags);
             config(&context).expect("valid settings").mdns
         };
         assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
@@ -300,9 +301,10 @@ mod tests {
 
     /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.
     #[test]
-    fn a_node_on_regtest_mines_only_if_that_is_asked_for() {
-        let folder = tempfile::tempdir().expect("create a directory");
-        let mines = |chain: &str, flags: &[&str]| is_to_mine(&context(folder.path(), chain, flags));
+    fn mining_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let mines =
+            |chain: &str, flags: &[&str]| mining_enabled(&context(datadir.path(), chain, flags));
         let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
         assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
         assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));

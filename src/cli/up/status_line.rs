@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::super::screen::{self, Screen};
 use super::super::text;
-use crate::node::{NodeStatus, NodeView, Notice, StratumInfo};
+use crate::miner::StratumInfo;
+use crate::node::{NodeStatus, NodeView, Notice};
 use crate::primitives::unix_now;
 
 /// Refresh interval of the status line.
@@ -24,7 +25,7 @@ pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToke
         tokio::select! {
             () = stop.cancelled() => break,
             notice = notices.recv() => match notice {
-                Ok(notice) => screen.line(&loud(&notice)),
+                Ok(notice) => screen.line(&reorg_line(&notice)),
                 Err(RecvError::Lagged(_)) => {}
                 // The event logger has exited, so the node is shutting down.
                 Err(RecvError::Closed) => stop.cancelled().await,
@@ -37,7 +38,7 @@ pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToke
     screen.set_status("Stopping…".to_owned());
 }
 
-fn loud(notice: &Notice) -> String {
+fn reorg_line(notice: &Notice) -> String {
     let Notice::Reorg {
         fork_height,
         old_tip,
@@ -55,11 +56,11 @@ fn loud(notice: &Notice) -> String {
 
 /// A field of the status line with its priority. Low-priority fields are dropped if the terminal is
 /// too narrow.
-type Part = (Weight, String);
+type Field = (Priority, String);
 
 /// Display priority of a field, lowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
+enum Priority {
     ExpectedTime,
     External,
     TipAge,
@@ -80,22 +81,22 @@ fn line(status: &NodeStatus, now: u64, width: usize) -> String {
         format!("{count} {}", if count == 1 { one } else { many })
     };
     let peers = plural(status.network.peers, "peer", "peers");
-    let waiting = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
+    let mempool = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
     let external = status.stratum.as_ref().map(external_miners);
     let groups = vec![
-        vec![(Weight::Height, format!("height {}", status.tip.height))],
-        vec![(Weight::TipAge, tip)],
-        vec![(Weight::Peers, peers)],
-        vec![(Weight::Mempool, waiting)],
+        vec![(Priority::Height, format!("height {}", status.tip.height))],
+        vec![(Priority::TipAge, tip)],
+        vec![(Priority::Peers, peers)],
+        vec![(Priority::Mempool, mempool)],
         mining(status),
-        Vec::from_iter(external.map(|text| (Weight::External, text))),
+        Vec::from_iter(external.map(|text| (Priority::External, text))),
     ];
     fitted(groups, width)
 }
 
 /// Joins the groups into one line, and drops fields in order of priority until it fits in `width`.
 /// The height is never dropped.
-fn fitted(mut groups: Vec<Vec<Part>>, width: usize) -> String {
+fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
     loop {
         let shown = groups.iter().filter(|group| !group.is_empty());
         let shown = shown.map(|group| {
@@ -103,12 +104,12 @@ fn fitted(mut groups: Vec<Vec<Part>>, width: usize) -> String {
             texts.join(", ")
         });
         let line = shown.collect::<Vec<_>>().join(" | ");
-        let weights = groups.iter().flatten().map(|(weight, _)| *weight);
-        let least = weights.min().filter(|least| *least != Weight::Height);
+        let priorities = groups.iter().flatten().map(|(priority, _)| *priority);
+        let least = priorities.min().filter(|least| *least != Priority::Height);
         match least {
             Some(least) if line.chars().count() > width => {
                 for group in &mut groups {
-                    group.retain(|(weight, _)| *weight != least);
+                    group.retain(|(priority, _)| *priority != least);
                 }
             }
             _ => return line,
@@ -132,18 +133,18 @@ fn found(blocks: u64, stale: u64) -> String {
     }
 }
 
-fn mining(status: &NodeStatus) -> Vec<Part> {
+fn mining(status: &NodeStatus) -> Vec<Field> {
     let miner = &status.miner;
     if miner.payout.is_none() {
         return Vec::new();
     }
-    let mut parts = vec![(Weight::HashRate, text::hash_rate(miner.hash_rate))];
+    let mut parts = vec![(Priority::HashRate, text::hash_rate(miner.hash_rate))];
     if let Some(time) = miner.expected_time {
         let time = text::duration(time.as_secs());
-        parts.push((Weight::ExpectedTime, format!("a block in about {time}")));
+        parts.push((Priority::ExpectedTime, format!("a block in about {time}")));
     }
     let found = found(miner.blocks_found, miner.stale_blocks);
-    parts.push((Weight::Found, found));
+    parts.push((Priority::Found, found));
     parts
 }
 
@@ -153,16 +154,16 @@ mod tests {
 
     // A narrow terminal must not cut a field in the middle.
     #[test]
-    fn what_does_not_fit_is_left_out_whole() {
-        let part = |weight, text: &str| (weight, text.to_owned());
+    fn narrow_terminal_drops_whole_fields_by_priority() {
+        let part = |priority, text: &str| (priority, text.to_owned());
         let shown = |width| {
             let mining = vec![
-                part(Weight::HashRate, "5 MH/s"),
-                part(Weight::ExpectedTime, "a block in about 9 s"),
-                part(Weight::Found, "3 found"),
+                part(Priority::HashRate, "5 MH/s"),
+                part(Priority::ExpectedTime, "a block in about 9 s"),
+                part(Priority::Found, "3 found"),
             ];
-            let height = vec![part(Weight::Height, "height 7")];
-            let tip = vec![part(Weight::TipAge, "tip 1 s old")];
+            let height = vec![part(Priority::Height, "height 7")];
+            let tip = vec![part(Priority::TipAge, "tip 1 s old")];
             fitted(vec![height, tip, mining], width)
         };
         let whole = "height 7 | tip 1 s old | 5 MH/s, a block in about 9 s, 3 found";

@@ -8,22 +8,23 @@ use super::Diagnosis;
 /// Reports the first inaccessible directory, or inaccessible file of another user. Returns false if
 /// permission was denied, because the other checks would then be misleading.
 #[cfg(unix)]
-pub(super) fn is_allowed(found: &mut Diagnosis, folder: &Path) -> bool {
+pub(super) fn is_allowed(found: &mut Diagnosis, dir: &Path) -> bool {
     use std::io::ErrorKind;
 
     use super::shell_word;
 
-    let Some((path, is_own, error)) = refused(folder) else {
+    let Some((path, is_own, error)) = refused(dir) else {
         return true;
     };
     let is_forbidden = error.kind() == ErrorKind::PermissionDenied;
-    let mend = match is_own {
-        true => format!("chmod -R u+rwX {}", shell_word(folder)),
-        false => format!("sudo chown -R \"$(id -u)\" {}", shell_word(folder)),
+    let fix = if is_own {
+        format!("chmod -R u+rwX {}", shell_word(dir))
+    } else {
+        format!("sudo chown -R \"$(id -u)\" {}", shell_word(dir))
     };
     let what = format!("no read and write access to {}: {error}", path.display());
     let why = "commands that need it fail, possibly with a misleading error";
-    found.problem(what, why, is_forbidden.then_some(mend));
+    found.problem(what, why, is_forbidden.then_some(fix));
     !is_forbidden
 }
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Diagnosis, shell_word};
-use crate::node::folder::NetworkFolder;
-use crate::node::mending::{DAMAGED, size_of_folder};
+use crate::node::datadir::NetworkDir;
+use crate::node::mending::{BACKUP_PREFIX, dir_size};
 use crate::os::files::is_unfinished;
 use crate::wallet::named_folder;
 
@@ -13,32 +13,32 @@ use crate::wallet::named_folder;
 const FORMER_ENDING: &str = ".json.tmp";
 
 /// Checks the top level of the data directory and the directory of named wallets.
-pub(super) fn in_data_folder(found: &mut Diagnosis, path: &Path) {
+pub(super) fn check_datadir(found: &mut Diagnosis, path: &Path) {
     unfinished_files(found, path);
     unfinished_files(found, &named_folder(path));
 }
 
 /// Checks a network directory for temporary files and extra databases.
-pub(super) fn in_network_folder(found: &mut Diagnosis, folder: &NetworkFolder) {
+pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
     // A running node may be writing a temporary file right now.
     if !found.is_used {
-        unfinished_files(found, folder.path());
+        unfinished_files(found, dir.path());
     }
-    leftover_folders(found, folder);
+    leftover_databases(found, dir);
 }
 
 /// Lists a directory in sorted order. An unreadable directory yields an empty list.
-pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     paths.sort();
     paths
 }
 
 /// Reports the temporary files of interrupted atomic writes.
-fn unfinished_files(found: &mut Diagnosis, folder: &Path) {
+fn unfinished_files(found: &mut Diagnosis, dir: &Path) {
     let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
-    for path in entries(folder) {
+    for path in entries(dir) {
         if is_unfinished(&path) || is_former(&path) {
             let what = format!("{} is left over from an interrupted write", path.display());
             let why = "this temporary file is never read; the original file is intact";
@@ -48,22 +48,22 @@ fn unfinished_files(found: &mut Diagnosis, folder: &Path) {
 }
 
 /// Reports backup and scratch databases next to the active one.
-fn leftover_folders(found: &mut Diagnosis, folder: &NetworkFolder) {
-    for path in entries(folder.path()) {
+fn leftover_databases(found: &mut Diagnosis, dir: &NetworkDir) {
+    for path in entries(dir.path()) {
         let name = path
             .file_name()
             .map(|name| name.to_string_lossy().into_owned());
         let Some(name) = name else {
             continue;
         };
-        let why = if name.starts_with(DAMAGED) {
+        let why = if name.starts_with(BACKUP_PREFIX) {
             "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
-        } else if (path == folder.salvage() || path == folder.scratch()) && !found.is_used {
+        } else if (path == dir.salvage() || path == dir.scratch()) && !found.is_used {
             "an interrupted command left this temporary database; the node does not need it"
         } else {
             continue;
         };
-        let kib = size_of_folder(&path) >> 10;
+        let kib = dir_size(&path) >> 10;
         let what = format!("{} uses {kib} KiB", path.display());
         found.note(what, why, Some(format!("rm -r {}", shell_word(&path))));
     }
@@ -74,51 +74,51 @@ mod tests {
     use super::super::diagnose;
     use super::*;
     use crate::consensus::ChainSpec;
-    use crate::node::folder::DataFolder;
+    use crate::node::datadir::DataDir;
     use crate::os::files::unfinished;
 
     #[test]
-    fn what_interrupted_work_left_is_named_with_the_command_that_ends_it() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        let network = folder.network(&ChainSpec::dev());
+    fn leftovers_are_reported_with_a_cleanup_command() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let network = dir.network(&ChainSpec::dev());
         network.create().expect("the directory is writable");
-        fs::create_dir(named_folder(dir.path())).expect("the directory is writable");
+        fs::create_dir(named_folder(tmp.path())).expect("the directory is writable");
         let files = [
-            unfinished(&folder.spec_file()),
-            unfinished(&dir.path().join("wallets/shop.json")),
+            unfinished(&dir.spec_file()),
+            unfinished(&tmp.path().join("wallets/shop.json")),
             unfinished(&network.node_file()),
             unfinished(&network.mempool_file()),
             // The temporary name that earlier versions used.
-            dir.path().join("wallet.json.tmp"),
+            tmp.path().join("wallet.json.tmp"),
         ];
         for file in &files {
             fs::write(file, "").expect("the directory is writable");
         }
-        let aside = network.path().join("db.damaged-1");
-        fs::create_dir(&aside).expect("the directory is writable");
+        let backup_path = network.path().join("db.damaged-1");
+        fs::create_dir(&backup_path).expect("the directory is writable");
         let advice = || {
-            let settings = folder.settings_file();
+            let settings = dir.settings_file();
             let quarry = |command: &str| format!("quarry {command}");
-            let found = diagnose(&folder, Some("dev"), None, &settings, &quarry, &mut |_| {});
-            let mends = found.findings.into_iter().map(|one| (one.what, one.mend));
-            mends.collect::<Vec<_>>()
+            let found = diagnose(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
+            let fixes = found.findings.into_iter().map(|one| (one.what, one.mend));
+            fixes.collect::<Vec<_>>()
         };
         let advised = advice();
         let says = |command: String| {
-            let mut mends = advised.iter().filter_map(|(_, mend)| mend.as_ref());
-            assert!(mends.any(|mend| *mend == command), "{command}: {advised:?}");
+            let mut fixes = advised.iter().filter_map(|(_, fix)| fix.as_ref());
+            assert!(fixes.any(|fix| *fix == command), "{command}: {advised:?}");
         };
         for file in &files {
             says(format!("rm {}", shell_word(file)));
         }
-        says(format!("rm -r {}", shell_word(&aside)));
+        says(format!("rm -r {}", shell_word(&backup_path)));
         fs::create_dir(network.rebuild()).expect("the directory is writable");
         let advised = advice();
         let swap = advised
             .iter()
             .find(|(what, _)| what.contains(&*network.rebuild().to_string_lossy()));
-        let mend = swap.and_then(|(_, mend)| mend.as_deref());
-        assert_eq!(mend, Some("quarry reindex"), "{advised:?}");
+        let fix = swap.and_then(|(_, fix)| fix.as_deref());
+        assert_eq!(fix, Some("quarry reindex"), "{advised:?}");
     }
 }

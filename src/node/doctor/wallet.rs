@@ -4,26 +4,26 @@ use std::io;
 use std::path::Path;
 
 use super::leftovers::entries;
-use super::{Diagnosis, aside, put_aside, shell_word};
+use super::{Diagnosis, backup_path, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
-use crate::node::folder::DataFolder;
+use crate::node::datadir::DataDir;
 use crate::wallet::{Wallet, WalletError, name_of_file, named_folder};
 
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded.
 pub(super) fn check_all(
     found: &mut Diagnosis,
-    folder: &DataFolder,
+    dir: &DataDir,
     asked: Option<&str>,
     spec: Option<&ChainSpec>,
     quarry: &dyn Fn(&str) -> String,
 ) {
-    let file = folder.wallet_file();
+    let file = dir.wallet_file();
     match Wallet::open(&file) {
         Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
         opened => {
             let restore = quarry("restore-wallet");
-            if let Some(protection) = judge(found, opened, &file, spec, &restore) {
+            if let Some(protection) = check_wallet(found, opened, &file, spec, &restore) {
                 let fact = format!("{}, {protection}", file.display());
                 found.facts.push(("Wallet", fact));
             }
@@ -33,19 +33,19 @@ pub(super) fn check_all(
         let name = shell_word(Path::new(name));
         quarry(&format!("--wallet {name} {command}"))
     };
-    let files = entries(&named_folder(folder.path()));
+    let files = entries(&named_folder(dir.path()));
     let named = files
         .iter()
         .filter_map(|file| Some((name_of_file(file)?, file)));
     let named: Vec<_> = named.collect();
-    let mut sound = Vec::new();
+    let mut healthy = Vec::new();
     for (name, file) in &named {
         let restore = of_wallet(name, "restore-wallet");
-        let protection = judge(found, Wallet::open(file), file, spec, &restore);
-        sound.extend(protection.map(|protection| format!("{name} ({protection})")));
+        let protection = check_wallet(found, Wallet::open(file), file, spec, &restore);
+        healthy.extend(protection.map(|protection| format!("{name} ({protection})")));
     }
-    if !sound.is_empty() {
-        found.facts.push(("Wallets", sound.join(", ")));
+    if !healthy.is_empty() {
+        found.facts.push(("Wallets", healthy.join(", ")));
     }
     let asked = asked.filter(|asked| !asked.is_empty());
     if let Some(missing) = asked.filter(|asked| named.iter().all(|(name, _)| name != asked)) {
@@ -58,7 +58,7 @@ pub(super) fn check_all(
 /// Reports problems with the wallet in `file` and its journal. `restore` is the command that
 /// restores it from its recovery phrase. If the wallet opens, returns a description of its
 /// encryption status.
-fn judge(
+fn check_wallet(
     found: &mut Diagnosis,
     opened: Result<Wallet, WalletError>,
     file: &Path,
@@ -68,8 +68,8 @@ fn judge(
     let wallet = match opened {
         Ok(wallet) => wallet,
         Err(error) => {
-            let (why, mend) = mend_of(&error, file, restore);
-            found.problem(error.to_string(), &why, mend);
+            let (why, fix) = fix_for(&error, file, restore);
+            found.problem(error.to_string(), &why, fix);
             return None;
         }
     };
@@ -95,24 +95,25 @@ fn judge(
         let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
         found.note(what, why, None);
     }
-    Some(match wallet.is_encrypted() {
-        true => "encrypted",
-        false => "without passphrase",
+    Some(if wallet.is_encrypted() {
+        "encrypted"
+    } else {
+        "without passphrase"
     })
 }
 
 /// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
 /// be the wallet's journal rather than `wallet`.
-fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
+fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
     let close = |path: &Path| Some(format!("chmod 600 {}", shell_word(path)));
     let copy_of = |path: &str| {
         let file = shell_word(wallet);
         format!(
             "{} && cp {path} {file} && chmod 600 {file}",
-            put_aside(wallet)
+            move_aside_command(wallet)
         )
     };
-    let (why, mend) = match error {
+    let (why, fix) = match error {
         WalletError::WrongMode { path, .. } if path == wallet => (
             "any user who can read the file can spend its coins",
             close(path),
@@ -136,12 +137,12 @@ fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
         {
             (
                 "the wallet does not open with this journal; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
-                Some(put_aside(path)),
+                Some(move_aside_command(path)),
             )
         }
         WalletError::Symlink { .. } if wallet.is_file() => (
             "a wallet must be a regular file; the fix replaces the link with a copy of its target",
-            Some(copy_of(&shell_word(&aside(wallet)))),
+            Some(copy_of(&shell_word(&backup_path(wallet)))),
         ),
         WalletError::UnknownVersion { .. } => ("the file is not corrupt and needs no repair", None),
         _ => {
@@ -149,10 +150,13 @@ fn mend_of(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
                 "the wallet cannot be used; if you have a backup, run `{}`; otherwise the recovery phrase restores everything except imported keys",
                 copy_of("BACKUP")
             );
-            return (why, Some(format!("{} && {restore}", put_aside(wallet))));
+            return (
+                why,
+                Some(format!("{} && {restore}", move_aside_command(wallet))),
+            );
         }
     };
-    (why.to_owned(), mend)
+    (why.to_owned(), fix)
 }
 
 #[cfg(test)]
@@ -163,10 +167,10 @@ mod tests {
     use super::*;
     use crate::wallet::wallet_file;
 
-    fn look(folder: &DataFolder, chain: &str, asked: Option<&str>) -> Diagnosis {
-        let settings = folder.settings_file();
+    fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> Diagnosis {
+        let settings = dir.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
-        diagnose(folder, Some(chain), asked, &settings, &quarry, &mut |_| {})
+        diagnose(dir, Some(chain), asked, &settings, &quarry, &mut |_| {})
     }
 
     /// Returns the findings that mention `file`.
@@ -178,18 +182,18 @@ mod tests {
 
     /// Named wallets are checked as well as the default wallet.
     #[test]
-    fn each_wallet_is_looked_at_and_a_damaged_one_has_its_own_remedy() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
+    fn every_wallet_is_checked_and_gets_its_own_fix() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
         let [default, shop, till] =
-            ["", "my shop", "till"].map(|name| wallet_file(dir.path(), name).expect("valid name"));
+            ["", "my shop", "till"].map(|name| wallet_file(tmp.path(), name).expect("valid name"));
         for file in [&default, &shop, &till] {
             Wallet::create(file, None).expect("the directory is writable");
         }
-        let sound = look(&folder, "dev", Some("till"));
-        assert!(sound.is_sound(), "{sound:?}");
+        let healthy = diagnose_chain(&dir, "dev", Some("till"));
+        assert!(healthy.is_healthy(), "{healthy:?}");
         let names = "my shop (without passphrase), till (without passphrase)".to_owned();
-        assert!(sound.facts.contains(&("Wallets", names)), "{sound:?}");
+        assert!(healthy.facts.contains(&("Wallets", names)), "{healthy:?}");
 
         for (file, restore) in [
             (&default, "quarry restore-wallet"),
@@ -197,41 +201,41 @@ mod tests {
         ] {
             let whole = fs::read(file).expect("the path exists");
             fs::write(file, &whole[1..]).expect("the directory is writable");
-            let found = look(&folder, "dev", None);
+            let found = diagnose_chain(&dir, "dev", None);
             let [damaged] = of_file(&found, file)[..] else {
                 panic!("{found:?}")
             };
             assert_eq!(damaged.level, Level::Problem);
-            let mend = format!("{} && {restore}", put_aside(file));
-            assert_eq!(damaged.mend, Some(mend));
+            let fix = format!("{} && {restore}", move_aside_command(file));
+            assert_eq!(damaged.mend, Some(fix));
             assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
             fs::write(file, whole).expect("the directory is writable");
         }
-        assert!(look(&folder, "dev", None).is_sound());
+        assert!(diagnose_chain(&dir, "dev", None).is_healthy());
     }
 
     #[test]
-    fn a_wallet_that_is_missing_or_of_another_network_is_told() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        let found = look(&folder, "dev", Some("shop"));
-        let mut mends = found.findings.iter().map(|one| one.mend.as_deref());
+    fn missing_wallet_and_foreign_coin_type_are_reported() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let found = diagnose_chain(&dir, "dev", Some("shop"));
+        let mut fixes = found.findings.iter().map(|one| one.mend.as_deref());
         let create = "quarry --wallet shop create-wallet";
-        assert!(!found.is_sound() && mends.any(|mend| mend == Some(create)));
+        assert!(!found.is_healthy() && fixes.any(|fix| fix == Some(create)));
 
         let mut wallet =
-            Wallet::create(folder.wallet_file(), None).expect("the directory is writable");
+            Wallet::create(dir.wallet_file(), None).expect("the directory is writable");
         let here = ChainSpec::dev().coin_type;
         wallet
             .new_address(here + 1)
             .expect("the directory is writable");
-        let found = look(&folder, "dev", None);
+        let found = diagnose_chain(&dir, "dev", None);
         let levels = of_file(&found, wallet.path())
             .into_iter()
             .map(|one| one.level);
         assert_eq!(levels.collect::<Vec<_>>(), [Level::Note], "{found:?}");
         wallet.new_address(here).expect("the directory is writable");
-        let found = look(&folder, "dev", None);
+        let found = diagnose_chain(&dir, "dev", None);
         assert!(of_file(&found, wallet.path()).is_empty(), "{found:?}");
     }
 
@@ -239,20 +243,20 @@ mod tests {
     /// phrase.
     #[cfg(unix)]
     #[test]
-    fn a_link_is_replaced_by_what_it_leads_to() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        let elsewhere = dir.path().join("elsewhere");
+    fn symlinked_wallet_is_replaced_by_its_target() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let elsewhere = tmp.path().join("elsewhere");
         Wallet::create(&elsewhere, None).expect("the directory is writable");
-        let file = folder.wallet_file();
+        let file = dir.wallet_file();
         std::os::unix::fs::symlink("elsewhere", &file).expect("the directory is writable");
-        let found = look(&folder, "dev", None);
-        let mend = of_file(&found, &file)
+        let found = diagnose_chain(&dir, "dev", None);
+        let fix = of_file(&found, &file)
             .first()
             .and_then(|one| one.mend.clone());
-        let mend = mend.expect("a command");
+        let fix = fix.expect("a command");
         let mut shell = std::process::Command::new("sh");
-        let done = shell.args(["-c", &mend]).status().expect("run sh");
-        assert!(done.success() && look(&folder, "dev", None).is_sound());
+        let done = shell.args(["-c", &fix]).status().expect("run sh");
+        assert!(done.success() && diagnose_chain(&dir, "dev", None).is_healthy());
     }
 }

@@ -1,33 +1,33 @@
 //! Diagnoses a corrupt, edited or missing `network.toml`, the chain spec of a custom network. The
 //! database stores a copy from which the file can be restored.
 
-use super::{Diagnosis, put_aside, shell_word};
+use super::{Diagnosis, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
-use crate::node::folder::{ChainChoiceError, DataFolder, NetworkFolder};
+use crate::node::datadir::{ChainChoiceError, DataDir, NetworkDir};
 
 /// Reports a chain spec that cannot be loaded. `choice` is the `--chain` value.
 pub(super) fn unknown(
     found: &mut Diagnosis,
-    folder: &DataFolder,
+    dir: &DataDir,
     choice: Option<&str>,
     error: &ChainChoiceError,
     quarry: &dyn Fn(&str) -> String,
 ) {
-    let aside = match error {
+    let backup_path = match error {
         ChainChoiceError::Unknown(_) => None,
         ChainChoiceError::Unreadable { path, .. } | ChainChoiceError::Damaged { path, .. } => {
-            Some(put_aside(path))
+            Some(move_aside_command(path))
         }
     };
     // A file given with --chain need not belong to any chain in this data directory.
     let chains = match choice {
-        None => folder.chains_of_own_networks(),
+        None => dir.custom_networks(),
         Some(_) => Vec::new(),
     };
-    let (why, mend) = match write_spec(folder, &chains, quarry) {
+    let (why, fix) = match write_spec(dir, &chains, quarry) {
         _ if chains.is_empty() => (
             "the network is unknown without its chain spec; get a copy by running `quarry chain show` on another node".to_owned(),
-            aside,
+            backup_path,
         ),
         Some(write) => (
             format!("every command needs the chain spec; the database in {} has a copy", names(&chains)),
@@ -41,18 +41,18 @@ pub(super) fn unknown(
             None,
         ),
     };
-    found.problem(error.to_string(), &why, mend);
+    found.problem(error.to_string(), &why, fix);
 }
 
 /// Reports a `network.toml` that differs from the spec stored in the database, for example after a
 /// manual edit. Returns true if it differs.
 pub(super) fn contradicts_chain(
     found: &mut Diagnosis,
-    folder: &DataFolder,
+    dir: &DataDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
 ) -> bool {
-    let (file, chain) = (folder.spec_file(), folder.network(spec));
+    let (file, chain) = (dir.spec_file(), dir.network(spec));
     let differences = match chain.stored_spec() {
         // A built-in spec comes from the binary, so restoring the file cannot fix a mismatch.
         Ok(stored) if file.exists() && !is_built_in(spec) => stored.differences(spec),
@@ -68,7 +68,7 @@ pub(super) fn contradicts_chain(
         differences.join(", ")
     );
     let why = "the chain is unusable without its original spec; the database has a copy";
-    found.problem(what, why, write_spec(folder, &[chain], quarry));
+    found.problem(what, why, write_spec(dir, &[chain], quarry));
     true
 }
 
@@ -78,29 +78,26 @@ pub(super) fn is_built_in(spec: &ChainSpec) -> bool {
 
 /// Reports chains of custom networks that commands do not find, because `network.toml` is missing
 /// or names another network.
-pub(super) fn forgotten(
-    found: &mut Diagnosis,
-    folder: &DataFolder,
-    quarry: &dyn Fn(&str) -> String,
-) {
-    let (spec, chains) = (folder.spec_file(), folder.chains_of_own_networks());
+pub(super) fn forgotten(found: &mut Diagnosis, dir: &DataDir, quarry: &dyn Fn(&str) -> String) {
+    let (spec, chains) = (dir.spec_file(), dir.custom_networks());
     if chains.is_empty() {
         return;
     }
     let (names, file) = (names(&chains), spec.display());
-    let what = match spec.exists() {
-        true => format!("there is a chain in {names}, but {file} describes another network"),
-        false => format!("there is a chain in {names}, but {file} is missing"),
+    let what = if spec.exists() {
+        format!("there is a chain in {names}, but {file} describes another network")
+    } else {
+        format!("there is a chain in {names}, but {file} is missing")
     };
     let why = "commands use that chain only if its spec is given with --chain FILE";
-    found.note(what, why, write_spec(folder, &chains, quarry));
+    found.note(what, why, write_spec(dir, &chains, quarry));
 }
 
 /// Returns a command that backs up `network.toml` and restores it from the database. Returns `None`
 /// unless there is exactly one chain and its stored spec is readable.
 fn write_spec(
-    folder: &DataFolder,
-    chains: &[NetworkFolder],
+    dir: &DataDir,
+    chains: &[NetworkDir],
     quarry: &dyn Fn(&str) -> String,
 ) -> Option<String> {
     let [chain] = chains else {
@@ -109,15 +106,16 @@ fn write_spec(
     chain.stored_spec().ok()?;
     let database = shell_word(&chain.database());
     let show = quarry(&format!("--chain {database} chain show"));
-    let file = folder.spec_file();
+    let file = dir.spec_file();
     let write = format!("{show} > {}", shell_word(&file));
-    Some(match file.exists() {
-        true => format!("{} && {write}", put_aside(&file)),
-        false => write,
+    Some(if file.exists() {
+        format!("{} && {write}", move_aside_command(&file))
+    } else {
+        write
     })
 }
 
-fn names(chains: &[NetworkFolder]) -> String {
+fn names(chains: &[NetworkDir]) -> String {
     let names = chains
         .iter()
         .map(|chain| chain.path().display().to_string());

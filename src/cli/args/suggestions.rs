@@ -12,27 +12,27 @@ use crate::rpc::openrpc;
 const HEAL: &str = "heal";
 
 /// Adds a hidden top-level `heal` command, so that `quarry heal` does not run `health`.
-pub(super) fn prepared(command: Command) -> Command {
+pub(super) fn add_hidden_heal(command: Command) -> Command {
     let about = "Use `quarry network heal` to reconnect the nodes of a local network";
     command.subcommand(Command::new(HEAL).about(about).hide(true))
 }
 
-/// Returns an "unknown command" error if the arguments name the hidden command that [`prepared`]
+/// Returns an "unknown command" error if the arguments name the hidden command that [`add_hidden_heal`]
 /// adds.
-pub(super) fn misplaced(matches: &ArgMatches, command: &mut Command) -> Option<Error> {
+pub(super) fn reject_hidden_heal(matches: &ArgMatches, command: &mut Command) -> Option<Error> {
     let word = matches.subcommand_name().filter(|name| *name == HEAL)?;
     let mut error = Error::new(ErrorKind::InvalidSubcommand).with_cmd(command);
     let word = ContextValue::String(word.to_owned());
     error.insert(ContextKind::InvalidSubcommand, word);
     let usage = ContextValue::StyledStr(command.render_usage());
     error.insert(ContextKind::Usage, usage);
-    Some(explained(error, command))
+    Some(improve(error, command))
 }
 
 /// Returns the help if the arguments lack a required subcommand and contain no flag, as in `quarry`
 /// or `quarry wallet`. clap does this itself only if no variable such as `QUARRY_DATADIR` is set,
 /// because it counts variables as arguments.
-pub(super) fn help_instead(
+pub(super) fn help_if_no_command(
     error: &Error,
     arguments: &[OsString],
     command: &mut Command,
@@ -52,7 +52,7 @@ pub(super) fn help_instead(
 
 /// Improves the suggestions in `error`: removes aliases (single letters and prefixes), and points
 /// to `quarry network` or `quarry rpc` if the unknown word belongs there.
-pub(super) fn explained(mut error: Error, command: &Command) -> Error {
+pub(super) fn improve(mut error: Error, command: &Command) -> Error {
     // After a flag without a command, clap would list every command with all its aliases.
     error.remove(ContextKind::ValidSubcommand);
     if error.kind() != ErrorKind::InvalidSubcommand {

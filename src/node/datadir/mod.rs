@@ -27,7 +27,7 @@ use crate::os::files::{Readers, make_folder, write_whole};
 
 /// A data directory, which holds the configuration, wallets and chains.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataFolder(PathBuf);
+pub struct DataDir(PathBuf);
 
 /// The selected chain spec cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ pub enum ChainChoiceError {
     },
 }
 
-impl DataFolder {
+impl DataDir {
     /// Refers to the data directory at `path`, which need not exist.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self(path.into())
@@ -61,9 +61,9 @@ impl DataFolder {
 
     /// Returns the platform's default data directory, such as `~/.local/share/quarry`, or `None` if
     /// the user has no home directory.
-    pub fn of_platform() -> Option<Self> {
-        let folders = directories::ProjectDirs::from("", "", "quarry")?;
-        Some(Self(folders.data_dir().to_owned()))
+    pub fn platform_default() -> Option<Self> {
+        let dirs = directories::ProjectDirs::from("", "", "quarry")?;
+        Some(Self(dirs.data_dir().to_owned()))
     }
 
     /// Returns the directory's path.
@@ -99,21 +99,21 @@ impl DataFolder {
     }
 
     /// Returns the subdirectory of the network `spec`.
-    pub fn network(&self, spec: &ChainSpec) -> NetworkFolder {
-        NetworkFolder(self.0.join(&spec.name))
+    pub fn network(&self, spec: &ChainSpec) -> NetworkDir {
+        NetworkDir(self.0.join(&spec.name))
     }
 
     /// Returns the subdirectories that hold a chain of a custom (not built-in) network, sorted by
     /// name.
-    pub fn chains_of_own_networks(&self) -> Vec<NetworkFolder> {
+    pub fn custom_networks(&self) -> Vec<NetworkDir> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         let mut paths: Vec<PathBuf> = entries
             .filter(|entry| entry.file_name() != "dev" && entry.file_name() != "regtest")
             .map(|entry| entry.path())
             .collect();
         paths.sort();
-        let networks = paths.into_iter().map(NetworkFolder);
-        networks.filter(NetworkFolder::has_chain).collect()
+        let networks = paths.into_iter().map(NetworkDir);
+        networks.filter(NetworkDir::has_chain).collect()
     }
 
     /// Loads the chain spec selected by `choice`: `dev`, `regtest`, a spec file or a database
@@ -135,9 +135,10 @@ impl DataFolder {
 
 fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
     // A database stores the spec with which it was created.
-    let text = match path.join("CURRENT").exists() {
-        true => stored_spec(path).map_err(io::Error::other),
-        false => read_small_file(path),
+    let text = if path.join("CURRENT").exists() {
+        stored_spec(path).map_err(io::Error::other)
+    } else {
+        read_small_file(path)
     };
     let text = text.map_err(|source| ChainChoiceError::Unreadable {
         path: path.to_owned(),
@@ -151,9 +152,9 @@ fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
 
 /// The subdirectory of a data directory that holds one network's database and node files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NetworkFolder(PathBuf);
+pub struct NetworkDir(PathBuf);
 
-impl NetworkFolder {
+impl NetworkDir {
     /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.0
@@ -182,7 +183,7 @@ impl NetworkFolder {
 
     /// Returns the ID of the process that has the database open, or `None` if there is none or the
     /// OS does not reveal it.
-    pub fn chain_holder(&self) -> Option<u32> {
+    pub fn lock_holder_pid(&self) -> Option<u32> {
         lock_holder(&self.database())
     }
 
@@ -219,29 +220,29 @@ mod tests {
     use crate::primitives::PubkeyHash;
 
     #[test]
-    fn a_choice_beats_the_folders_own_network_which_beats_dev() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        assert_eq!(folder.chain(None).unwrap().name, "dev");
+    fn chain_flag_overrides_network_toml_which_overrides_dev() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        assert_eq!(dir.chain(None).unwrap().name, "dev");
         let own = ChainSpec::new_network("own", PubkeyHash::from_bytes([3; 20]), 1_800_000_000);
-        folder.write_spec(&own).unwrap();
-        assert_eq!(folder.chain(None).unwrap(), own);
-        assert_eq!(folder.chain(Some("regtest")).unwrap().name, "regtest");
-        let file = folder.spec_file();
-        assert_eq!(folder.chain(file.to_str()).unwrap(), own);
+        dir.write_spec(&own).unwrap();
+        assert_eq!(dir.chain(None).unwrap(), own);
+        assert_eq!(dir.chain(Some("regtest")).unwrap().name, "regtest");
+        let file = dir.spec_file();
+        assert_eq!(dir.chain(file.to_str()).unwrap(), own);
     }
 
     #[test]
-    fn a_bad_choice_is_named() {
-        let dir = tempfile::tempdir().expect("create a directory");
-        let folder = DataFolder::new(dir.path());
-        let error = folder.chain(Some("testnet")).unwrap_err().to_string();
+    fn invalid_chain_choice_is_named_in_the_error() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let error = dir.chain(Some("testnet")).unwrap_err().to_string();
         assert!(
             error.contains("'testnet'") && error.contains("regtest"),
             "{error}"
         );
-        fs::write(folder.spec_file(), "name = 5").unwrap();
-        let error = folder.chain(None).unwrap_err().to_string();
+        fs::write(dir.spec_file(), "name = 5").unwrap();
+        let error = dir.chain(None).unwrap_err().to_string();
         assert!(error.contains("network.toml is invalid"), "{error}");
     }
 }

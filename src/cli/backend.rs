@@ -17,12 +17,12 @@ use crate::rpc::{Client, ClientError};
 
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between attempts to find the node or open the database.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The source from which a command reads the chain.
-pub(super) enum Access {
+pub(super) enum Backend {
     /// The RPC server of the running node.
     Online(Client),
     /// The database, opened by this process.
@@ -31,35 +31,35 @@ pub(super) enum Access {
 
 /// What a command does if the data directory has no chain yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum IfMissing {
     /// Fail with an error.
-    Refuse,
+    Fail,
     /// Create a chain with only the genesis block. Still fail if the data directory has a running
     /// node that the user probably meant to address.
-    Make,
+    Create,
 }
 
-impl Access {
+impl Backend {
     /// Connects to the running node or, if there is none, opens the database.
-    pub(super) fn find(context: &Context, missing: Missing) -> CliResult<Self> {
-        let folder = context.network();
+    pub(super) fn find(context: &Context, missing: IfMissing) -> CliResult<Self> {
+        let datadir = context.network();
         let start = Instant::now();
         loop {
-            match Client::find(folder.path()) {
+            match Client::find(datadir.path()) {
                 Ok(client) => return Ok(Self::Online(client)),
                 Err(error) if error.is_offline() => {}
                 Err(error) => return Err(CliError::failure(error)),
             }
-            let other = running_elsewhere(context);
-            if !folder.has_chain() && (missing == Missing::Refuse || other.is_some()) {
+            let other = other_node_hint(context);
+            if !datadir.has_chain() && (missing == IfMissing::Fail || other.is_some()) {
                 return Err(CliError::Failure(format!(
                     "no chain for network '{}' in {}: {}",
                     context.spec.name,
-                    context.folder.path().display(),
-                    how_to_make_one(context)
+                    context.datadir.path().display(),
+                    missing_chain_hint(context)
                 )));
             }
-            match OfflineChain::open(&folder, &context.spec) {
+            match OfflineChain::open(&datadir, &context.spec) {
                 Ok(chain) => {
                     if let Some(hint) = other {
                         context.out.note(format_args!(
@@ -68,7 +68,9 @@ impl Access {
                     }
                     return Ok(Self::Offline(chain));
                 }
-                Err(OpenError::InUse { .. }) if start.elapsed() < PATIENCE => sleep(PAUSE),
+                Err(OpenError::InUse { .. }) if start.elapsed() < LOCK_TIMEOUT => {
+                    sleep(POLL_INTERVAL)
+                }
                 Err(error) => return Err(CliError::failure(error)),
             }
         }
@@ -144,15 +146,15 @@ impl Access {
 
 /// Returns the remedy for a missing chain. If the user selected a network, its spec exists already,
 /// so `init-blockchain` is not suggested.
-fn how_to_make_one(context: &Context) -> String {
-    if let Some(hint) = running_elsewhere(context) {
+fn missing_chain_hint(context: &Context) -> String {
+    if let Some(hint) = other_node_hint(context) {
         return hint;
     }
     let up = context.command("up");
     if context.settings.chain.is_some() {
         return format!("create it with `{up}`");
     }
-    match beside(context, |network| network.join("db/CURRENT").exists()) {
+    match find_other_network(context, |network| network.join("db/CURRENT").exists()) {
         Some((name, chain)) => {
             format!(
                 "to use the existing '{name}' chain add --chain {chain}, or create a new one with `{up}`"
@@ -173,8 +175,8 @@ pub(super) fn running_node(context: &Context) -> CliResult<Client> {
             CliError::Failure(format!(
                 "no node is running for network '{}' in {}; {}",
                 context.spec.name,
-                context.folder.path().display(),
-                running_elsewhere(context).unwrap_or_else(start)
+                context.datadir.path().display(),
+                other_node_hint(context).unwrap_or_else(start)
             ))
         }
         stale @ ClientError::Stale { .. } => CliError::Failure(format!(
@@ -187,18 +189,18 @@ pub(super) fn running_node(context: &Context) -> CliResult<Client> {
 
 /// Returns a hint for reaching a running node that the user probably meant, but that uses another
 /// data directory or network than this command.
-fn running_elsewhere(context: &Context) -> Option<String> {
-    running_network(context).or_else(|| running_beside(context))
+fn other_node_hint(context: &Context) -> Option<String> {
+    lab_hint(context).or_else(|| other_network_hint(context))
 }
 
 /// If `quarry network` is running in this data directory, returns a hint for addressing one of its
 /// nodes, each of which has its own data directory. Returns `None` if the user selected a different
 /// chain.
-fn running_network(context: &Context) -> Option<String> {
-    let is_meant = |spec: &ChainSpec| context.settings.chain.is_none() || *spec == context.spec;
+fn lab_hint(context: &Context) -> Option<String> {
+    let matches = |spec: &ChainSpec| context.settings.chain.is_none() || *spec == context.spec;
     let mut members = NODES.map(|number| context.member(number));
     let member = members.find(|member| {
-        let spec = member.chain(None).ok().filter(is_meant);
+        let spec = member.chain(None).ok().filter(matches);
         spec.is_some_and(|spec| Client::find(member.network(&spec).path()).is_ok())
     })?;
     let status = quarry_command(&member, "", "status");
@@ -209,23 +211,26 @@ fn running_network(context: &Context) -> Option<String> {
 
 /// If the user selected no chain and a node of another network is running in this data directory,
 /// returns a hint for addressing that node.
-pub(super) fn running_beside(context: &Context) -> Option<String> {
+pub(super) fn other_network_hint(context: &Context) -> Option<String> {
     if context.settings.chain.is_some() {
         return None;
     }
-    let (name, chain) = beside(context, |network| Client::find(network).is_ok())?;
+    let (name, chain) = find_other_network(context, |network| Client::find(network).is_ok())?;
     Some(format!(
         "a node of network '{name}' is running here: add --chain {chain}"
     ))
 }
 
-/// Finds the first other network in the data directory whose path satisfies `is_meant`. Returns its
+/// Finds the first other network in the data directory whose path satisfies `matches`. Returns its
 /// name and the `--chain` value that selects it.
-fn beside(context: &Context, is_meant: impl Fn(&Path) -> bool) -> Option<(String, String)> {
-    let entries = fs::read_dir(context.folder.path()).ok()?;
+fn find_other_network(
+    context: &Context,
+    matches: impl Fn(&Path) -> bool,
+) -> Option<(String, String)> {
+    let entries = fs::read_dir(context.datadir.path()).ok()?;
     let mut networks = entries.flatten().map(|entry| entry.path());
     let own = context.network();
-    let network = networks.find(|path| path != own.path() && is_meant(path))?;
+    let network = networks.find(|path| path != own.path() && matches(path))?;
     let name = network.file_name()?.to_string_lossy().into_owned();
     let chain = match &*name {
         "dev" | "regtest" => name.clone(),
@@ -241,7 +246,7 @@ pub(super) fn call(client: &Client, method: &str, params: Value) -> CliResult<Va
 }
 
 /// Converts an RPC client error and omits the numeric error code from the message.
-pub(super) fn told(error: ClientError) -> CliError {
+pub(super) fn rpc_failure(error: ClientError) -> CliError {
     match error {
         ClientError::Rpc(error) => {
             let message = error.message.clone();
