@@ -22,7 +22,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The source from which a command reads the chain.
-pub(super) enum Backend {
+pub(crate) enum Backend {
     /// The RPC server of the running node.
     Online(Client),
     /// The database, opened by this process.
@@ -31,7 +31,7 @@ pub(super) enum Backend {
 
 /// What a command does if the data directory has no chain yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum IfMissing {
+pub(crate) enum IfMissing {
     /// Fail with an error.
     Fail,
     /// Create a chain with only the genesis block. Still fail if the data directory has a running
@@ -41,7 +41,7 @@ pub(super) enum IfMissing {
 
 impl Backend {
     /// Connects to the running node or, if there is none, opens the database.
-    pub(super) fn find(context: &Context, missing: IfMissing) -> CliResult<Self> {
+    pub(crate) fn find(context: &Context, missing: IfMissing) -> CliResult<Self> {
         let datadir = context.network();
         let start = Instant::now();
         loop {
@@ -77,7 +77,7 @@ impl Backend {
     }
 
     /// Returns the height and hash of the chain tip.
-    pub(super) fn tip(&self) -> CliResult<(u32, BlockHash)> {
+    pub(crate) fn tip(&self) -> CliResult<(u32, BlockHash)> {
         match self {
             Self::Offline(chain) => {
                 let tip = chain.tip();
@@ -101,7 +101,7 @@ impl Backend {
     }
 
     /// Returns the hash of the active chain's block at `height`.
-    pub(super) fn hash_at(&self, height: u32) -> CliResult<BlockHash> {
+    pub(crate) fn hash_at(&self, height: u32) -> CliResult<BlockHash> {
         let gone = || {
             CliError::Failure(format!(
                 "no block at height {height}: the chain was reorganised while the command ran; try again"
@@ -117,7 +117,7 @@ impl Backend {
     }
 
     /// Returns a serialized block.
-    pub(super) fn raw_block(&self, hash: &BlockHash) -> CliResult<Vec<u8>> {
+    pub(crate) fn raw_block(&self, hash: &BlockHash) -> CliResult<Vec<u8>> {
         match self {
             Self::Offline(chain) => chain
                 .raw_block(hash)
@@ -131,12 +131,12 @@ impl Backend {
     }
 
     /// Returns a decoded block.
-    pub(super) fn block(&self, hash: &BlockHash) -> CliResult<Block> {
+    pub(crate) fn block(&self, hash: &BlockHash) -> CliResult<Block> {
         Block::from_bytes(&self.raw_block(hash)?).or_fail_to(format!("read block {hash}"))
     }
 
     /// Flushes and closes the database, if this process opened it.
-    pub(super) fn close(self) -> CliResult {
+    pub(crate) fn close(self) -> CliResult {
         match self {
             Self::Offline(chain) => chain.close().or_fail(),
             Self::Online(_) => Ok(()),
@@ -168,7 +168,7 @@ fn missing_chain_hint(context: &Context) -> String {
 }
 
 /// Connects to the running node, for commands that have no offline mode.
-pub(super) fn running_node(context: &Context) -> CliResult<Client> {
+pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
     Client::find(context.network().path()).map_err(|error| match error {
         ClientError::NotRunning(_) => {
             let start = || format!("start one with `{}`", context.command("up"));
@@ -211,7 +211,7 @@ fn lab_hint(context: &Context) -> Option<String> {
 
 /// If the user selected no chain and a node of another network is running in this data directory,
 /// returns a hint for addressing that node.
-pub(super) fn other_network_hint(context: &Context) -> Option<String> {
+pub(crate) fn other_network_hint(context: &Context) -> Option<String> {
     if context.settings.chain.is_some() {
         return None;
     }
@@ -241,12 +241,12 @@ fn find_other_network(
 }
 
 /// Calls an RPC method of the running node.
-pub(super) fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
+pub(crate) fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
     client.call(method, params).or_fail()
 }
 
 /// Converts an RPC client error and omits the numeric error code from the message.
-pub(super) fn rpc_failure(error: ClientError) -> CliError {
+pub(crate) fn rpc_failure(error: ClientError) -> CliError {
     match error {
         ClientError::Rpc(error) => {
             let message = error.message.clone();

@@ -8,8 +8,8 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::args::GlobalArgs;
 use super::error::{CliError, CliResult, Context as _};
-use super::output::Output;
-use super::passphrase::PassphraseSource;
+use super::term::output::Output;
+use super::term::passphrase::PassphraseSource;
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::node::{self, ChainChoiceError, DataDir, NetworkDir, Settings, shell_word};
@@ -21,28 +21,28 @@ const QUIET: &str = "warn";
 
 /// The resolved global options of a command.
 #[derive(Debug)]
-pub(super) struct Context {
+pub(crate) struct Context {
     /// The data directory.
-    pub(super) datadir: DataDir,
+    pub(crate) datadir: DataDir,
     /// Settings merged from flags, environment and configuration file, in decreasing priority.
-    pub(super) settings: Settings,
+    pub(crate) settings: Settings,
     /// The chain spec of the selected network.
-    pub(super) spec: ChainSpec,
+    pub(crate) spec: ChainSpec,
     /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
     chosen: String,
     /// The output mode: text or JSON.
-    pub(super) out: Output,
+    pub(crate) out: Output,
     /// The source of the wallet passphrase.
-    pub(super) passphrase: PassphraseSource,
+    pub(crate) passphrase: PassphraseSource,
     /// The value of `--wallet`, if given. An empty name selects the default wallet.
-    pub(super) wallet: Option<String>,
+    pub(crate) wallet: Option<String>,
     /// The file of the selected wallet.
-    pub(super) wallet_file: PathBuf,
+    pub(crate) wallet_file: PathBuf,
 }
 
 impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
-    pub(super) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
+    pub(crate) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
         let (datadir, settings) = datadir_and_settings(global, own)?;
         let spec = datadir
             .chain(settings.chain.as_deref())
@@ -68,7 +68,7 @@ impl Context {
     }
 
     /// Initializes logging to standard error, for a command that does not run a node.
-    pub(super) fn start_logs(&self) -> CliResult {
+    pub(crate) fn start_logs(&self) -> CliResult {
         let level = self.settings.log_level.as_deref().unwrap_or(QUIET);
         let format = self.settings.log_format.unwrap_or_default();
         let colours = io::stderr().is_terminal();
@@ -77,24 +77,24 @@ impl Context {
     }
 
     /// Returns the selected network's subdirectory of the data directory.
-    pub(super) fn network(&self) -> NetworkDir {
+    pub(crate) fn network(&self) -> NetworkDir {
         self.datadir.network(&self.spec)
     }
 
     /// Returns the data directory of a `quarry network` node. Node numbers start at 1.
-    pub(super) fn member(&self, number: impl Display) -> DataDir {
+    pub(crate) fn member(&self, number: impl Display) -> DataDir {
         let network = self.datadir.path().join("network");
         DataDir::new(network.join(format!("node-{number}")))
     }
 
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the
     /// current data directory and network.
-    pub(super) fn command(&self, words: &str) -> String {
+    pub(crate) fn command(&self, words: &str) -> String {
         quarry_command(&self.datadir, &self.chosen, words)
     }
 
     /// Like [`Self::command`], but also selects the current wallet.
-    pub(super) fn wallet_command(&self, words: &str) -> String {
+    pub(crate) fn wallet_command(&self, words: &str) -> String {
         match self.named_wallet() {
             Some(name) => {
                 let name = shell_word(Path::new(name));
@@ -105,24 +105,24 @@ impl Context {
     }
 
     /// Returns the name of the selected wallet, or `None` for the default wallet.
-    pub(super) fn named_wallet(&self) -> Option<&str> {
+    pub(crate) fn named_wallet(&self) -> Option<&str> {
         self.wallet.as_deref().filter(|name| !name.is_empty())
     }
 
     /// Parses `text` as an address of this network. An error is reported as a bad value of `flag`.
-    pub(super) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
+    pub(crate) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
         Address::parse(text, self.spec.address_version).or_bad(flag)
     }
 
     /// Returns the address of a public key hash on this network.
-    pub(super) const fn address_of(&self, hash: PubkeyHash) -> Address {
+    pub(crate) const fn address_of(&self, hash: PubkeyHash) -> Address {
         Address::new(hash, self.spec.address_version)
     }
 }
 
 /// Formats a runnable `quarry` command line for a data directory. `chosen` is the result of
 /// [`selection_flags`].
-pub(super) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> String {
+pub(crate) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> String {
     let mut line = "quarry".to_owned();
     if DataDir::platform_default().as_ref() != Some(datadir) {
         line += &format!(" --datadir {}", shell_word(datadir.path()));
@@ -132,7 +132,7 @@ pub(super) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> St
 
 /// Returns the user's `--config` and `--chain` flags, each preceded by a space. Paths are made
 /// absolute, so that the flags work from any working directory.
-pub(super) fn selection_flags(global: &GlobalArgs) -> String {
+pub(crate) fn selection_flags(global: &GlobalArgs) -> String {
     let config = global.config.as_deref();
     let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     let chain = selected_chain(global).map(PathBuf::from);
@@ -154,7 +154,7 @@ fn absolute_chain(chain: &str) -> String {
 
 /// Returns the data directory as an absolute path, because suggested commands may be run from
 /// another working directory.
-pub(super) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
+pub(crate) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
     match &global.datadir {
         Some(path) => {
             let path = path::absolute(path).or_bad("--datadir")?;
@@ -167,12 +167,12 @@ pub(super) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
 }
 
 /// Returns the `--chain` value, with a file path made absolute.
-pub(super) fn selected_chain(global: &GlobalArgs) -> Option<String> {
+pub(crate) fn selected_chain(global: &GlobalArgs) -> Option<String> {
     global.chain.as_deref().map(absolute_chain)
 }
 
 /// Returns the data directory, and the flags merged with the configuration file.
-pub(super) fn datadir_and_settings(
+pub(crate) fn datadir_and_settings(
     global: &GlobalArgs,
     own: Settings,
 ) -> CliResult<(DataDir, Settings)> {

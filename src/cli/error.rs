@@ -13,13 +13,13 @@ use crate::rpc::{ClientError, RpcError, code};
 use crate::storage::StorageError;
 
 /// Exit code for invalid arguments.
-pub(super) const USAGE: u8 = 2;
+pub(crate) const USAGE: u8 = 2;
 /// Exit code for any other failure.
-pub(super) const FAILURE: u8 = 1;
+pub(crate) const FAILURE: u8 = 1;
 
 /// The error of a command.
 #[derive(Debug)]
-pub(super) enum CliError {
+pub(crate) enum CliError {
     /// The arguments are invalid.
     Usage(String),
     /// The command failed. Nothing was changed, unless the message says otherwise.
@@ -85,16 +85,16 @@ fn is_database_kind(error: &(dyn Error + 'static)) -> bool {
 }
 
 /// The result of a command.
-pub(super) type CliResult<T = ()> = Result<T, CliError>;
+pub(crate) type CliResult<T = ()> = Result<T, CliError>;
 
 impl CliError {
     /// Creates a usage error.
-    pub(super) fn usage(error: impl Display) -> Self {
+    pub(crate) fn usage(error: impl Display) -> Self {
         Self::Usage(error.to_string())
     }
 
     /// Converts `error` to [`Self::Database`] or [`Self::Failure`], depending on its kind.
-    pub(super) fn failure(error: impl Into<Box<dyn Error>>) -> Self {
+    pub(crate) fn failure(error: impl Into<Box<dyn Error>>) -> Self {
         let error = error.into();
         if is_database_failure(&*error) {
             Self::Database(error.to_string())
@@ -104,7 +104,7 @@ impl CliError {
     }
 
     /// Rewrites the message of a failure and keeps its kind. Other variants are unchanged.
-    pub(super) fn map_message(self, rewrite: impl FnOnce(String) -> String) -> Self {
+    pub(crate) fn map_message(self, rewrite: impl FnOnce(String) -> String) -> Self {
         match self {
             Self::Failure(text) => Self::Failure(rewrite(text)),
             Self::Database(text) => Self::Database(rewrite(text)),
@@ -115,7 +115,7 @@ impl CliError {
     /// Makes the suggested commands in the message runnable, and suggests `doctor` after a database
     /// failure. The argument holds the full command lines of `doctor`, `reindex` and `up` for the
     /// current data directory.
-    pub(super) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
+    pub(crate) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
         // The lower layers do not know the user's --datadir and --chain flags.
         let error = self.map_message(|text| {
             text.replace("`quarry reindex`", &format!("`{reindex}`"))
@@ -130,7 +130,7 @@ impl CliError {
     }
 
     /// Returns the process exit code for this error.
-    pub(super) const fn exit_status(&self) -> u8 {
+    pub(crate) const fn exit_status(&self) -> u8 {
         match self {
             Self::Usage(_) => USAGE,
             Self::Failure(_) | Self::Database(_) | Self::Node(_) | Self::Reported => FAILURE,
@@ -151,7 +151,7 @@ impl Display for CliError {
 }
 
 /// Converts the error of a `Result` to a [`CliError`].
-pub(super) trait Context<T> {
+pub(crate) trait Context<T> {
     /// Reports the error as a failure, with its message unchanged.
     fn or_fail(self) -> CliResult<T>;
     /// Reports the error as a failure with the message "cannot `what`: …".

@@ -14,22 +14,22 @@ use crate::wallet::{Ledger, LedgerContext, WalletError, coinbase_confirmations};
 
 /// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Funds {
+pub(crate) struct Funds {
     /// Total value of the confirmed UTXOs.
-    pub(super) balance: Amount,
+    pub(crate) balance: Amount,
     /// The part of the balance that can be spent now.
-    pub(super) spendable: Amount,
+    pub(crate) spendable: Amount,
     /// The part of the balance in immature coinbase outputs.
-    pub(super) immature: Amount,
+    pub(crate) immature: Amount,
     /// Value received in mempool transactions.
-    pub(super) pending: Amount,
+    pub(crate) pending: Amount,
     /// Value spent by mempool transactions.
-    pub(super) being_spent: Amount,
+    pub(crate) being_spent: Amount,
 }
 
 impl Funds {
     /// Queries the balance of `address`.
-    pub(super) fn of(backend: &Backend, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
+    pub(crate) fn of(backend: &Backend, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
         match backend {
             Backend::Offline(chain) => {
                 let ledger = ledger(chain, spec, address)?;
@@ -51,7 +51,7 @@ impl Funds {
     }
 
     /// Adds two balances.
-    pub(super) fn plus(&self, other: &Self) -> CliResult<Self> {
+    pub(crate) fn plus(&self, other: &Self) -> CliResult<Self> {
         let sum = |one: Amount, other: Amount| {
             let sum = one.checked_add(other);
             sum.ok_or_else(|| CliError::failure("the balance exceeds the maximum money supply"))
@@ -67,7 +67,7 @@ impl Funds {
 
     /// Formats the breakdown of the balance. Returns `None` if nothing is immature or involved in
     /// an unconfirmed transaction.
-    pub(super) fn parts(&self, spec: &ChainSpec) -> Option<String> {
+    pub(crate) fn parts(&self, spec: &ChainSpec) -> Option<String> {
         let maturity = coinbase_confirmations(spec);
         let immature = format!("immature (spendable at {maturity} confirmations)");
         let others = [
@@ -116,7 +116,7 @@ impl Funds {
 
 /// Runs a wallet's address discovery, `search`, with a predicate that reports whether an address
 /// has ever received coins. Returns the first error of that lookup, if any.
-pub(super) fn discover_addresses<T>(
+pub(crate) fn discover_addresses<T>(
     context: &Context,
     backend: &Backend,
     search: impl FnOnce(&mut dyn FnMut(&PubkeyHash) -> bool) -> Result<T, WalletError>,
@@ -139,7 +139,7 @@ fn query_balance(client: &Client, address: &Address) -> CliResult<Value> {
 
 /// Returns the UTXOs of `address`, classified by spendability. Without a node there is no mempool
 /// to consider.
-pub(super) fn ledger(
+pub(crate) fn ledger(
     chain: &OfflineChain,
     spec: &ChainSpec,
     address: &Address,

@@ -18,20 +18,14 @@ mod commands;
 mod context;
 mod error;
 mod funds;
-mod keys;
-mod network;
-mod output;
-mod passphrase;
-mod progress;
-mod screen;
+mod term;
 mod text;
-mod up;
 mod wallet_access;
 
 use std::ffi::OsString;
 
 use args::Args;
-use output::Output;
+use term::output::Output;
 
 /// Runs the program with `arguments`, which start with the program name. Returns the exit code: 0
 /// for success, 1 for a failure and 2 for invalid arguments.

@@ -1,7 +1,7 @@
 //! Human-readable formatting of durations, sizes, rates and counts.
 
 /// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
-pub(super) fn duration(seconds: u64) -> String {
+pub(crate) fn duration(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     match seconds {
         0..60 => format!("{seconds} s"),
@@ -13,7 +13,7 @@ pub(super) fn duration(seconds: u64) -> String {
 
 /// Formats the age of a block timestamp. A timestamp up to a minute ahead counts as age 0, to allow
 /// for clock skew between miners; a later one is shown as in the future.
-pub(super) fn age(time: u32, now: u64) -> String {
+pub(crate) fn age(time: u32, now: u64) -> String {
     let time = u64::from(time);
     match time.saturating_sub(now) {
         0..=60 => format!("{} old", duration(now.saturating_sub(time))),
@@ -22,7 +22,7 @@ pub(super) fn age(time: u32, now: u64) -> String {
 }
 
 /// Formats hashes per second as `950 H/s` or `1.23 MH/s`.
-pub(super) fn hash_rate(rate: f64) -> String {
+pub(crate) fn hash_rate(rate: f64) -> String {
     let units = ["H/s", "kH/s", "MH/s", "GH/s", "TH/s"];
     let mut value = rate.max(0.0);
     let mut unit = 0;
@@ -35,7 +35,7 @@ pub(super) fn hash_rate(rate: f64) -> String {
 }
 
 /// Formats a size as `950 B`, `1.2 kB` or `34.5 MB`.
-pub(super) fn bytes(count: u64) -> String {
+pub(crate) fn bytes(count: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB"];
     // Any precision lost in the conversion is far below the one decimal that is shown.
     let mut value = count as f64;
@@ -49,7 +49,7 @@ pub(super) fn bytes(count: u64) -> String {
 }
 
 /// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
-pub(super) fn count(number: impl Into<u64>, one: &str) -> String {
+pub(crate) fn count(number: impl Into<u64>, one: &str) -> String {
     match number.into() {
         1 => format!("1 {one}"),
         many => format!("{many} {one}s"),
@@ -57,7 +57,7 @@ pub(super) fn count(number: impl Into<u64>, one: &str) -> String {
 }
 
 /// Formats sorted numbers as ranges, as in `1-3, 5`.
-pub(super) fn ranges(numbers: &[u64]) -> String {
+pub(crate) fn ranges(numbers: &[u64]) -> String {
     let runs = numbers.chunk_by(|one, next| one + 1 == *next);
     let shown = runs.map(|run| match run {
         [first, .., last] => format!("{first}-{last}"),
@@ -67,7 +67,7 @@ pub(super) fn ranges(numbers: &[u64]) -> String {
 }
 
 /// Returns the last 12 hex digits of a block hash. The leading digits are mostly zeros.
-pub(super) fn tail(hash: &str) -> &str {
+pub(crate) fn tail(hash: &str) -> &str {
     &hash[hash.len().saturating_sub(12)..]
 }
 

@@ -12,7 +12,7 @@ use crate::rpc::{Client, code};
 use crate::wallet::{Wallet, WalletError};
 
 /// Opens the wallet, which must exist.
-pub(super) fn open(context: &Context) -> CliResult<Wallet> {
+pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
     Wallet::open(&context.wallet_file).map_err(|error| match error {
         WalletError::NotFound { path } => CliError::Failure(format!(
             "no wallet at {}: create one with `{}`",
@@ -24,7 +24,7 @@ pub(super) fn open(context: &Context) -> CliResult<Wallet> {
 }
 
 /// Opens the wallet, or returns `None` if it does not exist.
-pub(super) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
+pub(crate) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
     match Wallet::open(&context.wallet_file) {
         Ok(wallet) => Ok(Some(wallet)),
         Err(WalletError::NotFound { .. }) => Ok(None),
@@ -35,7 +35,7 @@ pub(super) fn open_if_any(context: &Context) -> CliResult<Option<Wallet>> {
 /// Opens the wallet, or creates it if it does not exist. A new wallet is encrypted if a passphrase
 /// file or variable is set. If several commands race, one creates the wallet and the others open
 /// it.
-pub(super) fn open_or_create(context: &Context) -> CliResult<Wallet> {
+pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     if let Some(wallet) = open_if_any(context)? {
         return Ok(wallet);
     }
@@ -49,7 +49,7 @@ pub(super) fn open_or_create(context: &Context) -> CliResult<Wallet> {
 
 /// Loads the selected wallet in the running node if necessary, and returns a client for that
 /// wallet's RPC endpoint.
-pub(super) fn load_in_node(context: &Context, client: Client) -> CliResult<Client> {
+pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Client> {
     let name = context.wallet.as_deref().unwrap_or_default();
     match client.call("loadwallet", json!([name])) {
         // `loadwallet` also succeeds for a default wallet that was already loaded, so print no
@@ -66,7 +66,7 @@ pub(super) fn load_in_node(context: &Context, client: Client) -> CliResult<Clien
 }
 
 /// Unlocks the wallet, if it is locked.
-pub(super) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
+pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     if wallet.is_locked() {
         let passphrase = context.passphrase.existing()?;
         wallet.unlock(&passphrase).or_fail()?;
@@ -76,7 +76,7 @@ pub(super) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
 
 /// Generates an address for the selected network. Only the wallet's first address on a network
 /// needs the passphrase.
-pub(super) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
+pub(crate) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
     match wallet.new_address(context.spec.coin_type) {
         Err(WalletError::LockedForNewNetwork { .. }) => {
             unlock(context, wallet)?;
@@ -89,7 +89,7 @@ pub(super) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<P
 /// Returns the default mining payout address, which is the wallet's first receiving address. The
 /// default wallet is created if necessary. A named wallet must exist, because its name may be
 /// mistyped.
-pub(super) fn payout(context: &Context) -> CliResult<PubkeyHash> {
+pub(crate) fn payout(context: &Context) -> CliResult<PubkeyHash> {
     let mut wallet = match context.named_wallet() {
         Some(_) => open(context)?,
         None => open_or_create(context)?,

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::Endpoints;
 use super::datadir::NetworkDir;
-use super::notices::Notice;
+use super::event_logger::Notice;
 use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, Tip};
 use crate::mempool::MempoolHandle;
@@ -280,8 +280,8 @@ mod tests {
 
     use super::super::config::{NodeConfig, StratumSettings};
     use super::super::datadir::DataDir;
+    use super::super::datadir::offline::OfflineChain;
     use super::super::mining::{ExpectedPeers, StopOnDrop, gate};
-    use super::super::offline::OfflineChain;
     use super::super::start::Node;
     use super::*;
     use crate::consensus::ChainSpec;

@@ -17,12 +17,12 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
+use super::config::ports::{self, Bound, ListenAt, PortError, Service};
 use super::config::{Endpoints, NodeConfig};
+use super::datadir::open::{self, OpenError};
+use super::event_logger::{self, NOTICE_CAPACITY};
+use super::fd_limit::{FdLimit, TooFewFiles};
 use super::mining::{self, ExpectedPeers};
-use super::notices::{self, NOTICE_CAPACITY};
-use super::open_files::{FdLimit, TooFewFiles};
-use super::opening::{self, OpenError};
-use super::ports::{self, Bound, ListenAt, PortError, Service};
 use super::running::{Parts, Published, RunningNode};
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
@@ -98,7 +98,7 @@ impl Node {
                 ..ChainOptions::default()
             };
             let ended = stop.clone();
-            let open = move || opening::open_when_free(&dir, &spec, &options, &ended);
+            let open = move || open::open_when_free(&dir, &spec, &options, &ended);
             tokio::select! {
                 opened = blocking(open) => opened.map_err(system("the chain"))??,
                 () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
@@ -168,7 +168,7 @@ impl Starting {
 
         let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
         let reporter =
-            notices::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
+            event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
         self.tasks.spawn("notices", reporter);
         let clock = clock_watch::watch(self.chain.reader().clone(), self.cancel.clone());
         self.tasks.spawn("clock watch", clock);

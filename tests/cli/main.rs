@@ -3,12 +3,12 @@
 
 mod bad_input;
 mod doctor;
-#[cfg(target_os = "linux")]
-mod held_elsewhere;
-mod mending;
 mod network;
 #[cfg(target_os = "linux")]
+mod pid_namespace;
+#[cfg(target_os = "linux")]
 mod pychain;
+mod recovery;
 mod running;
 #[cfg(target_os = "linux")]
 mod secrets;

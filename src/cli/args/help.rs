@@ -1,4 +1,4 @@
-//! Groups the commands in `quarry --help` under headings.
+//! Help layout: groups the commands in `quarry --help` under headings, and fixes the usage lines.
 //!
 //! clap renders a single list of commands. This module rearranges the rendered entries, so that
 //! each description is still written only once, on its command.
@@ -85,6 +85,32 @@ fn entries(list: &str) -> Vec<String> {
         }
     }
     entries
+}
+
+/// Makes `command` and all its subcommands use the same usage line in help and in errors.
+///
+/// In errors, clap lists the supplied arguments as if they were required, including those set by
+/// environment variables: `--datadir` appears whenever `QUARRY_DATADIR` is set. To avoid that,
+/// errors reuse the usage line of the help.
+pub(super) fn with_fixed_usage(command: Command) -> Command {
+    // Subcommands get their full names and the global flags only when the command is built.
+    let mut built = command.clone();
+    built.build();
+    copy_usage(command, &mut built)
+}
+
+fn copy_usage(command: Command, built: &mut Command) -> Command {
+    let line = built.render_usage().ansi().to_string();
+    let command =
+        command.mut_subcommands(|below| match built.find_subcommand_mut(below.get_name()) {
+            Some(built) => copy_usage(below, built),
+            None => below,
+        });
+    // Drop the "Usage:" heading, which clap adds again.
+    match line.split_once(' ') {
+        Some((_, usage)) => command.override_usage(usage.to_owned()),
+        None => command,
+    }
 }
 
 #[cfg(test)]

@@ -5,30 +5,24 @@
 
 mod examples;
 mod help;
-mod network;
-mod peers;
-mod rpc;
 mod suggestions;
-mod usage;
 
 #[cfg(test)]
 mod tests;
 
 use std::env;
 use std::ffi::OsString;
-use std::num::{NonZeroU32, NonZeroUsize};
+use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use clap::builder::RangedU64ValueParser;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::miner::ThreadCount;
 use crate::node::{LogFormat, Settings};
 use crate::primitives::Amount;
-
-pub(in crate::cli) use network::{NODES, NetworkArgs, NetworkCommand};
-pub(in crate::cli) use peers::{PeersArgs, PeersCommand};
-pub(in crate::cli) use rpc::{RpcArgs, RpcAuthArgs};
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
@@ -46,11 +40,11 @@ pub(in crate::cli) use rpc::{RpcArgs, RpcAuthArgs};
 Commands can be shortened to a unique prefix. The letters u, s, c, l, g, i and p stand for up, send, \
 create-wallet, list-addresses, get-balance, init-blockchain and print-blockchain.
 Flags override QUARRY_* environment variables, which override quarry.toml in the data directory.")]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
-    pub(in crate::cli) global: GlobalArgs,
+    pub(crate) global: GlobalArgs,
     #[command(subcommand)]
-    pub(in crate::cli) command: Command,
+    pub(crate) command: Command,
 }
 
 impl Args {
@@ -58,11 +52,9 @@ impl Args {
     ///
     /// # Errors
     /// A usage error, or the help or version text to print instead of running a command.
-    pub(in crate::cli) fn read(
-        arguments: impl IntoIterator<Item = OsString>,
-    ) -> Result<Self, clap::Error> {
+    pub(crate) fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let command = without_empty_variables(Self::command());
-        let command = help::grouped(usage::fixed(command));
+        let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
         let arguments: Vec<_> = arguments.into_iter().collect();
         let matches = command.try_get_matches_from_mut(&arguments);
@@ -96,11 +88,11 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 /// Flags that are accepted before or after any command.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Global options")]
-pub(in crate::cli) struct GlobalArgs {
+pub(crate) struct GlobalArgs {
     /// Data directory for settings, wallets and chains [default: per platform, such as
     /// ~/.local/share/quarry]
     #[arg(long, global = true, env = "QUARRY_DATADIR", value_name = "DIR")]
-    pub(in crate::cli) datadir: Option<PathBuf>,
+    pub(crate) datadir: Option<PathBuf>,
     /// Network to use: built-in, or a chain spec file from `quarry chain show` [default:
     /// network.toml in the data directory, else dev]
     #[arg(
@@ -109,17 +101,17 @@ pub(in crate::cli) struct GlobalArgs {
         env = "QUARRY_CHAIN",
         value_name = "dev|regtest|FILE"
     )]
-    pub(in crate::cli) chain: Option<String>,
+    pub(crate) chain: Option<String>,
     /// Use the named wallet instead of the default wallet
     #[arg(long, global = true, env = "QUARRY_WALLET", value_name = "NAME")]
-    pub(in crate::cli) wallet: Option<String>,
+    pub(crate) wallet: Option<String>,
     /// Print results as JSON
     #[arg(long, global = true)]
-    pub(in crate::cli) json: bool,
+    pub(crate) json: bool,
     /// Log level (error, warn, info, debug, trace) or filter directives such as
     /// info,quarry::network=debug [default: warn; info for a node without a terminal]
     #[arg(long, global = true, env = "QUARRY_LOG_LEVEL", value_name = "LEVEL")]
-    pub(in crate::cli) log_level: Option<String>,
+    pub(crate) log_level: Option<String>,
     /// Format of the log on standard error [default: text]
     #[arg(
         long,
@@ -128,10 +120,10 @@ pub(in crate::cli) struct GlobalArgs {
         value_enum,
         value_name = "FORMAT"
     )]
-    pub(in crate::cli) log_format: Option<LogFormat>,
+    pub(crate) log_format: Option<LogFormat>,
     /// Configuration file [default: quarry.toml in the data directory]
     #[arg(long, global = true, env = "QUARRY_CONFIG", value_name = "FILE")]
-    pub(in crate::cli) config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// Read the wallet passphrase from the first line of this file (or set QUARRY_PASSPHRASE)
     #[arg(
         long,
@@ -139,12 +131,12 @@ pub(in crate::cli) struct GlobalArgs {
         env = "QUARRY_PASSPHRASE_FILE",
         value_name = "FILE"
     )]
-    pub(in crate::cli) passphrase_file: Option<PathBuf>,
+    pub(crate) passphrase_file: Option<PathBuf>,
 }
 
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Generate a new address, and create the wallet if it does not exist
     #[command(alias = "c", after_help = examples::CREATE_WALLET)]
     CreateWallet(CreateWalletArgs),
@@ -241,38 +233,38 @@ pub(in crate::cli) enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct CreateWalletArgs {
+pub(crate) struct CreateWalletArgs {
     /// Encrypt the new wallet, prompting for a passphrase
     #[arg(long)]
-    pub(in crate::cli) encrypt: bool,
+    pub(crate) encrypt: bool,
     /// Also print the wallet's recovery phrase
     #[arg(long)]
-    pub(in crate::cli) show_phrase: bool,
+    pub(crate) show_phrase: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// Encrypt the restored wallet, prompting for a passphrase
     #[arg(long)]
-    pub(in crate::cli) encrypt: bool,
+    pub(crate) encrypt: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct InitArgs {
+pub(crate) struct InitArgs {
     /// Address that receives the genesis block reward
     #[arg(long, value_name = "ADDRESS")]
-    pub(in crate::cli) address: String,
+    pub(crate) address: String,
     /// Network name, using a-z, 0-9 and - [default: mine]
     #[arg(long, default_value = "mine", hide_default_value = true)]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct PrintArgs {
+pub(crate) struct PrintArgs {
     /// Print whole blocks as JSON instead of their hashes; `--full y` uses pychain's field names,
     /// and `--full n` prints hashes
     #[arg(long, value_name = "y|n", value_parser = yes_or_no)]
-    pub(in crate::cli) full: Option<Option<bool>>,
+    pub(crate) full: Option<Option<bool>>,
 }
 
 fn yes_or_no(text: &str) -> Result<bool, &'static str> {
@@ -284,26 +276,26 @@ fn yes_or_no(text: &str) -> Result<bool, &'static str> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct BalanceArgs {
+pub(crate) struct BalanceArgs {
     /// Any address on this network [default: all wallet addresses]
     #[arg(long, value_name = "ADDRESS")]
-    pub(in crate::cli) address: Option<String>,
+    pub(crate) address: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct SendArgs {
+pub(crate) struct SendArgs {
     /// Wallet address to spend from; it also receives the change
     #[arg(long, value_name = "ADDRESS")]
-    pub(in crate::cli) from: String,
+    pub(crate) from: String,
     /// Recipient address
     #[arg(long, value_name = "ADDRESS")]
-    pub(in crate::cli) to: String,
+    pub(crate) to: String,
     /// Amount in coins, with at most 8 decimals
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
-    pub(in crate::cli) amount: Amount,
+    pub(crate) amount: Amount,
     /// Fee rate in satoshis per byte (1 satoshi = 0.00000001 coins)
     #[arg(long, value_name = "SAT/B", default_value_t = 0, value_parser = fee_rate)]
-    pub(in crate::cli) fee_rate: u64,
+    pub(crate) fee_rate: u64,
 }
 
 fn fee_rate(text: &str) -> Result<u64, String> {
@@ -322,14 +314,14 @@ fn positive_amount(text: &str) -> Result<Amount, String> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct MineArgs {
+pub(crate) struct MineArgs {
     /// Number of blocks to mine
     #[arg(value_name = "N", value_parser = one_or_more::<NonZeroU32>)]
-    pub(in crate::cli) count: NonZeroU32,
+    pub(crate) count: NonZeroU32,
     /// Address that receives the block rewards [default: the wallet's first address; creates the
     /// wallet if necessary]
     #[arg(long, value_name = "ADDRESS")]
-    pub(in crate::cli) address: Option<String>,
+    pub(crate) address: Option<String>,
 }
 
 /// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.
@@ -344,58 +336,58 @@ fn one_or_more<N: FromStr>(text: &str) -> Result<N, String> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// Block file to read
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct ExportArgs {
+pub(crate) struct ExportArgs {
     /// Block file to write
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Overwrite the file if it exists
     #[arg(long)]
-    pub(in crate::cli) force: bool,
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct VerifyArgs {
+pub(crate) struct VerifyArgs {
     /// Also revalidate every block, including signatures (needs disk space for a second database)
     #[arg(long)]
-    pub(in crate::cli) full: bool,
+    pub(crate) full: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct ReindexArgs {
+pub(crate) struct ReindexArgs {
     /// Recover the readable data of a database that no longer opens; the old database is kept
     #[arg(long)]
-    pub(in crate::cli) salvage: bool,
+    pub(crate) salvage: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct BenchMinerArgs {
+pub(crate) struct BenchMinerArgs {
     /// Number of mining threads [default: all cores]
     #[arg(long, value_name = "N")]
-    pub(in crate::cli) threads: Option<ThreadCount>,
+    pub(crate) threads: Option<ThreadCount>,
     /// Measurements per kernel; the median is reported
     #[arg(long, value_name = "N", default_value = "9", value_parser = one_or_more::<NonZeroUsize>)]
-    pub(in crate::cli) rounds: NonZeroUsize,
+    pub(crate) rounds: NonZeroUsize,
     /// Measure CPU time instead of wall-clock time, to estimate the idle hash rate on a busy
     /// machine
     #[arg(long)]
-    pub(in crate::cli) cpu_time: bool,
+    pub(crate) cpu_time: bool,
 }
 
 /// Subcommands of `chain`.
 #[derive(Debug, Clone, Copy, Subcommand)]
-pub(in crate::cli) enum ChainCommand {
+pub(crate) enum ChainCommand {
     /// Print the chain ID and the chain spec, as TOML that --chain accepts
     Show,
 }
 
 /// Subcommands of `network-key`.
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum NetworkKeyCommand {
+pub(crate) enum NetworkKeyCommand {
     /// Write a new key to a file that only you can read, and print its path
     New {
         /// Key file to create [default: network.key in the data directory]
@@ -406,7 +398,7 @@ pub(in crate::cli) enum NetworkKeyCommand {
 
 /// Subcommands of `wallet`.
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum WalletCommand {
+pub(crate) enum WalletCommand {
     /// Print the recovery phrase; anyone who sees it can spend the wallet's coins
     Phrase,
     /// Set, change or remove the passphrase
@@ -415,4 +407,114 @@ pub(in crate::cli) enum WalletCommand {
         #[arg(long)]
         remove: bool,
     },
+}
+
+/// The allowed node counts of `quarry network`, which are also the possible node numbers.
+pub(crate) const NODES: RangeInclusive<u64> = 1..=50;
+
+/// Arguments of `network`. Without a subcommand, it starts the nodes.
+#[derive(Debug, clap::Args)]
+pub(crate) struct NetworkArgs {
+    /// Number of nodes, at most 50
+    #[arg(long, visible_alias = "num-nodes", value_name = "N", default_value = "3",
+        value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
+    pub(crate) nodes: usize,
+    /// Do not mine continuously; use `mine` with a node's data directory instead [default on
+    /// regtest]
+    #[arg(long)]
+    pub(crate) no_mine: bool,
+    #[command(subcommand)]
+    pub(crate) command: Option<NetworkCommand>,
+}
+
+/// Subcommands of `network`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum NetworkCommand {
+    /// Partition the running network into two halves, so that the chain forks
+    Cut,
+    /// Reconnect all nodes of the running network
+    Heal,
+    /// Run one supervised node: like `up`, but stops when standard input closes
+    #[command(hide = true)]
+    Node(Box<Settings>),
+}
+
+/// Arguments of `peers`. Without a subcommand, it lists the connected peers.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PeersArgs {
+    #[command(subcommand)]
+    pub(crate) command: Option<PeersCommand>,
+}
+
+/// Subcommands of `peers`. A connected peer is identified by its number or its peer ID.
+#[derive(Debug, Subcommand)]
+pub(crate) enum PeersCommand {
+    /// Add a manual peer until the node stops (use `up --peer` to add it at every start)
+    Add {
+        /// host:port, or a multiaddr such as /ip4/10.0.0.7/tcp/7667
+        address: String,
+    },
+    /// Remove a manual peer and disconnect from it
+    Remove {
+        /// The address with which the peer was added
+        address: String,
+    },
+    /// Dial a peer once
+    Try {
+        /// host:port, or a multiaddr
+        address: String,
+    },
+    /// List the manual peers
+    ListAdded,
+    /// Disconnect from a peer
+    Disconnect {
+        /// Peer number, peer ID or address
+        peer: String,
+    },
+    /// Ban a peer, an IP address or a subnet
+    Ban {
+        /// Peer number, peer ID, IP address (10.0.0.7) or subnet (10.0.0.0/8)
+        target: String,
+        /// Ban duration in hours
+        #[arg(long, value_name = "N", default_value = "24", value_parser = one_or_more::<NonZeroU64>)]
+        hours: NonZeroU64,
+    },
+    /// Remove a ban
+    Unban {
+        /// Peer ID, IP address or subnet, as shown by `list-banned`
+        target: String,
+    },
+    /// List the bans
+    ListBanned,
+    /// Remove all bans
+    ClearBanned,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RpcArgs {
+    /// Call a remote node as one of its --rpc-auth users (unencrypted HTTP; use an SSH tunnel on
+    /// untrusted networks)
+    #[arg(long, value_name = "HOST:PORT", requires = "user")]
+    pub(crate) connect: Option<String>,
+    /// RPC user name; the password comes from --password-file, QUARRY_RPC_PASSWORD or a prompt
+    #[arg(long, value_name = "NAME", requires = "connect")]
+    pub(crate) user: Option<String>,
+    /// Read the RPC password from the first line of this file
+    #[arg(long, value_name = "FILE", requires = "connect")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// Read more parameters from standard input, one per line, to keep secrets out of the process
+    /// list
+    #[arg(long)]
+    pub(crate) stdin: bool,
+    /// RPC method; `help` lists all methods
+    pub(crate) method: String,
+    /// Method parameters, as for bitcoin-cli: strings unquoted, arrays and objects as JSON
+    #[arg(allow_negative_numbers = true, value_name = "PARAM")]
+    pub(crate) params: Vec<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RpcAuthArgs {
+    /// RPC user name
+    pub(crate) user: String,
 }

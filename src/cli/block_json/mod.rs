@@ -1,17 +1,17 @@
 //! The JSON format of blocks in `print-blockchain --full`.
 
-pub(super) mod pychain;
+pub(crate) mod pychain;
 
 use serde::Serialize;
 use serde_json::Value;
 
-use super::output::coins;
+use crate::cli::term::output::coins;
 use crate::keys::parse_script_sig;
 use crate::primitives::{self, BlockHash, MerkleRoot, Txid};
 
 /// A block with its height, ready to be serialized.
 #[derive(Serialize)]
-pub(super) struct Block {
+pub(crate) struct Block {
     timestamp: u32,
     prev_block_hash: BlockHash,
     hash: BlockHash,
@@ -47,7 +47,7 @@ struct Output {
 
 impl Block {
     /// Converts `block`, which is at `height`.
-    pub(super) fn new(block: &primitives::Block, height: u32) -> Self {
+    pub(crate) fn new(block: &primitives::Block, height: u32) -> Self {
         let header = &block.header;
         Self {
             timestamp: header.time,

@@ -4,13 +4,13 @@ use std::collections::HashSet;
 
 use serde_json::json;
 
-use super::super::args::BalanceArgs;
-use super::super::backend::{Backend, IfMissing};
-use super::super::context::Context;
-use super::super::error::CliResult;
-use super::super::funds::{Funds, discover_addresses};
-use super::super::output::coins;
-use super::super::wallet_access;
+use crate::cli::args::BalanceArgs;
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::CliResult;
+use crate::cli::funds::{Funds, discover_addresses};
+use crate::cli::term::output::coins;
+use crate::cli::wallet_access;
 use crate::keys::Address;
 
 /// Maximum number of attempts to read all address balances at the same chain tip.

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::super::args::BenchMinerArgs;
-use super::super::context::Context;
-use super::super::error::CliResult;
-use super::super::text;
+use crate::cli::args::BenchMinerArgs;
+use crate::cli::context::Context;
+use crate::cli::error::CliResult;
+use crate::cli::text;
 use crate::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
 
 /// Duration of one measurement. It must be much longer than a scheduler time slice.

@@ -7,12 +7,12 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::super::args::{ExportArgs, ImportArgs};
-use super::super::backend::{Backend, IfMissing};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::progress;
 use crate::chain::PreparedBlock;
+use crate::cli::args::{ExportArgs, ImportArgs};
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
 use crate::consensus::ChainSpec;
 use crate::node::{BlockFileReader, PendingBlock, Submitted, write_record};
 use crate::os::files::{NewFile, Readers};

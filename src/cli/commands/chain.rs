@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::super::args::ChainCommand;
-use super::super::context::Context;
-use super::super::error::CliResult;
+use crate::cli::args::ChainCommand;
+use crate::cli::context::Context;
+use crate::cli::error::CliResult;
 
 /// Prints the chain spec as TOML that `--chain` accepts. Derived values are printed as comments.
 pub(super) fn run(context: &Context, command: ChainCommand) -> CliResult {

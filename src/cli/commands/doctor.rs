@@ -2,11 +2,11 @@
 
 use serde_json::{Map, Value, json};
 
-use super::super::args::GlobalArgs;
-use super::super::context::{datadir_of, quarry_command, selected_chain, selection_flags};
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::output::Output;
-use super::super::progress;
+use crate::cli::args::GlobalArgs;
+use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_flags};
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+use crate::cli::term::progress;
 use crate::node::{self, Diagnosis, Level, Settings};
 use crate::wallet::wallet_file;
 

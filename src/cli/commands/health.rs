@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::node::Endpoints;
 use crate::rpc::NodeFile;
 

@@ -4,11 +4,11 @@ use std::fs;
 
 use serde_json::json;
 
-use super::super::args::{GlobalArgs, InitArgs};
-use super::super::context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::output::Output;
-use super::super::progress;
+use crate::cli::args::{GlobalArgs, InitArgs};
+use crate::cli::context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+use crate::cli::term::progress;
 use crate::consensus::{ChainSpec, check_network_name};
 use crate::keys::Address;
 use crate::node::{DataDir, OfflineChain, Settings};

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::super::args::MineArgs;
-use super::super::backend::{Backend, IfMissing, rpc_failure};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::progress;
-use super::super::wallet_access;
+use crate::cli::args::MineArgs;
+use crate::cli::backend::{Backend, IfMissing, rpc_failure};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
+use crate::cli::wallet_access;
 use crate::primitives::BlockHash;
 
 /// Target duration of one batch of blocks; progress is reported after each. The batch size doubles

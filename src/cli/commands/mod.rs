@@ -8,6 +8,7 @@ mod doctor;
 mod health;
 mod init;
 mod mine;
+mod network;
 mod network_key;
 mod peers;
 mod print;
@@ -17,13 +18,14 @@ mod rpc_auth;
 mod send;
 mod shell;
 mod status;
+mod up;
 mod verify;
 mod wallet;
 
-use super::args::{Args, Command, NetworkArgs, NetworkCommand};
-use super::context::Context;
-use super::error::CliResult;
-use super::{network, up};
+use crate::cli::args::{Args, Command, NetworkArgs, NetworkCommand};
+use crate::cli::context::Context;
+use crate::cli::error::CliResult;
+
 use crate::node::Settings;
 
 /// Runs the parsed command.

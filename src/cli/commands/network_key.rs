@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::super::args::NetworkKeyCommand;
-use super::super::context::Context;
-use super::super::error::{CliResult, Context as _};
+use crate::cli::args::NetworkKeyCommand;
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
 use crate::network::create_network_key;
 use crate::os::files::make_folder;
 

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::super::args::PeersCommand;
-use super::super::backend::{self, running_node};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult};
-use super::super::text;
+use crate::cli::args::PeersCommand;
+use crate::cli::backend::{self, running_node};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::text;
 use crate::primitives::unix_now;
 use crate::rpc::Client;
 

@@ -4,12 +4,12 @@ use std::io::{self, BufWriter, Write};
 
 use serde::Serialize;
 
-use super::super::args::PrintArgs;
-use super::super::backend::{Backend, IfMissing};
-use super::super::block_json::{self, pychain};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult};
-use super::super::output::JsonArray;
+use crate::cli::args::PrintArgs;
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::block_json::{self, pychain};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::term::output::JsonArray;
 
 /// Prints the active chain from the tip to the genesis block.
 pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {

@@ -2,10 +2,11 @@
 
 use serde_json::json;
 
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult};
-use super::super::{progress, text};
 use super::verify::log_percent;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::term::progress;
+use crate::cli::text;
 use crate::node::{self, RebuildError, Rebuilt, shell_word};
 use crate::rpc::Client;
 

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::super::args::RpcArgs;
-use super::super::backend::running_node;
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::passphrase::rpc_password;
+use crate::cli::args::RpcArgs;
+use crate::cli::backend::running_node;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::passphrase::rpc_password;
 use crate::rpc::{Client, ClientError, NodeFile, RpcError, code, positional_params};
 
 /// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::super::args::RpcAuthArgs;
-use super::super::context::Context;
-use super::super::error::{CliResult, Context as _};
+use crate::cli::args::RpcAuthArgs;
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
 use crate::rpc::RpcUser;
 
 /// Prints the value for `--rpc-auth` and the generated password. Neither is stored.

@@ -8,14 +8,14 @@ use std::collections::HashSet;
 use itertools::Itertools;
 use serde_json::{Value, json};
 
-use super::super::args::SendArgs;
-use super::super::backend::{Backend, IfMissing, rpc_failure};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::funds::{self, Funds};
-use super::super::output::coins;
-use super::super::progress;
-use super::super::wallet_access;
+use crate::cli::args::SendArgs;
+use crate::cli::backend::{Backend, IfMissing, rpc_failure};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::funds::{self, Funds};
+use crate::cli::term::output::coins;
+use crate::cli::term::progress;
+use crate::cli::wallet_access;
 use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::rpc::{Client, ClientError, code};
@@ -247,7 +247,7 @@ mod tests {
 
     use super::*;
     use crate::cli::args::{Args, Command};
-    use crate::cli::up;
+    use crate::cli::commands::up;
     use crate::node::Node;
 
     #[test]

@@ -7,8 +7,8 @@ use std::path::Path;
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use super::super::args::Args;
-use super::super::error::{CliResult, Context as _};
+use crate::cli::args::Args;
+use crate::cli::error::{CliResult, Context as _};
 
 /// Prints the completion script for `shell`.
 pub(super) fn completions(shell: Shell) -> CliResult {

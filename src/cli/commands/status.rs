@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::super::backend::{Backend, IfMissing};
-use super::super::context::Context;
-use super::super::error::{CliResult, Context as _};
-use super::super::text;
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
+use crate::cli::text;
 use crate::node::{Endpoints, OfflineChain};
 use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
 use crate::rpc::{Client, ClientError, code};

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::super::backend::{Backend, IfMissing};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::progress;
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
 use crate::node::OfflineChain;
 use crate::primitives::{Amount, CoinStats};
 

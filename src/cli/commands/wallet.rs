@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::super::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
-use super::super::backend::{Backend, IfMissing};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::funds::discover_addresses;
-use super::super::passphrase::{self, Secret};
-use super::super::wallet_access;
+use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::funds::discover_addresses;
+use crate::cli::term::passphrase::{self, Secret};
+use crate::cli::wallet_access;
 use crate::wallet::Wallet;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.

@@ -15,15 +15,20 @@
 //! <network>/fees.dat      fee estimator state, saved at shutdown
 //! ```
 
+pub(super) mod lock;
+pub(super) mod offline;
+pub(super) mod open;
+pub(super) mod reindex;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::lock_holder::lock_holder;
-use super::small_file::read_small_file;
 use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
+use crate::node::config::small_file::read_small_file;
 use crate::os::files::{Readers, make_folder, write_whole};
+use lock::lock_holder;
 
 /// A data directory, which holds the configuration, wallets and chains.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Diagnosis, shell_word};
 use crate::node::datadir::NetworkDir;
-use crate::node::mending::{BACKUP_PREFIX, dir_size};
+use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
 use crate::os::files::is_unfinished;
 use crate::wallet::named_folder;
 

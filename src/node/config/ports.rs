@@ -194,7 +194,7 @@ pub struct Bound {
 ///
 /// # Errors
 /// [`PortError`], which names the port and the flag that changes it.
-pub(super) fn bind_unless(
+pub(crate) fn bind_unless(
     service: Service,
     at: ListenAt,
     offset: u16,

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-use super::datadir::NetworkDir;
-use super::mending::recorded_pid;
+use super::NetworkDir;
+use super::reindex::recorded_pid;
 use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
 use crate::consensus::ChainSpec;
 use crate::rpc::Client;
@@ -63,7 +63,7 @@ fn user(pid: &Option<u32>) -> String {
 
 /// Like [`open`], but retries for a few seconds while an offline command holds the database. Fails
 /// immediately if a running node holds it.
-pub(super) fn open_when_free(
+pub(crate) fn open_when_free(
     dir: &NetworkDir,
     spec: &ChainSpec,
     options: &ChainOptions,
@@ -85,7 +85,7 @@ pub(super) fn open_when_free(
 }
 
 /// Opens the chain database of a network, and creates the directory and the database if necessary.
-pub(super) fn open(
+pub(crate) fn open(
     dir: &NetworkDir,
     spec: &ChainSpec,
     options: ChainOptions,

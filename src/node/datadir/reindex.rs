@@ -20,15 +20,15 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::datadir::NetworkDir;
-use super::lock_holder::{DatabaseLock, lock_holder};
+use super::NetworkDir;
+use super::lock::{DatabaseLock, lock_holder};
 use crate::chain::{self, ChainError, Outcome, ReindexError, Reindexed};
 use crate::consensus::ChainSpec;
 use crate::rpc::NodeFile;
 use crate::storage::{StorageError, tells_of_disk};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
-pub(super) const BACKUP_PREFIX: &str = "db.damaged-";
+pub(crate) const BACKUP_PREFIX: &str = "db.damaged-";
 
 /// A reindex failed. The old database is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -332,7 +332,7 @@ fn lock(dir: &NetworkDir) -> Result<DatabaseLock, RebuildError> {
 
 /// Checks that there is disk space to complete a second database, of which the directory `begun`
 /// may already hold a part.
-pub(super) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildError> {
+pub(crate) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildError> {
     let path = dir.path();
     let free = fs4::available_space(path).map_err(io_error(path))?;
     let needed = dir_size(&dir.database()).saturating_sub(dir_size(begun));
@@ -349,7 +349,7 @@ pub(super) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildE
 
 /// Returns the total size in bytes of the files in a directory, without recursing. Returns 0 if it
 /// is unreadable.
-pub(super) fn dir_size(path: &Path) -> u64 {
+pub(crate) fn dir_size(path: &Path) -> u64 {
     let files = fs::read_dir(path).into_iter().flatten().flatten();
     files
         .filter_map(|file| file.metadata().ok())
@@ -357,7 +357,7 @@ pub(super) fn dir_size(path: &Path) -> u64 {
         .sum()
 }
 
-pub(super) fn remove_all(path: &Path) -> Result<(), RebuildError> {
+pub(crate) fn remove_all(path: &Path) -> Result<(), RebuildError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(path)(error)),
         Ok(()) | Err(_) => Ok(()),
@@ -379,7 +379,7 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> RebuildError {
 }
 
 /// Returns the process ID in `node.json`. That process may no longer be running.
-pub(super) fn recorded_pid(dir: &NetworkDir) -> Option<u32> {
+pub(crate) fn recorded_pid(dir: &NetworkDir) -> Option<u32> {
     let file = NodeFile::read(dir.path()).ok().flatten();
     file.map(|file| file.pid)
 }

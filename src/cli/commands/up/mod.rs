@@ -15,11 +15,12 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-use super::backend::other_network_hint;
-use super::context::Context;
-use super::error::{CliError, CliResult, Context as _};
-use super::screen::{LogWriter, Screen};
-use super::{keys, wallet_access};
+use crate::cli::backend::other_network_hint;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::keyboard;
+use crate::cli::term::screen::{LogWriter, Screen};
+use crate::cli::wallet_access;
 use crate::consensus::ChainSpec;
 use crate::node::{self, Node, NodeConfig, RunningNode, StartError, StratumSettings};
 use crate::primitives::PubkeyHash;
@@ -120,7 +121,7 @@ fn runtime() -> CliResult<Runtime> {
 /// a terminal and without `--json`.
 pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
     let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && keys::is_foreground();
+    let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
     let screen = interactive.then(|| Arc::new(Screen::default()));
     start_logs(context, screen.as_ref())?;
     Ok(screen)
@@ -253,7 +254,7 @@ async fn run_node(
     };
     let show = async {
         summary.await.print(&screen);
-        let keys = keys::watch(stop.clone(), |_| {});
+        let keys = keyboard::watch(stop.clone(), |_| {});
         status_line::run(&screen, &view, stop.clone()).await;
         keys
     };
@@ -271,8 +272,8 @@ mod tests {
 
     use clap::Parser;
 
-    use super::super::args::{Args, Command};
     use super::*;
+    use crate::cli::args::{Args, Command};
 
     /// Returns the context of `quarry up` on `chain` with additional `flags`.
     fn context(datadir: &Path, chain: &str, flags: &[&str]) -> Context {

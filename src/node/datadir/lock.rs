@@ -10,7 +10,7 @@ use std::path::Path;
 ///
 /// A POSIX lock belongs to the process and is released when any descriptor of the file is closed.
 /// So this process must not open the file elsewhere while it holds the lock.
-pub(super) struct DatabaseLock {
+pub(crate) struct DatabaseLock {
     _file: File,
 }
 
@@ -47,7 +47,7 @@ fn lock(_: &File) -> io::Result<bool> {
 /// messages. `None` does not prove that the database is unlocked: Linux does not list processes in
 /// other containers.
 #[cfg(target_os = "linux")]
-pub(super) fn lock_holder(path: &Path) -> Option<u32> {
+pub(crate) fn lock_holder(path: &Path) -> Option<u32> {
     use std::os::unix::fs::MetadataExt;
 
     let lock = fs::metadata(path.join("LOCK")).ok()?;
@@ -83,7 +83,7 @@ fn has_open(pid: u32, file: &fs::Metadata) -> bool {
 /// Other platforms do not reveal lock holders. Callers fall back on `node.json` and on RocksDB's
 /// lock error.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn lock_holder(path: &Path) -> Option<u32> {
+pub(crate) fn lock_holder(path: &Path) -> Option<u32> {
     let _ = fs::metadata(path);
     None
 }

@@ -1,15 +1,19 @@
 //! Node configuration: the resolved [`NodeConfig`], the settings it is built from, and port
 //! selection.
 
+pub(super) mod ports;
+pub(super) mod settings;
+pub(super) mod small_file;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::datadir::DataDir;
-use super::ports::{ListenAt, Service};
 use crate::consensus::ChainSpec;
 use crate::miner::{CpuShare, Kernel, Niceness, ThreadCount};
+use crate::node::datadir::DataDir;
 use crate::primitives::{PubkeyHash, Work};
 use crate::rpc::RpcUser;
+use ports::{ListenAt, Service};
 
 /// The configuration for [`Node::start`](super::Node::start).
 #[derive(Debug, Clone)]
@@ -65,7 +69,7 @@ pub struct NodeConfig {
 impl NodeConfig {
     /// Returns true if `address` conflicts with a port that was explicitly configured for any
     /// service.
-    pub(super) fn is_configured(&self, address: SocketAddr) -> bool {
+    pub(crate) fn is_configured(&self, address: SocketAddr) -> bool {
         let others = [self.rpc_listen, self.explorer_listen];
         let stratum = self.stratum.map(|stratum| stratum.listen);
         let mut addresses = self.listen.iter().copied().chain(others).chain(stratum);

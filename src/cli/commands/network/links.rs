@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::super::args::NODES;
-use super::super::backend::call;
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::text;
 use super::parts::are_one;
 use super::watch::look;
+use crate::cli::args::NODES;
+use crate::cli::backend::call;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::text;
 use crate::rpc::{Client, code};
 
 /// How long a cut lasts if nobody heals it, seconds: ten years.

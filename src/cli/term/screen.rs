@@ -12,7 +12,7 @@ const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
 /// The terminal on standard output. All interactive output of `up` and `network` goes through it.
 #[derive(Debug, Default)]
-pub(super) struct Screen {
+pub(crate) struct Screen {
     status: Mutex<Status>,
 }
 
@@ -31,20 +31,20 @@ impl Screen {
     }
 
     /// Prints lines above the status.
-    pub(super) fn line(&self, text: &str) {
+    pub(crate) fn line(&self, text: &str) {
         // A write error cannot be displayed. The keyboard reader detects a closed terminal.
         let _ = self.status().draw_below(text);
     }
 
     /// Replaces the status, which may have several lines.
-    pub(super) fn set_status(&self, text: String) {
+    pub(crate) fn set_status(&self, text: String) {
         let mut status = self.status();
         status.text = Some(text);
         let _ = status.draw_below("");
     }
 
     /// Removes the status.
-    pub(super) fn clear_status(&self) {
+    pub(crate) fn clear_status(&self) {
         let mut status = self.status();
         if status.text.take().is_some() {
             let _ = status.draw_below("");
@@ -75,7 +75,7 @@ impl Status {
 }
 
 /// Returns the maximum number of characters in a status line.
-pub(super) fn width() -> usize {
+pub(crate) fn width() -> usize {
     size().0.saturating_sub(1)
 }
 
@@ -104,14 +104,14 @@ fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
 }
 
 /// Buffers one log event and prints it above the status when dropped.
-pub(super) struct LogWriter {
+pub(crate) struct LogWriter {
     screen: Arc<Screen>,
     text: Vec<u8>,
 }
 
 impl LogWriter {
     /// Creates a writer for one log event.
-    pub(super) const fn new(screen: Arc<Screen>) -> Self {
+    pub(crate) const fn new(screen: Arc<Screen>) -> Self {
         Self {
             screen,
             text: Vec::new(),

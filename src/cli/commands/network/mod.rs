@@ -24,11 +24,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::args::{NetworkArgs, NetworkCommand};
-use super::context::Context;
-use super::error::{CliResult, Context as _};
-use super::screen::Screen;
-use super::{keys, up};
+use super::up;
+use crate::cli::args::{NetworkArgs, NetworkCommand};
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
+use crate::cli::term::keyboard;
+use crate::cli::term::screen::Screen;
 use children::Children;
 use view::View;
 
@@ -90,7 +91,7 @@ async fn follow(
     drop(tell);
     let (press, mut pressed) = mpsc::channel(1);
     let _keys = screen.and_then(|_| {
-        keys::watch(stop.clone(), move |key| {
+        keyboard::watch(stop.clone(), move |key| {
             // One that comes while others are at work is left out.
             let _ = press.try_send(key);
         })

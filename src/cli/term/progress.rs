@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 /// Creates a progress bar that counts blocks.
-pub(super) fn blocks(what: &'static str, total: u64) -> ProgressBar {
+pub(crate) fn blocks(what: &'static str, total: u64) -> ProgressBar {
     bar(
         what,
         total,
@@ -14,7 +14,7 @@ pub(super) fn blocks(what: &'static str, total: u64) -> ProgressBar {
 }
 
 /// Creates a progress bar that counts bytes and can show an additional message.
-pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
+pub(crate) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     bar(
         what,
         total,
@@ -23,7 +23,7 @@ pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
 }
 
 /// Creates a spinner for work of unknown length.
-pub(super) fn spinner(what: &'static str) -> ProgressBar {
+pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     let spinner = bar(what, 0, "{spinner} {prefix} ({elapsed})");
     if !spinner.is_hidden() {
         spinner.enable_steady_tick(std::time::Duration::from_millis(100));

@@ -7,8 +7,8 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::super::screen::{self, Screen};
-use super::super::text;
+use crate::cli::term::screen::{self, Screen};
+use crate::cli::text;
 use crate::miner::StratumInfo;
 use crate::node::{NodeStatus, NodeView, Notice};
 use crate::primitives::unix_now;

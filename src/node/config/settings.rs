@@ -13,9 +13,9 @@ use serde::{Deserialize, Deserializer};
 
 use super::ports::ListenAt;
 use super::small_file::read_small_file;
-use super::telemetry::LogFormat;
 use crate::miner::{CpuShare, Kernel, MinerConfigError, Niceness, ThreadCount};
 use crate::network::{check_external_address, check_peer_address};
+use crate::node::telemetry::LogFormat;
 use crate::primitives::Work;
 
 const MINING: &str = "Mining";

@@ -5,28 +5,28 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::error::{CliError, CliResult};
+use crate::cli::error::{CliError, CliResult};
 use crate::primitives::Amount;
 
 /// The output mode of a command.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Output {
+pub(crate) struct Output {
     json: bool,
 }
 
 impl Output {
     /// Selects JSON output if `json` is true, otherwise text.
-    pub(super) const fn new(json: bool) -> Self {
+    pub(crate) const fn new(json: bool) -> Self {
         Self { json }
     }
 
     /// Returns true if `--json` was given.
-    pub(super) const fn is_json(self) -> bool {
+    pub(crate) const fn is_json(self) -> bool {
         self.json
     }
 
     /// Prints a result: `json()` in JSON mode, otherwise `text()` followed by a newline.
-    pub(super) fn show(
+    pub(crate) fn show(
         self,
         json: impl FnOnce() -> Value,
         text: impl FnOnce() -> String,
@@ -39,7 +39,7 @@ impl Output {
     }
 
     /// Like [`Self::show`], but prints the JSON on a single line, for streams of results.
-    pub(super) fn show_line(
+    pub(crate) fn show_line(
         self,
         json: impl FnOnce() -> Value,
         text: impl FnOnce() -> String,
@@ -52,20 +52,20 @@ impl Output {
     }
 
     /// Prints a line to standard output and flushes it.
-    pub(super) fn line(self, text: impl std::fmt::Display) -> CliResult {
+    pub(crate) fn line(self, text: impl std::fmt::Display) -> CliResult {
         let mut out = io::stdout().lock();
         writeln!(out, "{text}")?;
         Ok(out.flush()?)
     }
 
     /// Prints a value as indented JSON.
-    pub(super) fn json(self, value: &impl Serialize) -> CliResult {
+    pub(crate) fn json(self, value: &impl Serialize) -> CliResult {
         let text = serde_json::to_string_pretty(value).map_err(CliError::failure)?;
         self.line(text)
     }
 
     /// Prints a supplementary note to standard error, except in JSON mode.
-    pub(super) fn note(self, text: impl std::fmt::Display) {
+    pub(crate) fn note(self, text: impl std::fmt::Display) {
         if !self.json {
             // A failure to print the note must not fail the command.
             let _ = writeln!(io::stderr().lock(), "{text}");
@@ -73,7 +73,7 @@ impl Output {
     }
 
     /// Prints the error of a command to standard error.
-    pub(super) fn error(self, error: &CliError) {
+    pub(crate) fn error(self, error: &CliError) {
         let text = error.to_string();
         if text.is_empty() {
             return;
@@ -92,26 +92,26 @@ impl Output {
 }
 
 /// Converts an amount to a JSON number of coins, without floating-point rounding.
-pub(super) fn coins(amount: Amount) -> Value {
+pub(crate) fn coins(amount: Amount) -> Value {
     let text = amount.to_string();
     serde_json::from_str(&text).unwrap_or(Value::String(text))
 }
 
 /// Writes a JSON array one element at a time, without holding it in memory.
-pub(super) struct JsonArray<W: Write> {
+pub(crate) struct JsonArray<W: Write> {
     out: W,
     empty: bool,
 }
 
 impl<W: Write> JsonArray<W> {
     /// Writes the opening bracket.
-    pub(super) fn begin(mut out: W) -> io::Result<Self> {
+    pub(crate) fn begin(mut out: W) -> io::Result<Self> {
         out.write_all(b"[")?;
         Ok(Self { out, empty: true })
     }
 
     /// Writes the next element.
-    pub(super) fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
+    pub(crate) fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
         self.out
             .write_all(if self.empty { b"\n" } else { b",\n" })?;
         self.empty = false;
@@ -119,7 +119,7 @@ impl<W: Write> JsonArray<W> {
     }
 
     /// Writes the closing bracket and flushes.
-    pub(super) fn end(mut self) -> io::Result<()> {
+    pub(crate) fn end(mut self) -> io::Result<()> {
         self.out.write_all(b"\n]\n")?;
         self.out.flush()
     }

@@ -7,9 +7,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use super::super::args::NetworkArgs;
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
+use crate::cli::args::NetworkArgs;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
 use crate::miner::CpuShare;
 use crate::os::files::make_folder;

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Guard that stops the reader thread and leaves raw mode when dropped.
-pub(super) struct Keyboard {
+pub(crate) struct Keyboard {
     end: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Keyboard {
 /// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
 /// background job as soon as it changed the terminal mode.
 #[cfg(unix)]
-pub(super) fn is_foreground() -> bool {
+pub(crate) fn is_foreground() -> bool {
     let in_front = rustix::termios::tcgetpgrp(std::io::stdin());
     // The call fails if standard input is not our controlling terminal. Job control does not apply
     // then.
@@ -36,13 +36,13 @@ pub(super) fn is_foreground() -> bool {
 
 /// Other platforms have no job control.
 #[cfg(not(unix))]
-pub(super) const fn is_foreground() -> bool {
+pub(crate) const fn is_foreground() -> bool {
     true
 }
 
 /// Starts reading keys. `q` and Ctrl-C cancel `stop`; other characters are passed to `pressed`.
 /// Returns `None` if raw mode is unavailable, in which case Ctrl-C still arrives as SIGINT.
-pub(super) fn watch(
+pub(crate) fn watch(
     stop: CancellationToken,
     pressed: impl Fn(char) + Send + 'static,
 ) -> Option<Keyboard> {

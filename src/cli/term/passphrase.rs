@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use super::error::{CliError, CliResult, Context as _};
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::node::read_small_file;
 
 /// Environment variable with the wallet passphrase.
@@ -21,18 +21,18 @@ const PASSWORD_VARIABLE: &str = "QUARRY_RPC_PASSWORD";
 const MAX_PHRASE_BYTES: u64 = 4096;
 
 /// A secret string that is zeroized when dropped.
-pub(super) type Secret = Zeroizing<String>;
+pub(crate) type Secret = Zeroizing<String>;
 
 /// Provides the wallet passphrase from a file, the environment or a prompt, in that order.
 #[derive(Debug)]
-pub(super) struct PassphraseSource {
+pub(crate) struct PassphraseSource {
     file: Option<PathBuf>,
 }
 
 impl PassphraseSource {
     /// `file` is the value of `--passphrase-file`. If given, it must exist, even if the wallet
     /// turns out to be unencrypted.
-    pub(super) fn new(file: Option<PathBuf>) -> CliResult<Self> {
+    pub(crate) fn new(file: Option<PathBuf>) -> CliResult<Self> {
         let file = file.filter(|path| !path.as_os_str().is_empty());
         if let Some(path) = &file {
             fs::metadata(path)
@@ -42,7 +42,7 @@ impl PassphraseSource {
     }
 
     /// Returns the passphrase from the file or the environment, without prompting.
-    pub(super) fn given(&self) -> CliResult<Option<Secret>> {
+    pub(crate) fn given(&self) -> CliResult<Option<Secret>> {
         match &self.file {
             Some(path) => first_line(path, "passphrase").map(Some),
             None => Ok(variable(VARIABLE)),
@@ -50,7 +50,7 @@ impl PassphraseSource {
     }
 
     /// Returns the passphrase of an existing wallet, prompting for it if necessary.
-    pub(super) fn existing(&self) -> CliResult<Secret> {
+    pub(crate) fn existing(&self) -> CliResult<Secret> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
@@ -63,7 +63,7 @@ impl PassphraseSource {
     }
 
     /// Returns the passphrase for a new wallet, prompting for it twice if necessary.
-    pub(super) fn new_passphrase(&self) -> CliResult<Secret> {
+    pub(crate) fn new_passphrase(&self) -> CliResult<Secret> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
@@ -74,7 +74,7 @@ impl PassphraseSource {
 
     /// Prompts twice for a new passphrase, ignoring the file and the environment. `otherwise` is
     /// the remedy to report if there is no terminal.
-    pub(super) fn prompt_new(&self, otherwise: &str) -> CliResult<Secret> {
+    pub(crate) fn prompt_new(&self, otherwise: &str) -> CliResult<Secret> {
         if !io::stdin().is_terminal() {
             return Err(CliError::Failure(format!(
                 "cannot prompt for a new passphrase without a terminal: {otherwise}"
@@ -106,7 +106,7 @@ fn variable(name: &str) -> Option<Secret> {
 }
 
 /// Returns the RPC password of `user` from `file`, the environment or a prompt, in that order.
-pub(super) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret> {
+pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret> {
     if let Some(path) = file {
         return first_line(path, "password");
     }
@@ -182,7 +182,7 @@ fn interrupt() -> CliError {
 }
 
 /// Reads a recovery phrase from a prompt without echo, or from piped standard input.
-pub(super) fn recovery_phrase() -> CliResult<Secret> {
+pub(crate) fn recovery_phrase() -> CliResult<Secret> {
     if io::stdin().is_terminal() {
         return prompt_secret("Recovery phrase (hidden): ");
     }

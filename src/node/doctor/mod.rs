@@ -1,10 +1,10 @@
 //! Read-only diagnosis of a data directory. Each finding has a description, its consequence and,
 //! where possible, a shell command that fixes it.
 
-mod access;
 mod chain_spec;
 mod leftovers;
 mod optional_files;
+mod permissions;
 mod wallet;
 
 use std::fs;
@@ -12,13 +12,13 @@ use std::io;
 use std::iter;
 use std::path::{Path, PathBuf};
 
-use super::datadir::{DataDir, NetworkDir};
-use super::lock_holder::lock_holder;
-use super::mending::recorded_pid;
-use super::settings::Settings;
 use crate::chain::{ChainError, inspect};
 use crate::consensus::ChainSpec;
 use crate::network::{NetworkConfig, NetworkError, check_identity, check_network_key};
+use crate::node::config::settings::Settings;
+use crate::node::datadir::lock::lock_holder;
+use crate::node::datadir::reindex::recorded_pid;
+use crate::node::datadir::{DataDir, NetworkDir};
 use crate::primitives::Amount;
 use crate::rpc::{Client, ClientError};
 use crate::storage::StorageError;
@@ -136,7 +136,7 @@ pub fn diagnose(
         }
     }
     check_space(&mut found, path);
-    if !access::is_allowed(&mut found, path) {
+    if !permissions::is_allowed(&mut found, path) {
         return found;
     }
     check_settings(&mut found, settings, &dir.settings_file());
@@ -445,7 +445,7 @@ fn fix_for(
 ) -> Option<String> {
     match error {
         ChainError::Storage(StorageError::Database(_)) => {
-            if access::has_unreadable_file(&dir.database()) {
+            if permissions::has_unreadable_file(&dir.database()) {
                 return Some(format!("chmod -R u+rwX {}", shell_word(dir.path())));
             }
             Some(quarry("reindex --salvage"))

@@ -3,12 +3,12 @@
 use crossterm::style::Stylize;
 use serde_json::json;
 
-use super::super::context::{Context, quarry_command};
-use super::super::error::CliResult;
-use super::super::screen::Screen;
-use super::super::text;
 use super::parts::{count_tips, parts};
 use super::watch::Seen;
+use crate::cli::context::{Context, quarry_command};
+use crate::cli::error::CliResult;
+use crate::cli::term::screen::Screen;
+use crate::cli::text;
 
 /// The last known state of a node.
 #[derive(Debug, Clone, PartialEq)]

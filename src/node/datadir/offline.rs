@@ -6,9 +6,9 @@
 
 use std::sync::atomic::AtomicBool;
 
-use super::datadir::NetworkDir;
-use super::mending::{self, RebuildError};
-use super::opening::{self, OpenError};
+use super::NetworkDir;
+use super::open::{self, OpenError};
+use super::reindex::{self, RebuildError};
 use crate::chain::{
     Audit, BlockAccepted, BlockAnswer, ChainError, ChainHandle, ChainOptions, ChainReader,
     ChainWriter, PreparedBlock, Revalidation, SubmitError, Tip, WriterFailure, system_clock,
@@ -89,7 +89,7 @@ impl OfflineChain {
     /// # Errors
     /// [`OpenError`].
     pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
-        let open = opening::open(dir, spec, ChainOptions::default())?;
+        let open = open::open(dir, spec, ChainOptions::default())?;
         Ok(Self { open: Some(open) })
     }
 
@@ -182,14 +182,14 @@ impl OfflineChain {
     ) -> Result<Revalidation, RevalidateError> {
         let scratch = dir.scratch();
         // Remove the scratch database of an interrupted run.
-        mending::remove_all(&scratch)?;
-        mending::check_space(dir, &scratch)?;
+        reindex::remove_all(&scratch)?;
+        reindex::check_space(dir, &scratch)?;
         let mut report = |done, total| {
             progress(done, total);
             true
         };
         let result = self.reader().revalidate(&scratch, &mut report);
-        mending::remove_all(&scratch)?;
+        reindex::remove_all(&scratch)?;
         Ok(result?.expect("the progress callback never cancels"))
     }
 

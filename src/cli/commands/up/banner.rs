@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::super::context::Context;
-use super::super::screen::Screen;
+use crate::cli::context::Context;
+use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
 use crate::node::{Endpoints, NodeConfig};
 
@@ -187,8 +187,8 @@ impl Summary {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::args::{Args, Command};
     use super::*;
+    use crate::cli::args::{Args, Command};
     use clap::Parser;
 
     /// Returns the banner for the command line `words` followed by `up --no-mine`.
