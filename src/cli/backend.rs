@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::args::NODES;
 use super::context::{Context, quarry_command};
 use super::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
+use crate::lab::NODES;
 use crate::node::{OfflineChain, OpenError, shell_word};
 use crate::primitives::{Block, BlockHash, Decode};
 use crate::rpc::{Client, ClientError};
@@ -198,7 +198,7 @@ fn other_node_hint(context: &Context) -> Option<String> {
 /// chain.
 fn lab_hint(context: &Context) -> Option<String> {
     let matches = |spec: &ChainSpec| context.settings.chain.is_none() || *spec == context.spec;
-    let mut members = NODES.map(|number| context.member(number));
+    let mut members = NODES.map(|number| context.lab().node_dir(number));
     let member = members.find(|member| {
         let spec = member.chain(None).ok().filter(matches);
         spec.is_some_and(|spec| Client::find(member.network(&spec).path()).is_ok())

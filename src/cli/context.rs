@@ -1,6 +1,5 @@
 //! The environment shared by all commands: data directory, settings and chain spec.
 
-use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::path::{self, Path, PathBuf};
 
@@ -12,6 +11,7 @@ use super::term::output::Output;
 use super::term::passphrase::PassphraseSource;
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
+use crate::lab::Lab;
 use crate::node::{self, ChainChoiceError, DataDir, NetworkDir, Settings, shell_word};
 use crate::primitives::PubkeyHash;
 use crate::wallet::wallet_file;
@@ -81,10 +81,9 @@ impl Context {
         self.datadir.network(&self.spec)
     }
 
-    /// Returns the data directory of a `quarry network` node. Node numbers start at 1.
-    pub(crate) fn member(&self, number: impl Display) -> DataDir {
-        let network = self.datadir.path().join("network");
-        DataDir::new(network.join(format!("node-{number}")))
+    /// Returns the lab that `quarry network` runs inside this data directory.
+    pub(crate) fn lab(&self) -> Lab {
+        Lab::new(self.datadir.clone())
     }
 
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the

@@ -13,13 +13,13 @@ mod tests;
 use std::env;
 use std::ffi::OsString;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::lab::NODES;
 use crate::miner::ThreadCount;
 use crate::node::{LogFormat, Settings};
 use crate::primitives::Amount;
@@ -408,9 +408,6 @@ pub(crate) enum WalletCommand {
         remove: bool,
     },
 }
-
-/// The allowed node counts of `quarry network`, which are also the possible node numbers.
-pub(crate) const NODES: RangeInclusive<u64> = 1..=50;
 
 /// Arguments of `network`. Without a subcommand, it starts the nodes.
 #[derive(Debug, clap::Args)]

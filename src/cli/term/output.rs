@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::error::{CliError, CliResult};
+use crate::lab::ERROR_PREFIX;
 use crate::primitives::Amount;
 
 /// The output mode of a command.
@@ -86,7 +87,7 @@ impl Output {
         } else if let CliError::Node(_) = error {
             writeln!(out, "{text}")
         } else {
-            writeln!(out, "error: {text}")
+            writeln!(out, "{ERROR_PREFIX}{text}")
         };
     }
 }

@@ -3,18 +3,17 @@
 use crossterm::style::Stylize;
 use serde_json::json;
 
-use super::parts::{count_tips, parts};
-use super::watch::Seen;
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::CliResult;
 use crate::cli::term::screen::Screen;
 use crate::cli::text;
+use crate::lab::{Status, count_tips, partitions};
 
 /// The last known state of a node.
 #[derive(Debug, Clone, PartialEq)]
 enum State {
     Starting,
-    Up(Seen),
+    Up(Status),
     Stopped,
 }
 
@@ -24,7 +23,7 @@ enum Links {
     /// The nodes are connecting to each other for the first time.
     Joining,
     /// All running nodes are connected, directly or through other nodes.
-    Whole,
+    Connected,
     /// A partition has ended, but the nodes do not have the same tip yet.
     Healing,
     /// The network is partitioned. The string lists the nodes of each partition, as in `1-2 | 3`.
@@ -35,12 +34,12 @@ impl Links {
     /// Returns the next connectivity state, given the current node states.
     fn next(&self, nodes: &[State]) -> Self {
         let running = running(nodes);
-        match &parts(&running)[..] {
+        match &partitions(&running)[..] {
             [] | [_] if nodes.contains(&State::Starting) => Self::Joining,
             [_] if matches!(self, Self::Cut(_) | Self::Healing) && count_tips(&running) > 1 => {
                 Self::Healing
             }
-            [] | [_] => Self::Whole,
+            [] | [_] => Self::Connected,
             _ if *self == Self::Joining => Self::Joining,
             parts => {
                 let names = parts.iter().map(|part| text::ranges(part));
@@ -51,9 +50,9 @@ impl Links {
 }
 
 /// Returns the running nodes with their numbers.
-fn running(nodes: &[State]) -> Vec<(u64, &Seen)> {
+fn running(nodes: &[State]) -> Vec<(u64, &Status)> {
     let running = (1..).zip(nodes).filter_map(|(number, node)| match node {
-        State::Up(seen) => Some((number, seen)),
+        State::Up(status) => Some((number, status)),
         State::Starting | State::Stopped => None,
     });
     running.collect()
@@ -82,26 +81,26 @@ impl<'a> View<'a> {
     }
 
     /// Returns true once no node is still starting.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn all_started(&self) -> bool {
         !self.nodes.contains(&State::Starting)
     }
 
     /// Returns true if every node has stopped.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(super) fn all_stopped(&self) -> bool {
         self.nodes.iter().all(|node| *node == State::Stopped)
     }
 
     /// Records a status report of the node at `index`.
-    pub(super) fn see(&mut self, index: usize, seen: Seen) -> CliResult {
+    pub(super) fn update(&mut self, index: usize, status: Status) -> CliResult {
         // The report may have been queued just before the node exited.
         if self.nodes[index] == State::Stopped {
             return Ok(());
         }
-        self.change(index, State::Up(seen))
+        self.change(index, State::Up(status))
     }
 
     /// Records that the node at `index` has exited.
-    pub(super) fn lose(&mut self, index: usize) -> CliResult {
+    pub(super) fn mark_stopped(&mut self, index: usize) -> CliResult {
         self.change(index, State::Stopped)
     }
 
@@ -109,21 +108,21 @@ impl<'a> View<'a> {
         let before = std::mem::replace(&mut self.nodes[index], state);
         let state = &self.nodes[index];
         match self.screen {
-            None if is_news(&before, state) => self.context.out.show_line(
+            None if is_reportable(&before, state) => self.context.out.show_line(
                 || json(self.context, index + 1, state),
                 || line(index + 1, state),
             )?,
             None => {}
             Some(screen) => {
                 let links = self.links.next(&self.nodes);
-                if let Some(news) = news(&self.links, &links) {
-                    screen.line(&news);
+                if let Some(message) = message(&self.links, &links) {
+                    screen.line(&message);
                 }
                 self.links = links;
-                if let State::Up(seen) = state
-                    && seen.replaced > 0
+                if let State::Up(status) = state
+                    && status.replaced > 0
                 {
-                    screen.line(&reorg_line(index + 1, seen));
+                    screen.line(&reorg_line(index + 1, status));
                 }
                 self.draw();
             }
@@ -132,17 +131,17 @@ impl<'a> View<'a> {
     }
 
     /// Prints the startup banner with example commands, on a terminal only.
-    pub(super) fn greet(&self) {
+    pub(super) fn print_banner(&self) {
         let Some(screen) = self.screen else { return };
-        let member = self.context.member(1);
-        let one = quarry_command(&member, "", "");
+        let node_dir = self.context.lab().node_dir(1);
+        let one = quarry_command(&node_dir, "", "");
         // A node that does not mine has no wallet yet; `mine` creates one.
-        let first = if member.wallet_file().exists() {
+        let first = if node_dir.wallet_file().exists() {
             "rpc getbalance"
         } else {
             "mine 1"
         };
-        let datadir = self.context.datadir.path().join("network");
+        let datadir = self.context.lab().path();
         let lines = [
             format!(
                 "Quarry {}: {} on network {}, in {}",
@@ -162,7 +161,7 @@ impl<'a> View<'a> {
     }
 
     /// Prints a message above the table, on a terminal only.
-    pub(super) fn tell(&self, text: &str) {
+    pub(super) fn print_message(&self, text: &str) {
         if let Some(screen) = self.screen {
             screen.line(text);
         }
@@ -177,7 +176,7 @@ impl<'a> View<'a> {
 
 /// Returns true if the change deserves an output line. Hash rate changes are ignored, because they
 /// happen constantly.
-fn is_news(before: &State, now: &State) -> bool {
+fn is_reportable(before: &State, now: &State) -> bool {
     match (before, now) {
         (State::Up(before), State::Up(now)) => {
             (&before.tip, before.peers.len()) != (&now.tip, now.peers.len())
@@ -187,63 +186,63 @@ fn is_news(before: &State, now: &State) -> bool {
 }
 
 fn json(context: &Context, number: usize, state: &State) -> serde_json::Value {
-    let datadir = context.member(number);
+    let datadir = context.lab().node_dir(number);
     match state {
         State::Starting | State::Stopped => json!({ "node": number, "up": false }),
-        State::Up(seen) => json!({
+        State::Up(status) => json!({
             "node": number,
             "up": true,
-            "height": seen.height,
-            "tip": seen.tip,
-            "replaced": seen.replaced,
-            "peers": seen.peers.len(),
-            "blocks_found": seen.found,
-            "explorer": seen.explorer,
+            "height": status.height,
+            "tip": status.tip,
+            "replaced": status.replaced,
+            "peers": status.peers.len(),
+            "blocks_found": status.found,
+            "explorer": status.explorer,
             "datadir": datadir.path(),
         }),
     }
 }
 
 fn line(number: usize, state: &State) -> String {
-    let news = match state {
+    let message = match state {
         State::Starting => "starting".to_owned(),
         State::Stopped => "stopped".to_owned(),
-        State::Up(seen) => {
-            let reorg = match seen.replaced {
+        State::Up(status) => {
+            let reorg = match status.replaced {
                 0 => String::new(),
                 count => format!(", REORG: {count} replaced"),
             };
             format!(
                 "height {}, tip {}, peers: {}{reorg}, {}",
-                seen.height,
-                text::tail(&seen.tip),
-                seen.peers.len(),
-                seen.explorer
+                status.height,
+                text::tail(&status.tip),
+                status.peers.len(),
+                status.explorer
             )
         }
     };
-    format!("node {number}: {news}")
+    format!("node {number}: {message}")
 }
 
 /// Returns the message for the start or end of a partition, whether a key press or another process
 /// caused it.
-fn news(before: &Links, now: &Links) -> Option<String> {
+fn message(before: &Links, now: &Links) -> Option<String> {
     match (before, now) {
         (before, now) if before == now => None,
         (_, Links::Cut(parts)) => Some(format!("cut: nodes {parts}")),
-        (Links::Cut(_) | Links::Healing, Links::Whole) => {
+        (Links::Cut(_) | Links::Healing, Links::Connected) => {
             Some("healed: all nodes are connected and have the same tip".to_owned())
         }
         _ => None,
     }
 }
 
-fn reorg_line(number: usize, seen: &Seen) -> String {
+fn reorg_line(number: usize, status: &Status) -> String {
     let what = format!(
         " REORG  node {number}: {} replaced, the tip is now {} at height {} ",
-        seen.replaced,
-        text::tail(&seen.tip),
-        seen.height
+        status.replaced,
+        text::tail(&status.tip),
+        status.height
     );
     what.black().on_yellow().bold().to_string()
 }
@@ -257,14 +256,14 @@ fn table(nodes: &[State], links: &Links) -> String {
         lines.push(match state {
             State::Starting => format!("{number:>4}  starting"),
             State::Stopped => format!("{number:>4}  stopped"),
-            State::Up(seen) => format!(
+            State::Up(status) => format!(
                 "{number:>4}  {:>7}  {:<12}  {:>5}  {:>11}  {:>5}  {}",
-                seen.height,
-                text::tail(&seen.tip),
-                seen.peers.len(),
-                text::hash_rate(seen.hash_rate),
-                seen.found,
-                seen.explorer
+                status.height,
+                text::tail(&status.tip),
+                status.peers.len(),
+                text::hash_rate(status.hash_rate),
+                status.found,
+                status.explorer
             ),
         });
     }
@@ -288,38 +287,38 @@ mod tests {
     #[test]
     fn changes_are_reported_once_and_hash_rate_is_ignored() {
         let up = |tip: &str, hash_rate| {
-            State::Up(Seen {
+            State::Up(Status {
                 tip: tip.to_owned(),
                 hash_rate,
-                ..Seen::default()
+                ..Status::default()
             })
         };
-        assert!(is_news(&State::Starting, &up("a", 0.0)));
-        assert!(!is_news(&up("a", 0.0), &up("a", 1.0)));
-        assert!(is_news(&up("a", 1.0), &up("b", 1.0)));
-        assert!(is_news(&up("b", 1.0), &State::Stopped));
-        assert!(!is_news(&State::Stopped, &State::Stopped));
+        assert!(is_reportable(&State::Starting, &up("a", 0.0)));
+        assert!(!is_reportable(&up("a", 0.0), &up("a", 1.0)));
+        assert!(is_reportable(&up("a", 1.0), &up("b", 1.0)));
+        assert!(is_reportable(&up("b", 1.0), &State::Stopped));
+        assert!(!is_reportable(&State::Stopped, &State::Stopped));
     }
 
     #[test]
     fn table_counts_distinct_tips() {
         let up = |tip: &str| {
-            State::Up(Seen {
+            State::Up(Status {
                 tip: tip.to_owned(),
-                ..Seen::default()
+                ..Status::default()
             })
         };
-        let table = |nodes: &[State]| table(nodes, &Links::Whole);
+        let table = |nodes: &[State]| table(nodes, &Links::Connected);
         assert!(table(&[up("a"), up("a"), State::Starting]).contains("one tip"));
         assert!(table(&[up("a"), up("b"), up("a")]).contains("2 tips"));
     }
 
     /// Returns a running node with the given peer ID and peers.
     fn linked(id: &str, peers: &[&str]) -> State {
-        State::Up(Seen {
+        State::Up(Status {
             id: id.to_owned(),
             peers: peers.iter().copied().map(str::to_owned).collect(),
-            ..Seen::default()
+            ..Status::default()
         })
     }
 
@@ -327,35 +326,35 @@ mod tests {
     #[test]
     fn partition_is_shown_until_the_nodes_converge() {
         let apart = [linked("a", &[]), linked("b", &[]), linked("c", &[])];
-        let whole = [
+        let connected = [
             linked("a", &["b"]),
             linked("b", &["a", "c"]),
             linked("c", &["b"]),
         ];
         let cut = [linked("a", &["c"]), linked("b", &[]), linked("c", &["a"])];
         let mut links = Links::Joining;
-        let mut see = |nodes: &[State]| {
+        let mut update = |nodes: &[State]| {
             let next = links.next(nodes);
             let before = std::mem::replace(&mut links, next);
-            (news(&before, &links), table(nodes, &links))
+            (message(&before, &links), table(nodes, &links))
         };
-        for starting in [&[State::Starting, linked("b", &[])][..], &apart, &whole] {
-            let (news, table) = see(starting);
-            assert!(news.is_none() && table.contains("c cuts"), "{table}");
+        for starting in [&[State::Starting, linked("b", &[])][..], &apart, &connected] {
+            let (message, table) = update(starting);
+            assert!(message.is_none() && table.contains("c cuts"), "{table}");
         }
-        let (news, table) = see(&cut);
-        assert_eq!(news.as_deref(), Some("cut: nodes 1, 3 | 2"));
+        let (message, table) = update(&cut);
+        assert_eq!(message.as_deref(), Some("cut: nodes 1, 3 | 2"));
         assert!(table.contains("cut: nodes 1, 3 | 2 (one tip)"), "{table}");
-        assert_eq!(see(&cut).0, None);
+        assert_eq!(update(&cut).0, None);
         // "healed" must not be printed until the half with less work has reorganised.
-        let mut behind = whole.clone();
-        if let State::Up(seen) = &mut behind[1] {
-            seen.tip = "an old one".to_owned();
+        let mut behind = connected.clone();
+        if let State::Up(status) = &mut behind[1] {
+            status.tip = "an old one".to_owned();
         }
-        let (news, table) = see(&behind);
-        assert_eq!(news, None);
+        let (message, table) = update(&behind);
+        assert_eq!(message, None);
         assert!(!table.contains("cut:"), "{table}");
-        let (news, _) = see(&whole);
-        assert!(news.is_some_and(|news| news.starts_with("healed")));
+        let (message, _) = update(&connected);
+        assert!(message.is_some_and(|message| message.starts_with("healed")));
     }
 }
