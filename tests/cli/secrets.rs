@@ -10,7 +10,7 @@ use super::support::DataDir;
 
 const PASSPHRASE: &str = "correct horse battery staple";
 const NEXT_PASSPHRASE: &str = "nobody knows this one either";
-const WRONG_PASSPHRASE: &str = "a wrong one tells as much";
+const WRONG_PASSPHRASE: &str = "a wrong one is secret too";
 /// A regtest private key. `BAD_WIF` is the same key with one character changed.
 const WIF: &str = "cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcA";
 const BAD_WIF: &str = "cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcB";
