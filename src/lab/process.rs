@@ -227,11 +227,13 @@ fn command(
     if let Some(level) = options.log_level {
         command.args(["--log-level", level]);
     }
-    // On regtest, the nodes would mine thousands of blocks per second and halve the subsidy to zero.
+    // On regtest, the nodes would mine thousands of blocks per second and halve the subsidy to
+    // zero.
     if options.no_mine || *options.spec == ChainSpec::regtest() {
         command.arg("--no-mine");
     }
-    // A separate process group keeps Ctrl-C from reaching the node. The supervisor stops it instead.
+    // A separate process group keeps Ctrl-C from reaching the node. The supervisor stops it
+    // instead.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     command

@@ -17,8 +17,8 @@ pub(super) fn add_hidden_heal(command: Command) -> Command {
     command.subcommand(Command::new(HEAL).about(about).hide(true))
 }
 
-/// Returns an "unknown command" error if the arguments name the hidden command that [`add_hidden_heal`]
-/// adds.
+/// Returns an "unknown command" error if the arguments name the hidden command that
+/// [`add_hidden_heal`] adds.
 pub(super) fn reject_hidden_heal(matches: &ArgMatches, command: &mut Command) -> Option<Error> {
     let word = matches.subcommand_name().filter(|name| *name == HEAL)?;
     let mut error = Error::new(ErrorKind::InvalidSubcommand).with_cmd(command);
