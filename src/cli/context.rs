@@ -1,6 +1,5 @@
-//! What every command starts from: the data folder, the settings and the network.
+//! The environment shared by all commands: data directory, settings and chain spec.
 
-use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::path::{self, Path, PathBuf};
 
@@ -8,43 +7,44 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::args::GlobalArgs;
 use super::error::{CliError, CliResult, Context as _};
-use super::output::Output;
-use super::passphrase::PassphraseSource;
+use super::term::output::Output;
+use super::term::passphrase::PassphraseSource;
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
-use crate::node::{self, ChainChoiceError, DataFolder, NetworkFolder, Settings, shell_word};
+use crate::lab::Lab;
+use crate::node::{self, ChainChoiceError, DataDir, NetworkDir, Settings, shell_word};
 use crate::primitives::PubkeyHash;
 use crate::wallet::wallet_file;
 
-/// What commands log that run no node: what a person should know.
+/// Default log level of commands that do not run a node.
 const QUIET: &str = "warn";
 
-/// Where a command works and how it prints.
+/// The resolved global options of a command.
 #[derive(Debug)]
-pub(super) struct Context {
-    /// The data folder.
-    pub(super) folder: DataFolder,
-    /// Flags, environment and file, merged in this order.
-    pub(super) settings: Settings,
-    /// The network.
-    pub(super) spec: ChainSpec,
-    /// How it was asked for on the command line.
+pub(crate) struct Context {
+    /// The data directory.
+    pub(crate) datadir: DataDir,
+    /// Settings merged from flags, environment and configuration file, in decreasing priority.
+    pub(crate) settings: Settings,
+    /// The chain spec of the selected network.
+    pub(crate) spec: ChainSpec,
+    /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
     chosen: String,
-    /// How to print.
-    pub(super) out: Output,
-    /// Where a passphrase comes from.
-    pub(super) passphrase: PassphraseSource,
-    /// The name of the wallet that was asked for, if one was; the default one's is empty.
-    pub(super) wallet: Option<String>,
-    /// The wallet's file.
-    pub(super) wallet_file: PathBuf,
+    /// The output mode: text or JSON.
+    pub(crate) out: Output,
+    /// The source of the wallet passphrase.
+    pub(crate) passphrase: PassphraseSource,
+    /// The value of `--wallet`, if given. An empty name selects the default wallet.
+    pub(crate) wallet: Option<String>,
+    /// The file of the selected wallet.
+    pub(crate) wallet_file: PathBuf,
 }
 
 impl Context {
-    /// Reads the settings file and the network's spec. `own` are the command's own flags.
-    pub(super) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
-        let (folder, settings) = folder_and_settings(global, own)?;
-        let spec = folder
+    /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
+    pub(crate) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
+        let (datadir, settings) = datadir_and_settings(global, own)?;
+        let spec = datadir
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
                 ChainChoiceError::Unknown(_) => CliError::Usage(format!("--chain: {error}")),
@@ -54,21 +54,21 @@ impl Context {
             })?;
         let wallet = global.wallet.clone();
         let name = wallet.as_deref().unwrap_or_default();
-        let wallet_file = wallet_file(folder.path(), name).or_bad("--wallet")?;
+        let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
         Ok(Self {
             wallet,
             wallet_file,
-            folder,
+            datadir,
             settings,
             spec,
-            chosen: chosen_flags(global),
+            chosen: selection_flags(global),
             out: Output::new(global.json),
             passphrase: PassphraseSource::new(global.passphrase_file.clone())?,
         })
     }
 
-    /// Sends the logs of a command that runs no node to standard error.
-    pub(super) fn start_logs(&self) -> CliResult {
+    /// Initializes logging to standard error, for a command that does not run a node.
+    pub(crate) fn start_logs(&self) -> CliResult {
         let level = self.settings.log_level.as_deref().unwrap_or(QUIET);
         let format = self.settings.log_format.unwrap_or_default();
         let colours = io::stderr().is_terminal();
@@ -76,24 +76,24 @@ impl Context {
             .or_bad("--log-level")
     }
 
-    /// The network's folder.
-    pub(super) fn network(&self) -> NetworkFolder {
-        self.folder.network(&self.spec)
+    /// Returns the selected network's subdirectory of the data directory.
+    pub(crate) fn network(&self) -> NetworkDir {
+        self.datadir.network(&self.spec)
     }
 
-    /// The data folder of a node of `quarry network`; the first has the number 1.
-    pub(super) fn member(&self, number: impl Display) -> DataFolder {
-        let network = self.folder.path().join("network");
-        DataFolder::new(network.join(format!("node-{number}")))
+    /// Returns the lab that `quarry network` runs inside this data directory.
+    pub(crate) fn lab(&self) -> Lab {
+        Lab::new(self.datadir.clone())
     }
 
-    /// The command line of one of our commands for the same folder and network, to be shown.
-    pub(super) fn command(&self, words: &str) -> String {
-        quarry_command(&self.folder, &self.chosen, words)
+    /// Formats a `quarry` command line to suggest to the user, with the flags that select the
+    /// current data directory and network.
+    pub(crate) fn command(&self, words: &str) -> String {
+        quarry_command(&self.datadir, &self.chosen, words)
     }
 
-    /// The same, for the same wallet too.
-    pub(super) fn wallet_command(&self, words: &str) -> String {
+    /// Like [`Self::command`], but also selects the current wallet.
+    pub(crate) fn wallet_command(&self, words: &str) -> String {
         match self.named_wallet() {
             Some(name) => {
                 let name = shell_word(Path::new(name));
@@ -103,44 +103,46 @@ impl Context {
         }
     }
 
-    /// The name of the wallet, unless it is the default one.
-    pub(super) fn named_wallet(&self) -> Option<&str> {
+    /// Returns the name of the selected wallet, or `None` for the default wallet.
+    pub(crate) fn named_wallet(&self) -> Option<&str> {
         self.wallet.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// The address in `flag`.
-    pub(super) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
+    /// Parses `text` as an address of this network. An error is reported as a bad value of `flag`.
+    pub(crate) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
         Address::parse(text, self.spec.address_version).or_bad(flag)
     }
 
-    /// The network's address of a key hash.
-    pub(super) const fn address_of(&self, hash: PubkeyHash) -> Address {
+    /// Returns the address of a public key hash on this network.
+    pub(crate) const fn address_of(&self, hash: PubkeyHash) -> Address {
         Address::new(hash, self.spec.address_version)
     }
 }
 
-/// The command line of one of our commands, as one types it. `chosen` is from [`chosen_flags`].
-pub(super) fn quarry_command(folder: &DataFolder, chosen: &str, words: &str) -> String {
+/// Formats a runnable `quarry` command line for a data directory. `chosen` is the result of
+/// [`selection_flags`].
+pub(crate) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> String {
     let mut line = "quarry".to_owned();
-    if DataFolder::of_platform().as_ref() != Some(folder) {
-        line += &format!(" --datadir {}", shell_word(folder.path()));
+    if DataDir::platform_default().as_ref() != Some(datadir) {
+        line += &format!(" --datadir {}", shell_word(datadir.path()));
     }
     format!("{line}{chosen} {words}")
 }
 
-/// The flags by which a network was asked for, in a form that means the same in every folder; each begins with a space.
-pub(super) fn chosen_flags(global: &GlobalArgs) -> String {
+/// Returns the user's `--config` and `--chain` flags, each preceded by a space. Paths are made
+/// absolute, so that the flags work from any working directory.
+pub(crate) fn selection_flags(global: &GlobalArgs) -> String {
     let config = global.config.as_deref();
     let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
-    let chain = chosen_chain(global).map(PathBuf::from);
+    let chain = selected_chain(global).map(PathBuf::from);
     let flags = [("--config", config), ("--chain", chain)].into_iter();
     flags
         .filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(&value?))))
         .collect()
 }
 
-/// A choice of network that means the same in every folder: of a file, its full path.
-fn from_anywhere(chain: &str) -> String {
+/// Makes a `--chain` value independent of the working directory: a file path becomes absolute.
+fn absolute_chain(chain: &str) -> String {
     let full = match chain {
         "dev" | "regtest" => None,
         file => path::absolute(file).ok(),
@@ -149,30 +151,31 @@ fn from_anywhere(chain: &str) -> String {
     full.unwrap_or_else(|| chain.to_owned())
 }
 
-/// The data folder, by its full path: what is shown of it is used in other terminals, which may be in another folder.
-pub(super) fn folder_of(global: &GlobalArgs) -> CliResult<DataFolder> {
+/// Returns the data directory as an absolute path, because suggested commands may be run from
+/// another working directory.
+pub(crate) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
     match &global.datadir {
         Some(path) => {
             let path = path::absolute(path).or_bad("--datadir")?;
-            Ok(DataFolder::new(path))
+            Ok(DataDir::new(path))
         }
-        None => DataFolder::of_platform().ok_or_else(|| {
-            CliError::usage("there is no home folder; say where with --datadir DIR")
+        None => DataDir::platform_default().ok_or_else(|| {
+            CliError::usage("cannot determine the home directory; specify the data directory with --datadir DIR")
         }),
     }
 }
 
-/// The network that was asked for on the command line, in a form that means the same in every folder.
-pub(super) fn chosen_chain(global: &GlobalArgs) -> Option<String> {
-    global.chain.as_deref().map(from_anywhere)
+/// Returns the `--chain` value, with a file path made absolute.
+pub(crate) fn selected_chain(global: &GlobalArgs) -> Option<String> {
+    global.chain.as_deref().map(absolute_chain)
 }
 
-/// The data folder, and the merged settings.
-pub(super) fn folder_and_settings(
+/// Returns the data directory, and the flags merged with the configuration file.
+pub(crate) fn datadir_and_settings(
     global: &GlobalArgs,
     own: Settings,
-) -> CliResult<(DataFolder, Settings)> {
-    let folder = folder_of(global)?;
+) -> CliResult<(DataDir, Settings)> {
+    let datadir = datadir_of(global)?;
     let flags = Settings {
         chain: global.chain.clone(),
         log_level: global.log_level.clone(),
@@ -181,10 +184,10 @@ pub(super) fn folder_and_settings(
     };
     let file = match &global.config {
         Some(path) => Settings::read(path).or_fail()?,
-        None if folder.settings_file().exists() => {
-            Settings::read(&folder.settings_file()).or_fail()?
+        None if datadir.settings_file().exists() => {
+            Settings::read(&datadir.settings_file()).or_fail()?
         }
         None => Settings::default(),
     };
-    Ok((folder, flags.or(file)))
+    Ok((datadir, flags.or(file)))
 }

@@ -1,74 +1,84 @@
-//! How a command fails: what it says and its exit status.
+//! Command errors, their messages and their exit codes.
 
+use std::error::Error;
 use std::fmt::{self, Display};
 use std::io;
 
-/// Exit status of a command that was called wrongly.
-pub(super) const USAGE: u8 = 2;
-/// Exit status of a command that failed.
-pub(super) const FAILURE: u8 = 1;
+use crate::node::is_database_failure;
 
-/// Why a command failed.
+/// Exit code for invalid arguments.
+pub(crate) const USAGE: u8 = 2;
+/// Exit code for any other failure.
+pub(crate) const FAILURE: u8 = 1;
+
+/// The error of a command.
 #[derive(Debug)]
-pub(super) enum CliError {
-    /// It was called wrongly.
+pub(crate) enum CliError {
+    /// The arguments are invalid.
     Usage(String),
-    /// It could not be done. Nothing was changed, unless the message says so.
+    /// The command failed. Nothing was changed, unless the message says otherwise.
     Failure(String),
-    /// A running node's error, told in the words of `bitcoin-cli`.
+    /// A failure caused by database corruption or database I/O, which `doctor` can diagnose.
+    Database(String),
+    /// An RPC error, already formatted as `bitcoin-cli` prints it.
     Node(String),
-    /// The message is on standard output already, as `Not enough funds!` is.
-    Told,
-    /// Nobody reads the output any more, as behind `| head`: no error.
+    /// The command has already reported its failure on standard output, such as `Not enough
+    /// funds!`.
+    Reported,
+    /// The reader closed standard output, as `| head` does. This counts as success.
     PipeClosed,
 }
 
-/// Whether an error is one of `StorageError::Damaged`, `StorageError::Database`, `ChainError::Damaged` or
-/// `OpenError::LostDatabase`, through however many tasks its text has come.
-fn tells_of_damage(text: &str) -> bool {
-    const BEGINNINGS: [&str; 3] = [
-        "the database is damaged",
-        "the database failed",
-        "the stored chain is damaged",
-    ];
-    BEGINNINGS.iter().any(|beginning| text.contains(beginning))
-}
-
 /// The result of a command.
-pub(super) type CliResult<T = ()> = Result<T, CliError>;
+pub(crate) type CliResult<T = ()> = Result<T, CliError>;
 
 impl CliError {
-    /// A wrong call.
-    pub(super) fn usage(error: impl Display) -> Self {
+    /// Creates a usage error.
+    pub(crate) fn usage(error: impl Display) -> Self {
         Self::Usage(error.to_string())
     }
 
-    /// A failure.
-    pub(super) fn failure(error: impl Display) -> Self {
-        Self::Failure(error.to_string())
+    /// Converts `error` to [`Self::Database`] or [`Self::Failure`], depending on its kind.
+    pub(crate) fn failure(error: impl Into<Box<dyn Error>>) -> Self {
+        let error = error.into();
+        if is_database_failure(&*error) {
+            Self::Database(error.to_string())
+        } else {
+            Self::Failure(error.to_string())
+        }
     }
 
-    /// The same, with what to do next if the database is the cause. Takes the command lines of `doctor`, `reindex` and `up` for this
-    /// folder.
-    pub(super) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
-        let Self::Failure(text) = self else {
-            return self;
-        };
-        // Whoever opens a database or a wallet does not know how this program was called.
-        let text = text
-            .replace("`quarry reindex`", &format!("`{reindex}`"))
-            .replace("`quarry up`", &format!("`{up}`"));
-        Self::Failure(match tells_of_damage(&text) {
-            true => format!("{text}\nwhat is wrong, and what mends it, is told by\n  {doctor}"),
-            false => text,
-        })
+    /// Rewrites the message of a failure and keeps its kind. Other variants are unchanged.
+    pub(crate) fn map_message(self, rewrite: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::Failure(text) => Self::Failure(rewrite(text)),
+            Self::Database(text) => Self::Database(rewrite(text)),
+            other => other,
+        }
     }
 
-    /// Its exit status.
-    pub(super) const fn exit_status(&self) -> u8 {
+    /// Makes the suggested commands in the message runnable, and suggests `doctor` after a database
+    /// failure. The argument holds the full command lines of `doctor`, `reindex` and `up` for the
+    /// current data directory.
+    pub(crate) fn with_advice(self, [doctor, reindex, up]: &[String; 3]) -> Self {
+        // The lower layers do not know the user's --datadir and --chain flags.
+        let error = self.map_message(|text| {
+            text.replace("`quarry reindex`", &format!("`{reindex}`"))
+                .replace("`quarry up`", &format!("`{up}`"))
+        });
+        match error {
+            Self::Database(text) => Self::Database(format!(
+                "{text}\nto diagnose the problem and get a fix, run\n  {doctor}"
+            )),
+            other => other,
+        }
+    }
+
+    /// Returns the process exit code for this error.
+    pub(crate) const fn exit_status(&self) -> u8 {
         match self {
             Self::Usage(_) => USAGE,
-            Self::Failure(_) | Self::Node(_) | Self::Told => FAILURE,
+            Self::Failure(_) | Self::Database(_) | Self::Node(_) | Self::Reported => FAILURE,
             Self::PipeClosed => 0,
         }
     }
@@ -77,42 +87,100 @@ impl CliError {
 impl Display for CliError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Usage(text) | Self::Failure(text) | Self::Node(text) => f.write_str(text),
-            Self::Told | Self::PipeClosed => Ok(()),
+            Self::Usage(text) | Self::Failure(text) | Self::Database(text) | Self::Node(text) => {
+                f.write_str(text)
+            }
+            Self::Reported | Self::PipeClosed => Ok(()),
         }
     }
 }
 
-/// Adds what was being done to an error.
-pub(super) trait Context<T> {
-    /// A failure.
+/// Converts the error of a `Result` to a [`CliError`].
+pub(crate) trait Context<T> {
+    /// Reports the error as a failure, with its message unchanged.
     fn or_fail(self) -> CliResult<T>;
-    /// A failure of doing `what`.
+    /// Reports the error as a failure with the message "cannot `what`: …".
     fn or_fail_to(self, what: impl Display) -> CliResult<T>;
-    /// A wrong call: the value of `flag`.
+    /// Reports the error as an invalid value of `flag`.
     fn or_bad(self, flag: &str) -> CliResult<T>;
 }
 
-impl<T, E: Display> Context<T> for Result<T, E> {
+impl<T, E: Into<Box<dyn Error>>> Context<T> for Result<T, E> {
     fn or_fail(self) -> CliResult<T> {
         self.map_err(CliError::failure)
     }
 
     fn or_fail_to(self, what: impl Display) -> CliResult<T> {
-        self.map_err(|error| CliError::Failure(format!("cannot {what}: {error}")))
+        self.map_err(|error| {
+            CliError::failure(error).map_message(|text| format!("cannot {what}: {text}"))
+        })
     }
 
     fn or_bad(self, flag: &str) -> CliResult<T> {
-        self.map_err(|error| CliError::Usage(format!("{flag}: {error}")))
+        self.map_err(|error| CliError::Usage(format!("{flag}: {}", error.into())))
     }
 }
 
 impl From<io::Error> for CliError {
-    /// Of writing to standard output, the only input and output whose errors are converted unseen.
+    /// Only for writes to standard output. All other I/O errors must be converted explicitly, with
+    /// context.
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::BrokenPipe => Self::PipeClosed,
             _ => Self::Failure(format!("cannot write to standard output: {error}")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::{ChainError, ReindexError, SubmitError};
+    use crate::mempool::{MempoolError, RejectError};
+    use crate::miner::GenerateError;
+    use crate::node::{MineError, OpenError, RebuildError, RevalidateError, StartError};
+    use crate::rpc::{ClientError, RpcError, code};
+    use crate::storage::StorageError;
+
+    fn suggests_doctor(error: CliError) -> bool {
+        let commands = ["DOCTOR", "REINDEX", "UP"].map(str::to_owned);
+        error.with_advice(&commands).to_string().ends_with("DOCTOR")
+    }
+
+    #[test]
+    fn database_errors_suggest_doctor_through_every_wrapper() {
+        let storage = || {
+            ChainError::Storage(StorageError::Damaged {
+                column: "coins",
+                key: String::new(),
+                reason: String::new(),
+            })
+        };
+        let submit = GenerateError::Submit(SubmitError::Storage(String::new()));
+        let rpc = RpcError::new(code::DATABASE_ERROR, "");
+        let errors: [Box<dyn Error>; 8] = [
+            StartError::Open(OpenError::Chain(storage())).into(),
+            StartError::Open(OpenError::LostDatabase("db".into())).into(),
+            RevalidateError::Chain(ChainError::Damaged(String::new())).into(),
+            RebuildError::Target(ReindexError::Target(storage())).into(),
+            MineError::Mining(submit).into(),
+            MineError::Refused(RejectError::Storage(String::new())).into(),
+            MempoolError::Storage(String::new()).into(),
+            ClientError::Rpc(rpc).into(),
+        ];
+        for error in errors {
+            let name = format!("{error:?}");
+            let error = CliError::failure(error).map_message(|text| format!("context: {text}"));
+            assert!(suggests_doctor(error), "{name}");
+        }
+    }
+
+    #[test]
+    fn other_errors_do_not_suggest_doctor_whatever_their_text() {
+        let in_use = ChainError::Storage(StorageError::InUse("db".into()));
+        assert!(!suggests_doctor(CliError::failure(in_use)));
+        let text = ChainError::Damaged(String::new()).to_string();
+        let rpc = ClientError::Rpc(RpcError::new(code::MISC_ERROR, text));
+        assert!(!suggests_doctor(CliError::failure(rpc)));
     }
 }

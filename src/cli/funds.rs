@@ -1,8 +1,8 @@
-//! What an address owns, asked of a running node or of the database.
+//! Address balances, read over RPC or from the database.
 
 use serde_json::{Value, json};
 
-use super::access::Access;
+use super::backend::Backend;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
@@ -12,31 +12,32 @@ use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
 use crate::wallet::{Ledger, LedgerContext, WalletError, coinbase_confirmations};
 
-/// What an address owns.
+/// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Funds {
-    /// Everything that is in the chain.
-    pub(super) balance: Amount,
-    /// What of it can be spent now.
-    pub(super) spendable: Amount,
-    /// What of it was mined too recently.
-    pub(super) immature: Amount,
-    /// What waiting transactions bring.
-    pub(super) pending: Amount,
-    /// What waiting transactions spend.
-    pub(super) being_spent: Amount,
+pub(crate) struct Funds {
+    /// Total value of the confirmed UTXOs.
+    pub(crate) balance: Amount,
+    /// The part of the balance that can be spent now.
+    pub(crate) spendable: Amount,
+    /// The part of the balance in immature coinbase outputs.
+    pub(crate) immature: Amount,
+    /// Value received in mempool transactions.
+    pub(crate) pending: Amount,
+    /// Value spent by mempool transactions.
+    pub(crate) being_spent: Amount,
 }
 
 impl Funds {
-    /// Asks for what `address` owns.
-    pub(super) fn of(access: &Access, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
-        match access {
-            Access::Offline(chain) => {
+    /// Queries the balance of `address`.
+    pub(crate) fn of(backend: &Backend, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
+        match backend {
+            Backend::Offline(chain) => {
                 let ledger = ledger(chain, spec, address)?;
                 let sums = ledger.balances();
                 let balance = sums.spendable.checked_add(sums.immature);
-                let balance = balance
-                    .ok_or_else(|| CliError::failure("the coins add up to more than can exist"))?;
+                let balance = balance.ok_or_else(|| {
+                    CliError::failure("the balance exceeds the maximum money supply")
+                })?;
                 Ok(Self {
                     balance,
                     spendable: sums.spendable,
@@ -45,15 +46,15 @@ impl Funds {
                     being_spent: sums.being_spent,
                 })
             }
-            Access::Online(client) => Self::read(&ask(client, address)?),
+            Backend::Online(client) => Self::read(&query_balance(client, address)?),
         }
     }
 
-    /// Those of two owners together.
-    pub(super) fn plus(&self, other: &Self) -> CliResult<Self> {
+    /// Adds two balances.
+    pub(crate) fn plus(&self, other: &Self) -> CliResult<Self> {
         let sum = |one: Amount, other: Amount| {
             let sum = one.checked_add(other);
-            sum.ok_or_else(|| CliError::failure("the coins add up to more than can exist"))
+            sum.ok_or_else(|| CliError::failure("the balance exceeds the maximum money supply"))
         };
         Ok(Self {
             balance: sum(self.balance, other.balance)?,
@@ -64,14 +65,15 @@ impl Funds {
         })
     }
 
-    /// What can be done with which part of it; `None` where all of it can be spent and nothing waits.
-    pub(super) fn parts(&self, spec: &ChainSpec) -> Option<String> {
+    /// Formats the breakdown of the balance. Returns `None` if nothing is immature or involved in
+    /// an unconfirmed transaction.
+    pub(crate) fn parts(&self, spec: &ChainSpec) -> Option<String> {
         let maturity = coinbase_confirmations(spec);
-        let immature = format!("immature (to be spent with {maturity} confirmations)");
+        let immature = format!("immature (spendable at {maturity} confirmations)");
         let others = [
             (self.immature, immature.as_str()),
-            (self.pending, "on the way in waiting transactions"),
-            (self.being_spent, "being spent by waiting transactions"),
+            (self.pending, "incoming in unconfirmed transactions"),
+            (self.being_spent, "being spent by unconfirmed transactions"),
         ];
         let others: Vec<_> = others
             .iter()
@@ -82,12 +84,11 @@ impl Funds {
         (!others.is_empty()).then(|| format!("{spendable} can be spent now, {}", others.join(", ")))
     }
 
-    fn read(answer: &Value) -> CliResult<Self> {
+    fn read(response: &Value) -> CliResult<Self> {
         let amount = |field: &str| -> CliResult<Amount> {
-            let text = answer[field].to_string();
-            text.parse().or_fail_to(format!(
-                "read '{field}' of the node's answer to getaddressbalance"
-            ))
+            let text = response[field].to_string();
+            text.parse()
+                .or_fail_to(format!("parse '{field}' in the getaddressbalance response"))
         };
         Ok(Self {
             balance: amount("balance")?,
@@ -98,32 +99,31 @@ impl Funds {
         })
     }
 
-    /// Whether the address was ever paid, even if nothing of it is left.
-    fn were_ever(access: &Access, address: &Address) -> CliResult<bool> {
-        match access {
-            Access::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
-            Access::Online(client) => {
-                let answer = ask(client, address)?;
-                let mined = answer["transactions"].as_u64().ok_or_else(|| {
-                    CliError::failure(
-                        "the node's answer to getaddressbalance has no 'transactions'",
-                    )
+    /// Returns true if `address` has ever received coins, even if all of them are spent.
+    fn was_used(backend: &Backend, address: &Address) -> CliResult<bool> {
+        match backend {
+            Backend::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
+            Backend::Online(client) => {
+                let response = query_balance(client, address)?;
+                let mined = response["transactions"].as_u64().ok_or_else(|| {
+                    CliError::failure("invalid getaddressbalance response: missing 'transactions'")
                 })?;
-                Ok(mined > 0 || Self::read(&answer)?.pending > Amount::ZERO)
+                Ok(mined > 0 || Self::read(&response)?.pending > Amount::ZERO)
             }
         }
     }
 }
 
-/// Lets a wallet search for its addresses, and tells it which were ever paid.
-pub(super) fn search_used<T>(
+/// Runs a wallet's address discovery, `search`, with a predicate that reports whether an address
+/// has ever received coins. Returns the first error of that lookup, if any.
+pub(crate) fn discover_addresses<T>(
     context: &Context,
-    access: &Access,
+    backend: &Backend,
     search: impl FnOnce(&mut dyn FnMut(&PubkeyHash) -> bool) -> Result<T, WalletError>,
 ) -> CliResult<T> {
     let mut failure = None;
     let found = search(&mut |hash| {
-        Funds::were_ever(access, &context.address_of(*hash)).unwrap_or_else(|error| {
+        Funds::was_used(backend, &context.address_of(*hash)).unwrap_or_else(|error| {
             failure.get_or_insert(error);
             false
         })
@@ -131,14 +131,15 @@ pub(super) fn search_used<T>(
     failure.map_or(found.or_fail(), Err)
 }
 
-fn ask(client: &Client, address: &Address) -> CliResult<Value> {
+fn query_balance(client: &Client, address: &Address) -> CliResult<Value> {
     client
         .call("getaddressbalance", json!([address.to_string()]))
         .or_fail()
 }
 
-/// The coins of an address, by what can be done with them. Without a node nothing waits.
-pub(super) fn ledger(
+/// Returns the UTXOs of `address`, classified by spendability. Without a node there is no mempool
+/// to consider.
+pub(crate) fn ledger(
     chain: &OfflineChain,
     spec: &ChainSpec,
     address: &Address,
@@ -149,8 +150,8 @@ pub(super) fn ledger(
     };
     let owner = address.pubkey_hash();
     let coins = chain.address_coins(&owner).or_fail()?;
-    let waiting: [(Txid, &Transaction); 0] = [];
-    Ledger::new(context, |hash| *hash == owner, coins, waiting).or_fail()
+    let unconfirmed: [(Txid, &Transaction); 0] = [];
+    Ledger::new(context, |hash| *hash == owner, coins, unconfirmed).or_fail()
 }
 
 #[cfg(test)]
@@ -158,19 +159,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nodes_answer_is_read_exactly() {
-        let answer: Value = serde_json::from_str(
+    fn rpc_balances_are_parsed_without_rounding() {
+        let response: Value = serde_json::from_str(
             r#"{"balance": 20999999.99999999, "spendable": 0.00000001, "immature": 50.00000000, "pending": 0, "being_spent": 1.5}"#,
         )
         .unwrap();
-        let funds = Funds::read(&answer).unwrap();
+        let funds = Funds::read(&response).unwrap();
         assert_eq!(funds.balance.to_string(), "20999999.99999999");
         assert_eq!(funds.immature.to_string(), "50");
         assert!(Funds::read(&json!({})).is_err());
     }
 
     #[test]
-    fn only_what_cannot_be_spent_or_waits_is_told() {
+    fn breakdown_lists_only_immature_and_unconfirmed_amounts() {
         let spec = ChainSpec::regtest();
         let amount = |text: &str| text.parse::<Amount>().unwrap();
         let mut funds = Funds {
@@ -186,7 +187,7 @@ mod tests {
         funds.pending = amount("2");
         assert_eq!(
             funds.parts(&spec).unwrap(),
-            "1.5 can be spent now, 50 immature (to be spent with 101 confirmations), 2 on the way in waiting transactions"
+            "1.5 can be spent now, 50 immature (spendable at 101 confirmations), 2 incoming in unconfirmed transactions"
         );
     }
 }

@@ -1,7 +1,7 @@
-//! Numbers as people read them.
+//! Human-readable formatting of durations, sizes, rates and counts.
 
-/// Seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
-pub(super) fn duration(seconds: u64) -> String {
+/// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
+pub(crate) fn duration(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     match seconds {
         0..60 => format!("{seconds} s"),
@@ -11,8 +11,9 @@ pub(super) fn duration(seconds: u64) -> String {
     }
 }
 
-/// How old a block is, or how far in the future: the clocks of miners may differ by a minute.
-pub(super) fn age(time: u32, now: u64) -> String {
+/// Formats the age of a block timestamp. A timestamp up to a minute ahead counts as age 0, to allow
+/// for clock skew between miners; a later one is shown as in the future.
+pub(crate) fn age(time: u32, now: u64) -> String {
     let time = u64::from(time);
     match time.saturating_sub(now) {
         0..=60 => format!("{} old", duration(now.saturating_sub(time))),
@@ -20,8 +21,8 @@ pub(super) fn age(time: u32, now: u64) -> String {
     }
 }
 
-/// Hashes a second as `950 H/s`, `1.23 MH/s`.
-pub(super) fn hash_rate(rate: f64) -> String {
+/// Formats hashes per second as `950 H/s` or `1.23 MH/s`.
+pub(crate) fn hash_rate(rate: f64) -> String {
     let units = ["H/s", "kH/s", "MH/s", "GH/s", "TH/s"];
     let mut value = rate.max(0.0);
     let mut unit = 0;
@@ -33,10 +34,10 @@ pub(super) fn hash_rate(rate: f64) -> String {
     format!("{value:.decimals$} {}", units[unit])
 }
 
-/// Bytes as `950 B`, `1.2 kB`, `34.5 MB`.
-pub(super) fn bytes(count: u64) -> String {
+/// Formats a size as `950 B`, `1.2 kB` or `34.5 MB`.
+pub(crate) fn bytes(count: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB"];
-    // For people: what a float of this size leaves out is not shown.
+    // Any precision lost in the conversion is far below the one decimal that is shown.
     let mut value = count as f64;
     let mut unit = 0;
     while value >= 1000.0 && unit + 1 < units.len() {
@@ -47,16 +48,16 @@ pub(super) fn bytes(count: u64) -> String {
     format!("{value:.decimals$} {}", units[unit])
 }
 
-/// So many things, as `1 block` and `2 blocks`.
-pub(super) fn count(number: impl Into<u64>, one: &str) -> String {
+/// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
+pub(crate) fn count(number: impl Into<u64>, one: &str) -> String {
     match number.into() {
         1 => format!("1 {one}"),
         many => format!("{many} {one}s"),
     }
 }
 
-/// Numbers in their order as `1-3, 5`.
-pub(super) fn ranges(numbers: &[u64]) -> String {
+/// Formats sorted numbers as ranges, as in `1-3, 5`.
+pub(crate) fn ranges(numbers: &[u64]) -> String {
     let runs = numbers.chunk_by(|one, next| one + 1 == *next);
     let shown = runs.map(|run| match run {
         [first, .., last] => format!("{first}-{last}"),
@@ -65,8 +66,8 @@ pub(super) fn ranges(numbers: &[u64]) -> String {
     shown.collect::<Vec<_>>().join(", ")
 }
 
-/// The end of a hash: its beginning is zeros.
-pub(super) fn tail(hash: &str) -> &str {
+/// Returns the last 12 hex digits of a block hash. The leading digits are mostly zeros.
+pub(crate) fn tail(hash: &str) -> &str {
     &hash[hash.len().saturating_sub(12)..]
 }
 
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_short() {
+    fn numbers_are_formatted_with_units() {
         assert_eq!(duration(59), "59 s");
         assert_eq!(duration(200), "3 min 20 s");
         assert_eq!(duration(7_500), "2 h 5 min");
@@ -91,9 +92,9 @@ mod tests {
         assert_eq!(hash_rate(f64::NAN), "0 H/s");
     }
 
-    /// While a clock was a day behind, and nothing could be mined, the tip was "0 s old".
+    /// If the local clock is a day behind, the tip must not be shown as "0 s old".
     #[test]
-    fn a_block_that_a_wrong_clock_dated_is_not_new() {
+    fn far_future_timestamp_is_shown_as_in_the_future() {
         assert_eq!(age(1_000, 1_005), "5 s old");
         assert_eq!(age(1_000, 940), "0 s old");
         assert_eq!(age(90_000, 3_600), "1 d 0 h in the future");

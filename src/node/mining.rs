@@ -1,12 +1,13 @@
-//! When the miner works: not while the node catches up, nor before it has heard of the network's chain, since blocks on an old tip
-//! only make forks.
+//! Pauses mining while the node is behind the network, because blocks mined on an old tip only
+//! create forks.
 //!
-//! To catch up means that blocks arrive. Headers with more work stop no miner for long if their blocks do not come: whoever sent
-//! them may be gone, or keep them back, and the chain must go on without them. `SyncState::Blocks` says so.
+//! Mining is paused while blocks are being downloaded (`SyncState::Blocks`). Headers with more work
+//! do not pause it for long if their blocks never arrive: the sender may have left or be
+//! withholding them, and the chain must keep growing.
 //!
-//! A node that has just started is on the chain that it had, or on none, and finds its first blocks within a second. So where
-//! others are likely to be there it waits for what the first of them has, though never for long: they may be gone. The first node
-//! of a network waits for nobody.
+//! A node can mine its first block within a second of starting, before it knows the network's tip.
+//! So if it expects peers, it first waits for one and syncs from it, subject to timeouts in case
+//! the peers are gone. The first node of a new network does not wait.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -19,14 +20,17 @@ use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkHandle;
 use crate::network::sync::SyncState;
 
-/// How long the first peer is waited for where some are known: to connect takes a second or two on a slow line.
-const KNOWN_PEERS: Duration = Duration::from_secs(5);
-/// How long where they would be found on the local network, which takes less than a second.
-const NEIGHBOURS: Duration = Duration::from_millis(1500);
-/// How long for the chain that the first peer has, from the start on. Whoever claims more than he sends stops nobody for longer.
-const FIRST_CHAIN: Duration = Duration::from_secs(30);
+/// How long to wait for the first peer if peer addresses are known. Connecting takes a second or
+/// two on a slow link.
+const KNOWN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for the first peer if only mDNS could find one, which takes under a second.
+const MDNS_PEER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long after startup the initial sync may delay mining. This bounds the delay caused by a peer
+/// that announces more blocks than it delivers.
+const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Ends the miner's threads when it is dropped, however that comes: nobody else tells them to end, and they are joined.
+/// Stops the miner threads when dropped, including on a panic or an early return. Nothing else
+/// stops them, and shutdown joins them.
 pub(super) struct StopOnDrop(pub(super) MinerHandle);
 
 impl Drop for StopOnDrop {
@@ -35,64 +39,67 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Who may be there when a node starts.
+/// Evidence at startup that the node is likely to find peers.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Company {
-    /// It was told whom to connect to.
-    pub(super) told: bool,
-    /// It looks for others on the local network.
+pub(super) struct ExpectedPeers {
+    /// Manual peers or bootnodes are configured.
+    pub(super) configured: bool,
+    /// mDNS discovery is enabled.
     pub(super) mdns: bool,
-    /// It has a chain already, so it is not the first start.
+    /// The chain has blocks after genesis, so this is not the node's first start.
     pub(super) has_chain: bool,
 }
 
-impl Company {
-    /// How long to wait for the first peer.
-    async fn patience(self, network: &NetworkHandle) -> Duration {
-        if !self.told && !self.has_chain {
+impl ExpectedPeers {
+    /// Returns how long to wait for the first peer.
+    async fn timeout(self, network: &NetworkHandle) -> Duration {
+        if !self.configured && !self.has_chain {
             return Duration::ZERO;
         }
-        if self.told || !network.known_peers().await.is_empty() {
-            return KNOWN_PEERS;
+        if self.configured || !network.known_peers().await.is_empty() {
+            return KNOWN_PEER_TIMEOUT;
         }
-        match self.mdns {
-            true => NEIGHBOURS,
-            false => Duration::ZERO,
+        if self.mdns {
+            MDNS_PEER_TIMEOUT
+        } else {
+            Duration::ZERO
         }
     }
 }
 
-/// The wait for the first peer and its chain.
+/// The startup delay before mining: waiting for the first peer and syncing from it.
 #[derive(Debug)]
-struct Start {
-    /// How long for a peer; nothing once the wait is over, which it is for good.
-    patience: Duration,
+struct StartupDelay {
+    /// How long to wait for the first peer. Set to zero permanently once the delay has ended.
+    timeout: Duration,
 }
 
-impl Start {
-    /// How long after the start to go on, as sync is now; `None` if it is not waited any more.
+impl StartupDelay {
+    /// Returns the time since startup at which the delay ends in the current sync state, or `None`
+    /// if it has ended.
     fn waits_until(&mut self, sync: &SyncState, since_start: Duration) -> Option<Duration> {
         let end = match sync {
-            _ if self.patience.is_zero() => Duration::ZERO,
-            SyncState::Alone => self.patience,
-            SyncState::Headers { .. } | SyncState::Blocks { .. } => FIRST_CHAIN,
+            _ if self.timeout.is_zero() => Duration::ZERO,
+            SyncState::Alone => self.timeout,
+            SyncState::Headers { .. } | SyncState::Blocks { .. } => INITIAL_SYNC_TIMEOUT,
             SyncState::Synced { .. } => Duration::ZERO,
         };
         if since_start < end {
             return Some(end);
         }
-        self.patience = Duration::ZERO;
+        self.timeout = Duration::ZERO;
         None
     }
 }
 
-/// Lets the miner and external ones work, which they do not before, and pauses them, until `cancel`; ends the miner then, and where
-/// the gate goes before its first step.
+/// Enables and pauses the CPU miner and the Stratum server, which both start disabled, until
+/// `cancel` is cancelled. The miner is stopped when this future ends or is dropped, even if it was
+/// never polled.
 pub(super) async fn gate(
     miner: StopOnDrop,
     stratum: Option<StratumHandle>,
     network: NetworkHandle,
-    company: Company,
+    expected: ExpectedPeers,
     cancel: CancellationToken,
 ) -> Result<(), Infallible> {
     let StopOnDrop(miner) = &miner;
@@ -100,11 +107,11 @@ pub(super) async fn gate(
     if mines || stratum.is_some() {
         let began = Instant::now();
         let mut status = network.status();
-        let patience = tokio::select! {
+        let timeout = tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            patience = company.patience(&network) => patience,
+            timeout = expected.timeout(&network) => timeout,
         };
-        let mut start = Start { patience };
+        let mut start = StartupDelay { timeout };
         let mut works = None;
         loop {
             let sync = status.borrow_and_update().sync;
@@ -120,7 +127,7 @@ pub(super) async fn gate(
                 if !may_work || works.is_some() {
                     tracing::info!(
                         paused = !may_work,
-                        "mining waits for the blocks of the best chain"
+                        "mining is paused while the node syncs with its peers"
                     );
                 }
                 works = Some(may_work);
@@ -130,7 +137,7 @@ pub(super) async fn gate(
                 changed = status.changed() => if changed.is_err() {
                     break;
                 },
-                () = lapse(wait.map(|wait| began + wait)) => {}
+                () = sleep_until_or_forever(wait.map(|wait| began + wait)) => {}
             }
         }
     }
@@ -138,8 +145,8 @@ pub(super) async fn gate(
     Ok(())
 }
 
-/// Waits until then, or for ever.
-async fn lapse(end: Option<Instant>) {
+/// Sleeps until `end`, or forever if it is `None`.
+async fn sleep_until_or_forever(end: Option<Instant>) {
     match end {
         Some(end) => sleep_until(end).await,
         None => pending().await,
@@ -161,10 +168,10 @@ mod tests {
         target: 9,
     };
 
-    /// What a node with known peers does at these seconds.
+    /// Returns whether a node with known peers still delays mining at each (second, sync state).
     fn waits<const N: usize>(states: [(u64, SyncState); N]) -> [bool; N] {
-        let mut start = Start {
-            patience: KNOWN_PEERS,
+        let mut start = StartupDelay {
+            timeout: KNOWN_PEER_TIMEOUT,
         };
         states.map(|(second, sync)| {
             let since = Duration::from_secs(second);
@@ -172,16 +179,16 @@ mod tests {
         })
     }
 
-    // Every start once made some blocks on the node's own tip, which the network had long left.
+    // Without the delay, each restart would mine a few stale blocks on the old local tip.
     #[test]
-    fn a_node_that_starts_waits_for_the_chain_of_the_first_peer() {
+    fn mining_waits_for_the_initial_sync_up_to_a_timeout() {
         let joins = [(0, ALONE), (1, HEADERS), (9, BLOCKS), (10, SYNCED)];
         assert_eq!(waits(joins), [true, true, true, false]);
-        let nobody = [(0, ALONE), (4, ALONE), (5, ALONE)];
-        assert_eq!(waits(nobody), [true, true, false]);
+        let no_peer = [(0, ALONE), (4, ALONE), (5, ALONE)];
+        assert_eq!(waits(no_peer), [true, true, false]);
         let endless = [(1, HEADERS), (29, HEADERS), (30, HEADERS)];
         assert_eq!(waits(endless), [true, true, false]);
-        // A peer that comes, goes or claims more later stops nobody.
+        // Once the delay has ended, later peer changes do not restart it.
         let later = [(1, SYNCED), (2, ALONE), (3, HEADERS)];
         assert_eq!(waits(later), [false; 3]);
         assert_eq!(waits([(5, ALONE), (6, HEADERS)]), [false; 2]);

@@ -1,8 +1,9 @@
-//! The composition root: every part of a node, started in order.
+//! Node startup.
 //!
-//! Order: folder and chain (which locks it), ports, mempool, network, miner, external miners, RPC, explorer, and at last
-//! `node.json`, which tells commands that the node answers. Whatever fails, what was started before is stopped again; so it is
-//! when the node is told to stop meanwhile, which is looked for between the steps.
+//! The order is: chain database (which locks the network directory), ports, mempool, network,
+//! miner, Stratum, wallets, RPC and explorer. `node.json` is written last, because it signals to
+//! commands that the node is ready. If a step fails, or shutdown is requested between steps, the
+//! components already started are stopped.
 
 use std::io;
 use std::iter;
@@ -16,14 +17,14 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
+use super::config::ports::{self, Bound, ListenAt, PortError, Service};
 use super::config::{Endpoints, NodeConfig};
-use super::mining::{self, Company};
-use super::notices::{self, NOTICES};
-use super::open_files::{OpenFiles, TooFewFiles};
-use super::opening::{self, OpenError};
-use super::ports::{self, Bound, ListenAt, PortError, Service};
+use super::datadir::open::{self, OpenError};
+use super::event_logger::{self, NOTICE_CAPACITY};
+use super::fd_limit::{FdLimit, TooFewFiles};
+use super::mining::{self, ExpectedPeers};
 use super::running::{Parts, Published, RunningNode};
-use super::tasks::Tasks;
+use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
 use crate::consensus::ChainSpec;
@@ -35,72 +36,72 @@ use crate::rpc::{
     self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, WalletService,
 };
 
-/// How long opening the chain may go on once the node is told to stop. What is left then is abandoned, which the database
-/// survives.
-const OPENING_PATIENCE: Duration = Duration::from_secs(4);
-/// How long the parts of a node that did not come up may take to end.
-const ABANDON_PATIENCE: Duration = Duration::from_secs(4);
+/// How long opening the database may continue after shutdown is requested. The attempt is then
+/// abandoned, which is safe for the database.
+const OPEN_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
+/// Shutdown timeout for the components of a node that failed to start.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Why a node could not start. The data is as it was.
+/// The node could not start. Its stored data is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The limit of open files.
+    /// The file descriptor limit is too low.
     #[error(transparent)]
     Files(#[from] TooFewFiles),
-    /// The chain.
+    /// The chain database cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// A port.
+    /// A listen port cannot be bound.
     #[error(transparent)]
     Port(#[from] PortError),
-    /// The network.
+    /// The P2P network failed to start.
     #[error(transparent)]
     Network(#[from] NetworkError),
-    /// The password of the RPC.
+    /// The RPC cookie cannot be created.
     #[error(transparent)]
     Cookie(#[from] rpc::CookieError),
-    /// The system refused a thread, a socket or a file.
+    /// The OS failed to provide a thread, socket or file.
     #[error("cannot start {what}: {source}")]
     System {
-        /// For what.
+        /// The component that was being started.
         what: &'static str,
-        /// Why.
+        /// The OS error.
         source: io::Error,
     },
-    /// Nothing failed: it was told to stop before it was up.
-    #[error("the node was told to stop while it was starting")]
+    /// Shutdown was requested during startup. This is not a failure.
+    #[error("shutdown was requested while the node was starting")]
     Stopped,
 }
 
-/// A node.
+/// The entry point for starting a node; see [`Node::start`].
 #[derive(Debug)]
 pub struct Node;
 
 impl Node {
-    /// Starts a node, which stops when `stop` is cancelled, even before it is up. Must be called inside a tokio runtime, and
-    /// outside its worker threads' time-critical work: opening the chain may take seconds after a crash.
+    /// Starts a node. Cancelling `stop` shuts it down, even during startup. Must be called inside a
+    /// tokio runtime. It may take seconds, because the database recovers after a crash.
     ///
     /// # Errors
-    /// [`StartError`]; everything that was started is stopped again.
+    /// [`StartError`]. All components already started have been stopped.
     pub async fn start(
         config: NodeConfig,
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
         let started = Instant::now();
-        let files = OpenFiles::secure(config.stratum.is_some())?;
+        let files = FdLimit::raise(config.stratum.is_some())?;
         let time = SettableClock::default();
-        let folder = config.folder.network(&config.spec);
+        let dir = config.folder.network(&config.spec);
         let (chain, writer) = {
-            let (folder, spec) = (folder.clone(), config.spec.clone());
+            let (dir, spec) = (dir.clone(), config.spec.clone());
             let options = ChainOptions {
                 clock: time.clock(),
                 ..ChainOptions::default()
             };
             let ended = stop.clone();
-            let open = move || opening::open_when_free(&folder, &spec, &options, &ended);
+            let open = move || open::open_when_free(&dir, &spec, &options, &ended);
             tokio::select! {
                 opened = blocking(open) => opened.map_err(system("the chain"))??,
-                () = lapsed(&stop, OPENING_PATIENCE) => return Err(StartError::Stopped),
+                () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
             }
         };
         let mut starting = Starting {
@@ -112,7 +113,7 @@ impl Node {
             mempool: None,
         };
         starting.tasks.spawn_join("chain", move || writer.join());
-        match starting.rest(&config, started).await {
+        match starting.start_components(&config, started).await {
             Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
             Err(error) => {
                 starting.abandon().await;
@@ -122,24 +123,29 @@ impl Node {
     }
 }
 
-/// What has been started.
+/// The components started so far.
 struct Starting {
     tasks: Tasks,
     cancel: CancellationToken,
-    files: OpenFiles,
+    files: FdLimit,
     time: SettableClock,
     chain: ChainHandle,
     mempool: Option<MempoolHandle>,
 }
 
 impl Starting {
-    async fn rest(&mut self, config: &NodeConfig, started: Instant) -> Result<Parts, StartError> {
-        let folder = config.folder.network(&config.spec);
+    async fn start_components(
+        &mut self,
+        config: &NodeConfig,
+        started: Instant,
+    ) -> Result<Parts, StartError> {
+        let dir = config.folder.network(&config.spec);
         let offset = config.port_offset;
-        self.go_on()?;
-        // One that another service was told to take is none that a default may take before it.
-        let is_told = |address| config.is_told(address);
-        let bind = |service, at| ports::bind_unless(service, at, offset, is_told);
+        self.check_cancelled()?;
+        // A default port must not take a port that is explicitly configured for a service bound
+        // later.
+        let is_configured = |address| config.is_configured(address);
+        let bind = |service, at| ports::bind_unless(service, at, offset, is_configured);
         let rpc_port = bind(Service::Rpc, config.rpc_listen)?;
         let explorer_port = bind(Service::Explorer, config.explorer_listen)?;
         let stratum_port = config
@@ -153,24 +159,24 @@ impl Starting {
             self.chain.clone(),
             Policy::default(),
             self.time.clock(),
-            folder.mempool_file(),
+            dir.mempool_file(),
         )
         .map_err(system("the mempool"))?;
         self.mempool = Some(mempool.clone());
         self.tasks
             .spawn_join("mempool", move || mempool_task.join());
 
-        let (notices, _) = broadcast::channel(NOTICES);
+        let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
         let reporter =
-            notices::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
+            event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
         self.tasks.spawn("notices", reporter);
         let clock = clock_watch::watch(self.chain.reader().clone(), self.cancel.clone());
         self.tasks.spawn("clock watch", clock);
 
-        self.go_on()?;
+        self.check_cancelled()?;
         let (p2p_address, p2p_instead_of, network) = self.network(config, &mempool)?;
 
-        self.go_on()?;
+        self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = match stratum_port {
@@ -181,8 +187,8 @@ impl Starting {
             stop_miner,
             stratum.clone(),
             network.clone(),
-            Company {
-                told: expects_peers(config),
+            ExpectedPeers {
+                configured: expects_peers(config),
                 mdns: config.mdns,
                 has_chain: self.chain.reader().tip().height > 0,
             },
@@ -194,8 +200,8 @@ impl Starting {
         let loading = wallet.clone();
         let load = move || loading.load_at_the_start();
         blocking(load).await.map_err(system("the wallets"))?;
-        self.go_on()?;
-        let cookie = Arc::new(Cookie::create(folder.path())?);
+        self.check_cancelled()?;
+        let cookie = Arc::new(Cookie::create(dir.path())?);
         let context = Arc::new(RpcContext {
             chain: self.chain.clone(),
             mempool: mempool.clone(),
@@ -208,10 +214,10 @@ impl Starting {
             stop: self.cancel.clone(),
             clock: self.time.clock(),
             started,
-            // Time that stands still is for tests, whose chain this is.
+            // `setmocktime` is for tests, so it is available only on regtest.
             mock_time: (config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
             active: ActiveCalls::default(),
-            database: folder.database(),
+            database: dir.database(),
             set_debug_log: telemetry::set_debug,
         });
         let follower = rpc::follow_wallets(Arc::clone(&context), self.cancel.clone());
@@ -274,9 +280,7 @@ impl Starting {
                 network.local_peer_id()
             )],
         };
-        node_file
-            .write(folder.path())
-            .map_err(system("node.json"))?;
+        node_file.write(dir.path()).map_err(system("node.json"))?;
         Ok(Parts {
             chain: self.chain.clone(),
             mempool,
@@ -285,26 +289,28 @@ impl Starting {
             stratum,
             notices,
             endpoints,
-            _published: Published::new(folder, node_file, cookie),
+            _published: Published::new(dir, node_file, cookie),
         })
     }
 
-    /// Whether to take the next step.
-    fn go_on(&self) -> Result<(), StartError> {
-        match self.cancel.is_cancelled() {
-            true => Err(StartError::Stopped),
-            false => Ok(()),
+    /// Fails with [`StartError::Stopped`] if shutdown has been requested.
+    fn check_cancelled(&self) -> Result<(), StartError> {
+        if self.cancel.is_cancelled() {
+            Err(StartError::Stopped)
+        } else {
+            Ok(())
         }
     }
 
-    /// Starts the network. libp2p binds the port itself, so the one that was found free may be taken meanwhile.
+    /// Starts the P2P network. libp2p binds the port itself, so another process can take it after
+    /// our probe. Port selection is retried in that case.
     fn network(
         &mut self,
         config: &NodeConfig,
         mempool: &MempoolHandle,
     ) -> Result<(SocketAddr, Option<u16>, NetworkHandle), StartError> {
         const TRIES: usize = 5;
-        let folder = config.folder.network(&config.spec);
+        let dir = config.folder.network(&config.spec);
         let first = config.listen.first().copied().unwrap_or_default();
         let is_busy = |address| is_port_busy(&config.listen, config.quic, address);
         for left in (0..TRIES).rev() {
@@ -315,7 +321,7 @@ impl Starting {
             } = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
             drop(listener);
             let others = config.listen.iter().skip(1);
-            let others = others.map(|other| other.beside(address));
+            let others = others.map(|other| other.resolve_secondary(address));
             let settings = NetworkConfig {
                 quic: config.quic,
                 mdns: config.mdns,
@@ -325,7 +331,7 @@ impl Starting {
                 bootnodes: config.bootnodes.clone(),
                 network_key_file: config.network_key_file.clone(),
                 minimum_work: config.minimum_work,
-                ..NetworkConfig::new(folder.path(), iter::once(address).chain(others).collect())
+                ..NetworkConfig::new(dir.path(), iter::once(address).chain(others).collect())
             };
             let spawned = network::spawn(
                 settings,
@@ -339,18 +345,18 @@ impl Starting {
                 Ok((handle, task)) => {
                     self.tasks.spawn("network", async move {
                         match task.await {
-                            Ok(result) => result.map_err(|error| error.to_string()),
-                            Err(error) => Err(error.to_string()),
+                            Ok(result) => result.map_err(TaskError::from),
+                            Err(error) => Err(error.into()),
                         }
                     });
                     return Ok((address, instead_of, handle));
                 }
             }
         }
-        unreachable!("the last try returns")
+        unreachable!("the last attempt always returns")
     }
 
-    /// Starts the miner.
+    /// Starts the CPU miner, paused.
     fn miner(
         &mut self,
         config: &NodeConfig,
@@ -362,7 +368,7 @@ impl Starting {
             share: config.cpu_share,
             niceness: config.miner_nice,
             payout: config.mine_to,
-            // The gate switches it on.
+            // `mining::gate` enables it once the node is synced.
             enabled: false,
         };
         let (miner, task) = miner::spawn(
@@ -376,7 +382,7 @@ impl Starting {
         Ok(miner)
     }
 
-    /// Starts the server for external miners.
+    /// Starts the Stratum server, paused.
     fn stratum(
         &mut self,
         config: &NodeConfig,
@@ -400,12 +406,12 @@ impl Starting {
         )
         .map_err(system("the Stratum server"))?;
         self.tasks.spawn("stratum", task);
-        // As the miner.
+        // `mining::gate` enables it together with the CPU miner.
         stratum.set_enabled(false);
         Ok(stratum)
     }
 
-    /// Stops what was started.
+    /// Stops the components started so far.
     async fn abandon(&mut self) {
         self.cancel.cancel();
         let ending = async {
@@ -415,32 +421,35 @@ impl Starting {
             self.chain.stop().await;
             while self.tasks.next().await.is_some() {}
         };
-        if timeout(ABANDON_PATIENCE, ending).await.is_err() {
-            tracing::warn!(tasks = self.tasks.running().join(", "), "abandoned");
+        if timeout(ABORT_TIMEOUT, ending).await.is_err() {
+            tracing::warn!(
+                tasks = self.tasks.running().join(", "),
+                "abandoned tasks that did not exit in time"
+            );
         }
     }
 }
 
-/// Whether the port of `first`, where the first of `listen` is to be, is busy: there, where another one is to have it too, or by
-/// UDP where `quic` needs that.
+/// Returns true if the port of the primary P2P address `first` is in use: on that address, on any
+/// further `listen` address that shares the port, or on UDP if `quic` is enabled.
 fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
     let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
-    let sharing = sharing.map(|other| other.beside(first));
+    let sharing = sharing.map(|other| other.resolve_secondary(first));
     iter::once(first).chain(sharing).any(|address| {
         let checked = network::check_free(address, quic);
         matches!(checked, Err(NetworkError::PortBusy { .. }))
     })
 }
 
-/// Whether a node without peers is of no use: it was told whom to connect to.
+/// Returns true if peers or bootnodes are configured, so that the node is not ready without a peer.
 const fn expects_peers(config: &NodeConfig) -> bool {
     !config.peers.is_empty() || !config.bootnodes.is_empty()
 }
 
-/// Waits until `patience` is over after `stop`.
-async fn lapsed(stop: &CancellationToken, patience: Duration) {
+/// Completes `delay` after `stop` is cancelled.
+async fn after_cancel(stop: &CancellationToken, delay: Duration) {
     stop.cancelled().await;
-    sleep(patience).await;
+    sleep(delay).await;
 }
 
 fn listener(
@@ -469,20 +478,20 @@ mod tests {
         ListenAt { ip, port }
     }
 
-    /// A default port that was busy by UDP alone, or at the second place, ended the start.
+    /// Such a default port must be skipped instead of failing the startup.
     #[test]
-    fn a_port_is_busy_by_udp_and_at_every_place_that_shares_it() {
-        // Taken by TCP first, since only so it is free by TCP afterwards.
-        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let by_udp = by_tcp.local_addr().expect("it is bound");
-        let _taken = std::net::UdpSocket::bind(by_udp).expect("it is free by UDP");
+    fn port_is_busy_if_taken_on_udp_or_any_listen_address() {
+        // Get the port number from a TCP bind, so that it is known to be free on TCP afterwards.
+        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_udp = by_tcp.local_addr().expect("the socket is bound");
+        let _taken = std::net::UdpSocket::bind(by_udp).expect("the UDP port is free");
         drop(by_tcp);
         assert!(is_port_busy(&[], true, by_udp) && !is_port_busy(&[], false, by_udp));
 
-        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let by_tcp = taken.local_addr().expect("it is bound");
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_tcp = taken.local_addr().expect("the socket is bound");
         assert!(is_port_busy(&[], false, by_tcp));
-        // Linux has the whole of 127.0.0.0/8.
+        // Only Linux routes all of 127.0.0.0/8 to loopback by default.
         if cfg!(target_os = "linux") {
             let beside = SocketAddr::from(([127, 0, 0, 2], by_tcp.port()));
             let listen = |port| [at("127.0.0.2", None), at("127.0.0.1", port)];

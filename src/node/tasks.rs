@@ -1,74 +1,78 @@
-//! The tasks of a node: each has a name, is watched, and is joined at the end.
+//! Supervision of the node's named tasks and threads.
 //!
-//! A task that ends before it was told to, returns an error or panics stops the node: [`Tasks::next`] tells who it was.
+//! The node shuts down if any task returns an error, panics or exits early. [`Tasks::next`] reports
+//! each exit with the task's name.
 
 use std::collections::HashMap;
-use std::fmt::Display;
+use std::error::Error;
 use std::future::Future;
 
 use tokio::task::{Id, JoinError, JoinSet};
 
-/// How a task ended.
+/// The error of a task. It keeps its type, so that callers can classify it.
+pub(super) type TaskError = Box<dyn Error + Send + Sync>;
+
+/// The outcome of a task that has exited.
 #[derive(Debug)]
-pub(super) struct Ended {
-    /// Which one.
+pub(super) struct TaskExit {
+    /// The task's name.
     pub(super) name: &'static str,
-    /// Why, if not in order.
-    pub(super) result: Result<(), String>,
+    /// The task's result. A panic is converted to an error.
+    pub(super) result: Result<(), TaskError>,
 }
 
-/// Named tasks that run, and waiters for OS threads that do.
+/// The running async tasks, and the blocking tasks that join OS threads.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    set: JoinSet<Result<(), String>>,
+    set: JoinSet<Result<(), TaskError>>,
     names: HashMap<Id, &'static str>,
-    /// The task that a test wants to panic.
+    /// The name of the task into which a test injects a panic.
     #[cfg(test)]
-    unlucky: tokio::sync::watch::Sender<&'static str>,
+    panic_target: tokio::sync::watch::Sender<&'static str>,
 }
 
 impl Tasks {
-    /// Runs `task`, or watches over it when it is the handle of one that runs already.
-    pub(super) fn spawn<E: Display>(
+    /// Spawns and supervises `task`, which may also be the join handle of a running task.
+    pub(super) fn spawn<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
         task: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
-        let task = async move { task.await.map_err(|error| error.to_string()) };
+        let task = async move { task.await.map_err(Into::into) };
         #[cfg(test)]
-        let task = panicking_when_told(name, self.unlucky.subscribe(), task);
+        let task = with_panic_injection(name, self.panic_target.subscribe(), task);
         let id = self.set.spawn(task).id();
         self.names.insert(id, name);
     }
 
-    /// Watches over an OS thread: `join` blocks until it has ended.
-    pub(super) fn spawn_join<E: Display>(
+    /// Supervises an OS thread. `join` must block until the thread exits.
+    pub(super) fn spawn_join<E: Into<TaskError>>(
         &mut self,
         name: &'static str,
         join: impl FnOnce() -> Result<(), E> + Send + 'static,
     ) {
-        let task = move || join().map_err(|error| error.to_string());
+        let task = move || join().map_err(Into::into);
         let id = self.set.spawn_blocking(task).id();
         self.names.insert(id, name);
     }
 
-    /// Waits for the next task to end; `None` when none is left.
-    pub(super) async fn next(&mut self) -> Option<Ended> {
+    /// Waits for the next task to exit. Returns `None` if no task is running.
+    pub(super) async fn next(&mut self) -> Option<TaskExit> {
         let (id, result) = match self.set.join_next_with_id().await? {
             Ok((id, result)) => (id, result),
-            Err(error) => (error.id(), Err(why(error))),
+            Err(error) => (error.id(), Err(describe(error).into())),
         };
         let name = self.names.remove(&id).unwrap_or("unnamed");
-        Some(Ended { name, result })
+        Some(TaskExit { name, result })
     }
 
-    /// Makes a task that [`Tasks::spawn`] runs panic at its next step, amid its own work.
+    /// Makes the named task, started with [`Tasks::spawn`], panic when it is next polled.
     #[cfg(test)]
     pub(super) fn panic_in(&self, name: &'static str) {
-        self.unlucky.send_replace(name);
+        self.panic_target.send_replace(name);
     }
 
-    /// The names of those that run.
+    /// Returns the sorted names of the running tasks.
     pub(super) fn running(&self) -> Vec<&'static str> {
         let mut names: Vec<_> = self.names.values().copied().collect();
         names.sort_unstable();
@@ -76,37 +80,41 @@ impl Tasks {
     }
 }
 
-/// Runs `task` until a test says its name.
+/// Runs `task`, but panics as soon as a test sends `name` on the channel.
 #[cfg(test)]
-async fn panicking_when_told<T>(
+async fn with_panic_injection<T>(
     name: &'static str,
-    mut unlucky: tokio::sync::watch::Receiver<&'static str>,
+    mut panic_target: tokio::sync::watch::Receiver<&'static str>,
     task: impl Future<Output = T>,
 ) -> T {
     let mut task = std::pin::pin!(task);
-    let mut told = std::pin::pin!(async move {
-        if unlucky.wait_for(|unlucky| *unlucky == name).await.is_err() {
+    let mut triggered = std::pin::pin!(async move {
+        if panic_target
+            .wait_for(|panic_target| *panic_target == name)
+            .await
+            .is_err()
+        {
             std::future::pending::<()>().await;
         }
     });
     std::future::poll_fn(|context| {
-        if told.as_mut().poll(context).is_ready() {
-            panic!("boo in {name}");
+        if triggered.as_mut().poll(context).is_ready() {
+            panic!("injected panic in {name}");
         }
         task.as_mut().poll(context)
     })
     .await
 }
 
-/// What a panic said.
-fn why(error: JoinError) -> String {
+/// Describes why a task did not finish, with the panic message if it panicked.
+fn describe(error: JoinError) -> String {
     match error.try_into_panic() {
         Ok(panic) => format!("panicked: {}", panic_text(panic.as_ref())),
         Err(error) => error.to_string(),
     }
 }
 
-/// The message of a panic, if it has one.
+/// Extracts the message from a panic payload.
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned())
@@ -118,18 +126,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_error_and_a_panic_are_told_with_the_name() {
+    async fn errors_and_panics_are_reported_with_the_task_name() {
         let mut tasks = Tasks::default();
         tasks.spawn("wrong", async { Err::<(), _>("no luck") });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
-            (ended.name, ended.result),
+            (ended.name, ended.result.map_err(|error| error.to_string())),
             ("wrong", Err("no luck".to_owned()))
         );
         tasks.spawn_join("loud", || -> Result<(), String> { panic!("boo {}", 1) });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
-            (ended.name, ended.result),
+            (ended.name, ended.result.map_err(|error| error.to_string())),
             ("loud", Err("panicked: boo 1".to_owned()))
         );
         assert!(tasks.next().await.is_none() && tasks.running().is_empty());

@@ -1,14 +1,14 @@
-//! The real program, driven as people drive it: the walk-through of the README with and without a node, what a running
-//! node's folder allows, and every kind of bad input.
+//! End-to-end tests of the `quarry` binary: the README's walk-through with and without a node, node
+//! lifecycle, recovery from corruption, and invalid input.
 
 mod bad_input;
 mod doctor;
-#[cfg(target_os = "linux")]
-mod held_elsewhere;
-mod mending;
 mod network;
 #[cfg(target_os = "linux")]
+mod pid_namespace;
+#[cfg(target_os = "linux")]
 mod pychain;
+mod recovery;
 mod running;
 #[cfg(target_os = "linux")]
 mod secrets;

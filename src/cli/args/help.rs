@@ -1,14 +1,14 @@
-//! What `quarry --help` shows: the commands in groups.
+//! Help layout: groups the commands in `quarry --help` under headings, and fixes the usage lines.
 //!
-//! clap writes one list of commands; its entries are put into groups here, so what an entry says is still said once, at the
-//! command.
+//! clap renders a single list of commands. This module rearranges the rendered entries, so that
+//! each description is still written only once, on its command.
 
 use clap::Command;
 
-/// Every command is in one of them.
+/// Help headings and their commands. Every command must be in exactly one group.
 const GROUPS: [(&str, &[&str]); 5] = [
     (
-        "First steps",
+        "Getting started",
         &[
             "network",
             "up",
@@ -53,17 +53,17 @@ const TEMPLATE: &str = "{about-with-newline}
 {before-help}Options:
 {options}{after-help}";
 
-/// The same command with its list in groups.
+/// Replaces the flat command list in the help of `command` with the grouped list.
 pub(super) fn grouped(command: Command) -> Command {
     let mut list = command.clone().help_template("{subcommands}");
     let list = list.render_help().ansi().to_string();
     let entries = entries(&list);
     let names: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();
     let groups = GROUPS.map(|(heading, members)| {
-        let places = members
+        let indexes = members
             .iter()
             .filter_map(|member| names.iter().position(|name| name == member));
-        let lines = places.filter_map(|place| entries.get(place).cloned());
+        let lines = indexes.filter_map(|index| entries.get(index).cloned());
         format!("{heading}:\n{}", lines.collect::<Vec<_>>().join("\n"))
     });
     command
@@ -71,7 +71,8 @@ pub(super) fn grouped(command: Command) -> Command {
         .help_template(TEMPLATE)
 }
 
-/// The entries of a list, of one line or several: what goes on is indented further.
+/// Splits clap's rendered list into entries. Continuation lines are indented more than the first
+/// line of an entry.
 fn entries(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for line in list.lines() {
@@ -86,6 +87,32 @@ fn entries(list: &str) -> Vec<String> {
     entries
 }
 
+/// Makes `command` and all its subcommands use the same usage line in help and in errors.
+///
+/// In errors, clap lists the supplied arguments as if they were required, including those set by
+/// environment variables: `--datadir` appears whenever `QUARRY_DATADIR` is set. To avoid that,
+/// errors reuse the usage line of the help.
+pub(super) fn with_fixed_usage(command: Command) -> Command {
+    // Subcommands get their full names and the global flags only when the command is built.
+    let mut built = command.clone();
+    built.build();
+    copy_usage(command, &mut built)
+}
+
+fn copy_usage(command: Command, built: &mut Command) -> Command {
+    let line = built.render_usage().ansi().to_string();
+    let command =
+        command.mut_subcommands(|below| match built.find_subcommand_mut(below.get_name()) {
+            Some(built) => copy_usage(below, built),
+            None => below,
+        });
+    // Drop the "Usage:" heading, which clap adds again.
+    match line.split_once(' ') {
+        Some((_, usage)) => command.override_usage(usage.to_owned()),
+        None => command,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
@@ -94,14 +121,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_is_in_one_group_and_says_there_what_it_does() {
+    fn every_command_appears_once_with_its_description() {
         for width in [40, 80, 200] {
             let mut command = grouped(Args::command().term_width(width));
             let help = command.render_help().to_string();
             let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
             let shown = words(&help);
             for listed in Args::command().get_subcommands() {
-                let about = listed.get_about().expect("each has one").to_string();
+                let about = listed
+                    .get_about()
+                    .expect("every command has a description")
+                    .to_string();
                 let entry = words(&format!("{} {about}", listed.get_name()));
                 assert_eq!(shown.matches(&entry).count(), 1, "{entry}\n{help}");
             }

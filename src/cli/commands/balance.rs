@@ -1,23 +1,23 @@
-//! `get-balance`.
+//! The `get-balance` command.
 
 use std::collections::HashSet;
 
 use serde_json::json;
 
-use super::super::access::{Access, Missing};
-use super::super::args::BalanceArgs;
-use super::super::context::Context;
-use super::super::error::CliResult;
-use super::super::funds::{Funds, search_used};
-use super::super::output::coins;
-use super::super::wallet_access;
+use crate::cli::args::BalanceArgs;
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::CliResult;
+use crate::cli::funds::{Funds, discover_addresses};
+use crate::cli::term::output::coins;
+use crate::cli::wallet_access;
 use crate::keys::Address;
 
-/// So often the addresses of a wallet are asked anew because a block came meanwhile.
+/// Maximum number of attempts to read all address balances at the same chain tip.
 const MAX_TRIES: u32 = 10;
 
-/// Prints the sum of the confirmed coins of an address, or of the wallet's, and a second line where not all of it can be spent
-/// or something waits.
+/// Prints the confirmed balance of an address or of the wallet. A second line breaks it down if
+/// some coins are immature or involved in unconfirmed transactions.
 pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     let address = match &args.address {
         Some(text) => Some(context.address("--address", text)?),
@@ -27,31 +27,33 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
         .is_none()
         .then(|| wallet_access::open(context))
         .transpose()?;
-    let access = Access::find(context, Missing::Refuse)?;
+    let backend = Backend::find(context, IfMissing::Fail)?;
     let mut owners: HashSet<_> = address.iter().map(|it| it.pubkey_hash()).collect();
     if let Some(wallet) = wallet {
         let coin_type = context.spec.coin_type;
         owners.extend(wallet.addresses(coin_type).iter().map(|owned| owned.hash));
-        // Those of a log that was lost, or that another copy of the wallet handed out.
-        owners.extend(search_used(context, &access, |is_used| {
+        // Include used addresses that the wallet has no record of, because its journal was lost or
+        // another copy of the wallet revealed them.
+        owners.extend(discover_addresses(context, &backend, |is_used| {
             wallet.undiscovered(coin_type, is_used)
         })?);
     }
     let mut tries = 0;
     let funds = loop {
-        let tip = access.tip()?;
+        let tip = backend.tip()?;
         let mut funds = Funds::default();
         for owner in &owners {
-            let more = Funds::of(&access, &context.spec, &context.address_of(*owner))?;
+            let more = Funds::of(&backend, &context.spec, &context.address_of(*owner))?;
             funds = funds.plus(&more)?;
         }
         tries += 1;
-        // A block that comes in between can move coins from an address that was asked to one that was not.
-        if tries == MAX_TRIES || access.tip()? == tip {
+        // A new block can move coins between addresses while they are queried one by one, so retry
+        // if the tip has changed.
+        if tries == MAX_TRIES || backend.tip()? == tip {
             break funds;
         }
     };
-    access.close()?;
+    backend.close()?;
     context.out.show(
         || {
             json!({

@@ -1,4 +1,4 @@
-//! `import-blocks` and `export-blocks`: Bitcoin's block files.
+//! The `import-blocks` and `export-blocks` commands, which use Bitcoin Core's block file format.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::{self, File};
@@ -7,29 +7,33 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
-use super::super::args::{ExportArgs, ImportArgs};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::progress;
+use crate::chain::PreparedBlock;
+use crate::cli::args::{ExportArgs, ImportArgs};
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
 use crate::consensus::ChainSpec;
-use crate::node::{BlockFileReader, PreparedBlock, Submitted, UnderWay, write_record};
+use crate::node::{BlockFileReader, PendingBlock, Submitted, write_record};
 use crate::os::files::{NewFile, Readers};
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
 use crate::rpc::Client;
 
-/// Parents that blocks wait for at most: Bitcoin Core's files are out of order by less than this.
-const MAX_WAITING: usize = 2048;
+/// Maximum number of missing parent blocks during an import. Bitcoin Core's block files are out of
+/// order by fewer blocks than this.
+const MAX_MISSING_PARENTS: usize = 2048;
 
-/// Blocks that are under way to the database at most, together with [`MAX_BYTES_UNDER_WAY`]: enough for it to write many at once.
-const MAX_UNDER_WAY: usize = 2048;
-/// Bytes of such blocks; decoded they take about four times as much memory.
-const MAX_BYTES_UNDER_WAY: usize = 24 << 20;
+/// Maximum number of blocks submitted to the chain writer and not yet processed. It is large enough
+/// for the writer to batch many blocks per write.
+const MAX_IN_FLIGHT: usize = 2048;
+/// Maximum serialized size of the blocks in flight. Decoded, they use about four times as much
+/// memory.
+const MAX_BYTES_IN_FLIGHT: usize = 24 << 20;
 
-/// Length of the buffers of block files, in bytes.
+/// Size in bytes of the read and write buffers for block files.
 const BUFFER: usize = 1 << 20;
 
-/// Takes in the blocks of a file.
+/// Imports all blocks of a block file.
 pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let shown = args.file.display();
     let file = File::open(&args.file).or_fail_to(format!("open {shown}"))?;
@@ -37,57 +41,58 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let spec = &context.spec;
     let input = BufReader::with_capacity(BUFFER, file);
     let mut reader = BlockFileReader::new(input, spec.magic(), spec.max_block_size);
-    // A file that does not even begin as it must changes nothing, not even by making a chain.
+    // Read the first record before opening the chain, so that an invalid file does not create a
+    // database.
     let mut offset = reader.offset();
     let mut next = reader
         .next_prepared(spec)
         .or_fail_to(format!("import {shown}"))?;
     let mut import = Import {
-        access: Access::find(context, Missing::Make)?,
+        backend: Backend::find(context, IfMissing::Create)?,
         file: &args.file,
         spec,
-        waiting: HashMap::new(),
-        under_way: VecDeque::new(),
-        bytes_under_way: 0,
+        out_of_order: HashMap::new(),
+        in_flight: VecDeque::new(),
+        bytes_in_flight: 0,
         sent: HashSet::new(),
         count: Count::default(),
     };
     let bar = progress::bytes("Importing", length);
     while let Some(block) = next {
         import
-            .take(block, offset)
-            .map_err(|error| import.explain(&error, &shown.to_string()))?;
+            .import_block(block, offset)
+            .map_err(|error| import.explain(error, &shown.to_string()))?;
         bar.set_position(reader.offset());
         bar.set_message(format!("{} blocks", import.count.new + import.count.known));
         offset = reader.offset();
         next = reader
             .next_prepared(spec)
-            .map_err(|error| import.explain(&CliError::failure(error), &shown.to_string()))?;
+            .map_err(|error| import.explain(CliError::failure(error), &shown.to_string()))?;
     }
-    while !import.under_way.is_empty() {
+    while !import.in_flight.is_empty() {
         import
             .await_oldest()
-            .map_err(|error| import.explain(&error, &shown.to_string()))?;
+            .map_err(|error| import.explain(error, &shown.to_string()))?;
     }
     bar.finish_and_clear();
-    let orphans: usize = import.waiting.values().map(Vec::len).sum();
-    let Import { access, count, .. } = import;
-    let (height, tip) = access.tip()?;
-    access.close()?;
+    let orphans: usize = import.out_of_order.values().map(Vec::len).sum();
+    let Import { backend, count, .. } = import;
+    let (height, tip) = backend.tip()?;
+    backend.close()?;
     let Count { new, known } = count;
     context.out.show(
         || json!({ "new": new, "known": known, "without_parent": orphans, "height": height, "tip": tip }),
-        || format!("Imported {new} blocks ({known} were known already). The tip is {tip} at height {height}."),
+        || format!("Imported {new} blocks ({known} already known). The tip is {tip} at height {height}."),
     )?;
     match orphans {
         0 => Ok(()),
         _ => Err(CliError::Failure(format!(
-            "{orphans} blocks of {shown} were left out: their parents are neither in the file nor in the chain"
+            "{orphans} blocks in {shown} were skipped: their parents are neither in the file nor in the chain"
         ))),
     }
 }
 
-/// How many blocks were taken.
+/// Numbers of new and already known blocks.
 #[derive(Debug, Default)]
 struct Count {
     new: u64,
@@ -95,7 +100,7 @@ struct Count {
 }
 
 impl Count {
-    /// Counts a block; true for one that was not taken, because its parent is missing.
+    /// Counts a block. Returns true, without counting it, if its parent is unknown.
     fn add(&mut self, outcome: Submitted) -> bool {
         match outcome {
             Submitted::New => self.new += 1,
@@ -106,42 +111,43 @@ impl Count {
     }
 }
 
-/// An import that goes on.
+/// State of an import in progress.
 struct Import<'a> {
-    access: Access,
+    backend: Backend,
     file: &'a Path,
     spec: &'a ChainSpec,
-    /// Where in the file blocks are whose parent is still to come, by that parent. They are read again then.
-    waiting: HashMap<BlockHash, Vec<u64>>,
-    /// Blocks that were sent to the database, oldest first.
-    under_way: VecDeque<Sent>,
-    bytes_under_way: usize,
-    /// Their hashes.
+    /// File offsets of blocks whose parent has not been seen yet, keyed by the parent's hash. The
+    /// blocks are read again once the parent is imported.
+    out_of_order: HashMap<BlockHash, Vec<u64>>,
+    /// Blocks submitted to the chain writer and not yet processed, oldest first.
+    in_flight: VecDeque<InFlight>,
+    bytes_in_flight: usize,
+    /// Hashes of the blocks in flight.
     sent: HashSet<BlockHash>,
     count: Count,
 }
 
-/// A block that was sent.
-struct Sent {
+/// A block submitted to the chain writer, with the handle for its result.
+struct InFlight {
     hash: BlockHash,
     bytes: usize,
-    answer: UnderWay,
+    response: PendingBlock,
 }
 
 impl Import<'_> {
-    /// Takes a block, and those that waited for it.
-    fn take(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
+    /// Imports `block` and then any descendants that came earlier in the file.
+    fn import_block(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
         let mut ready = Vec::new();
         let mut next = Some((block, offset));
         while let Some((block, offset)) = next {
             let (hash, parent) = (block.hash(), block.block().header.prev_block);
             if self.submit(block)? {
-                ready.extend(self.waiting.remove(&hash).unwrap_or_default());
-            } else if self.waiting.len() < MAX_WAITING {
-                self.waiting.entry(parent).or_default().push(offset);
+                ready.extend(self.out_of_order.remove(&hash).unwrap_or_default());
+            } else if self.out_of_order.len() < MAX_MISSING_PARENTS {
+                self.out_of_order.entry(parent).or_default().push(offset);
             } else {
                 return Err(CliError::Failure(format!(
-                    "more than {MAX_WAITING} blocks have no parent, the last is {hash}"
+                    "more than {MAX_MISSING_PARENTS} blocks have an unknown parent, most recently {hash}"
                 )));
             }
             next = match ready.pop() {
@@ -152,13 +158,13 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// The block at a place of the file that was read before.
+    /// Rereads the block at `offset` in the file.
     fn read_again(&self, offset: u64) -> CliResult<PreparedBlock> {
-        let what = || format!("read the block at byte {offset} again");
-        // A pipe would wait for somebody else to write.
+        let what = || format!("reread the block at byte {offset}");
+        // Reopening a pipe would block until another process writes to it.
         if !fs::metadata(self.file).is_ok_and(|found| found.is_file()) {
             return Err(CliError::failure(
-                "its blocks are not in order: such can be read from a plain file only",
+                "the blocks are out of order, which is supported only for regular files",
             ));
         }
         let mut file = File::open(self.file).or_fail_to(what())?;
@@ -167,123 +173,127 @@ impl Import<'_> {
         let mut reader =
             BlockFileReader::new(BufReader::new(file), spec.magic(), spec.max_block_size);
         let block = reader.next_prepared(spec).or_fail_to(what())?;
-        block.ok_or_else(|| CliError::Failure(format!("cannot {}: it is gone", what())))
+        block.ok_or_else(|| CliError::Failure(format!("cannot {}: unexpected end of file", what())))
     }
 
-    /// Submits a block to the node, or sends it to the database; false where its parent is not known.
+    /// Submits a block over RPC or to the chain writer. Returns false if its parent is unknown.
     fn submit(&mut self, block: PreparedBlock) -> CliResult<bool> {
         let (hash, parent) = (block.hash(), block.block().header.prev_block);
         let bytes = block.raw_len();
-        let answer = match &self.access {
-            Access::Online(client) => {
+        let response = match &self.backend {
+            Backend::Online(client) => {
                 let outcome = submit_to_node(client, block.block())?;
                 return Ok(!self.count.add(outcome));
             }
-            Access::Offline(chain) => {
+            Backend::Offline(chain) => {
                 let is_first = parent == BlockHash::ZERO;
-                if !is_first && !self.sent.contains(&parent) && !chain.knows(&parent) {
+                if !is_first && !self.sent.contains(&parent) && !chain.has_header(&parent) {
                     return Ok(false);
                 }
-                // The end of the import waits for the disk, once for all.
+                // No fsync per block: closing the chain syncs once at the end of the import.
                 let sent = chain.send(block.followed());
-                sent.or_fail_to(format!("take block {hash}"))
+                sent.or_fail_to(format!("import block {hash}"))
             }
         };
-        let answer = match answer {
-            Ok(answer) => answer,
-            // The chain has ended; why, the answers to earlier blocks tell.
+        let response = match response {
+            Ok(response) => response,
+            // The chain writer has stopped. The results of earlier blocks hold the cause.
             Err(ended) => {
-                while !self.under_way.is_empty() {
+                while !self.in_flight.is_empty() {
                     self.await_oldest()?;
                 }
                 return Err(ended);
             }
         };
-        self.bytes_under_way += bytes;
+        self.bytes_in_flight += bytes;
         self.sent.insert(hash);
-        self.under_way.push_back(Sent {
+        self.in_flight.push_back(InFlight {
             hash,
             bytes,
-            answer,
+            response,
         });
-        while self.under_way.len() > MAX_UNDER_WAY || self.bytes_under_way > MAX_BYTES_UNDER_WAY {
+        while self.in_flight.len() > MAX_IN_FLIGHT || self.bytes_in_flight > MAX_BYTES_IN_FLIGHT {
             self.await_oldest()?;
         }
         Ok(true)
     }
 
-    /// Waits for the answer to the block that was sent first.
+    /// Waits for the validation result of the oldest block in flight.
     fn await_oldest(&mut self) -> CliResult {
-        let Some(Sent {
+        let Some(InFlight {
             hash,
             bytes,
-            answer,
-        }) = self.under_way.pop_front()
+            response,
+        }) = self.in_flight.pop_front()
         else {
             return Ok(());
         };
-        self.bytes_under_way -= bytes;
+        self.bytes_in_flight -= bytes;
         self.sent.remove(&hash);
-        let outcome = answer.wait().or_fail_to(format!("take block {hash}"))?;
-        match self.count.add(outcome) {
-            true => Err(CliError::Failure(format!(
-                "block {hash} does not lead to the first block of network '{}'",
+        let outcome = response.wait().or_fail_to(format!("import block {hash}"))?;
+        if self.count.add(outcome) {
+            Err(CliError::Failure(format!(
+                "block {hash} does not descend from the genesis block of network '{}'",
                 self.spec.name
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
-    /// What was imported stays, and so does what is under way: each block is valid by itself.
-    fn explain(&mut self, error: &CliError, file: &str) -> CliError {
-        while let Some(sent) = self.under_way.pop_front() {
-            if let Ok(outcome) = sent.answer.wait() {
+    /// Waits for the blocks in flight and adds the block counts to `error`. Nothing is rolled back,
+    /// because every imported block is valid regardless of the rest of the file.
+    fn explain(&mut self, error: CliError, file: &str) -> CliError {
+        while let Some(sent) = self.in_flight.pop_front() {
+            if let Ok(outcome) = sent.response.wait() {
                 self.count.add(outcome);
             }
         }
         let Count { new, known } = self.count;
-        CliError::Failure(format!(
-            "cannot import {file}: {error} ({new} new and {known} known blocks were taken)"
-        ))
+        error.map_message(|reason| {
+            format!(
+                "cannot import {file}: {reason} ({new} new and {known} known blocks were processed)"
+            )
+        })
     }
 }
 
-/// BIP22's answers: null for a new block, else the reason.
+/// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
-    let answer = client
+    let response = client
         .call("submitblock", json!([hex::encode(block.to_bytes())]))
         .or_fail()?;
-    match answer.as_str() {
-        None if answer == Value::Null => Ok(Submitted::New),
+    match response.as_str() {
+        None if response == Value::Null => Ok(Submitted::New),
         Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
         _ => Err(CliError::Failure(format!(
-            "block {} was refused: {answer}",
+            "block {} was rejected: {response}",
             block.hash()
         ))),
     }
 }
 
-/// Writes the best chain, from the first block on.
+/// Writes the active chain to a block file, starting with the genesis block.
 pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let shown = args.file.display();
     if is_file_to_replace(&args.file)? && !args.force {
         return Err(CliError::Failure(format!(
-            "{shown} exists already; choose another name, or replace it with --force"
+            "{shown} already exists; choose another name, or overwrite it with --force"
         )));
     }
-    let access = Access::find(context, Missing::Refuse)?;
-    let (height, _) = access.tip()?;
-    // An interrupted export leaves an older file as it was.
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let (height, _) = backend.tip()?;
+    // The file is replaced atomically, so an interrupted export leaves an existing file intact.
     let file = NewFile::create(&args.file, Readers::AsUsual);
     let file = file.or_fail_to(format!("write {shown}"))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let bar = progress::blocks("Exporting", u64::from(height) + 1);
     let mut parent = BlockHash::ZERO;
     let written = (0..=height).try_for_each(|height| {
-        let hash = access.hash_at(height)?;
-        let raw = access.raw_block(&hash)?;
+        let hash = backend.hash_at(height)?;
+        let raw = backend.raw_block(&hash)?;
         check_parent(&raw, &parent)?;
         parent = hash;
         bar.inc(1);
@@ -291,9 +301,12 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     });
     bar.finish_and_clear();
     written?;
-    let file = out.into_inner().or_fail_to(format!("write {shown}"))?;
+    let file = out
+        .into_inner()
+        .map_err(io::IntoInnerError::into_error)
+        .or_fail_to(format!("write {shown}"))?;
     file.finish().or_fail_to(format!("write {shown}"))?;
-    access.close()?;
+    backend.close()?;
     let blocks = u64::from(height) + 1;
     context.out.show(
         || json!({ "blocks": blocks, "file": args.file }),
@@ -301,33 +314,36 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     )
 }
 
-/// Whether there is a plain file at a path. Anything else that is there is never replaced: not a link, a device or a pipe.
+/// Returns true if `path` is a regular file and false if nothing is there. Fails for anything else,
+/// so that an export never replaces a symbolic link, directory, device or pipe.
 fn is_file_to_replace(path: &Path) -> CliResult<bool> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_file() => Ok(true),
         Ok(found) => Err(CliError::Failure(format!(
-            "{} is {}; blocks are written to plain files only",
+            "{} is {}; blocks can be exported only to a regular file",
             path.display(),
             match found.file_type() {
                 kind if kind.is_symlink() => "a symbolic link",
-                kind if kind.is_dir() => "a folder",
+                kind if kind.is_dir() => "a directory",
                 _ => "a device, a pipe or a socket",
             }
         ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error).or_fail_to(format!("look at {}", path.display())),
+        Err(error) => Err(error).or_fail_to(format!("inspect {}", path.display())),
     }
 }
 
-/// A running node's chain may be reorganised during an export; the file must hold one chain.
+/// Checks that the serialized block `raw` is a child of `parent`. A running node may reorganise
+/// during an export, and the file must not mix two branches.
 fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult {
     let header = raw.get(..HEADER_LEN).unwrap_or(raw);
-    let header = BlockHeader::from_bytes(header).or_fail_to("read a block of the node")?;
-    match header.prev_block == *parent {
-        true => Ok(()),
-        false => Err(CliError::failure(
+    let header = BlockHeader::from_bytes(header).or_fail_to("decode a block header")?;
+    if header.prev_block == *parent {
+        Ok(())
+    } else {
+        Err(CliError::failure(
             "the chain was reorganised during the export; try again",
-        )),
+        ))
     }
 }
 
@@ -336,22 +352,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_files_are_replaced() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let at = |name: &str| folder.path().join(name);
-        assert!(!is_file_to_replace(&at("nothing")).expect("nothing is in the way"));
-        fs::write(at("file"), "").expect("a file");
-        assert!(is_file_to_replace(&at("file")).expect("a plain file"));
-        let error = is_file_to_replace(folder.path()).unwrap_err().to_string();
-        assert!(error.contains("is a folder"), "{error}");
+    fn export_replaces_only_regular_files() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let at = |name: &str| datadir.path().join(name);
+        assert!(!is_file_to_replace(&at("nothing")).expect("a missing path is allowed"));
+        fs::write(at("file"), "").expect("write the file");
+        assert!(is_file_to_replace(&at("file")).expect("a regular file is allowed"));
+        let error = is_file_to_replace(datadir.path()).unwrap_err().to_string();
+        assert!(error.contains("is a directory"), "{error}");
     }
 
     #[cfg(unix)]
     #[test]
     fn links_and_devices_are_not_replaced() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let link = folder.path().join("link");
-        std::os::unix::fs::symlink("nowhere", &link).expect("a link");
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let link = datadir.path().join("link");
+        std::os::unix::fs::symlink("nowhere", &link).expect("create a symlink");
         let error = is_file_to_replace(&link).unwrap_err().to_string();
         assert!(error.contains("is a symbolic link"), "{error}");
         let error = is_file_to_replace(Path::new("/dev/null")).unwrap_err();

@@ -1,45 +1,47 @@
-//! `doctor`.
+//! The `doctor` command.
 
 use serde_json::{Map, Value, json};
 
-use super::super::args::GlobalArgs;
-use super::super::context::{chosen_chain, chosen_flags, folder_of, quarry_command};
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::output::Output;
-use super::super::progress;
+use crate::cli::args::GlobalArgs;
+use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_flags};
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+use crate::cli::term::progress;
 use crate::node::{self, Diagnosis, Level, Settings};
 use crate::wallet::wallet_file;
 
-/// Tells what is wrong with the data folder. It works where settings and spec are damaged, so it reads neither beforehand.
+/// Diagnoses the data directory. It must work with an invalid configuration file or chain spec, so
+/// it does not build a `Context`.
 pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let out = Output::new(global.json);
-    let folder = folder_of(global)?;
+    let datadir = datadir_of(global)?;
     let config = global.config.clone();
-    let file = config.unwrap_or_else(|| folder.settings_file());
+    let file = config.unwrap_or_else(|| datadir.settings_file());
     let settings = Settings::read(&file).unwrap_or_default();
-    let choice = chosen_chain(global).or(settings.chain);
-    let chosen = chosen_flags(global);
+    let choice = selected_chain(global).or(settings.chain);
+    let chosen = selection_flags(global);
     let wallet = global.wallet.as_deref();
-    // A name that none can have is a wrong call.
-    wallet_file(folder.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
-    let spinner = progress::spinner("Looking");
+    // An invalid wallet name is a usage error, not a finding.
+    wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
+    let spinner = progress::spinner("Checking");
     let diagnosis = node::diagnose(
-        &folder,
+        &datadir,
         choice.as_deref(),
         wallet,
         &file,
-        &|command| quarry_command(&folder, &chosen, command),
+        &|command| quarry_command(&datadir, &chosen, command),
         &mut |what| spinner.set_message(what.to_owned()),
     );
     spinner.finish_and_clear();
-    let verify = quarry_command(&folder, &chosen, "verify-chain --full");
+    let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
         || as_json(&diagnosis, &verify),
-        || for_people(&diagnosis, &verify),
+        || format_text(&diagnosis, &verify),
     )?;
-    match diagnosis.is_sound() {
-        true => Ok(()),
-        false => Err(CliError::Told),
+    if diagnosis.is_healthy() {
+        Ok(())
+    } else {
+        Err(CliError::Reported)
     }
 }
 
@@ -62,10 +64,10 @@ fn as_json(diagnosis: &Diagnosis, verify: &str) -> Value {
         })
         .collect();
     json!({
-        "sound": diagnosis.is_sound(),
+        "sound": diagnosis.is_healthy(),
         "facts": facts,
         "findings": findings,
-        "next": (diagnosis.is_sound() && diagnosis.has_chain && !diagnosis.is_used).then_some(verify),
+        "next": (diagnosis.is_healthy() && diagnosis.has_chain && !diagnosis.is_used).then_some(verify),
     })
 }
 
@@ -76,11 +78,18 @@ const fn word(level: Level) -> &'static str {
     }
 }
 
-fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
+fn format_text(diagnosis: &Diagnosis, verify: &str) -> String {
     let mut lines: Vec<_> = diagnosis
         .facts
         .iter()
-        .map(|(name, value)| format!("{name:<12} {value}"))
+        .map(|(name, value)| {
+            let label = if *name == node::DATADIR_FACT {
+                "Data dir"
+            } else {
+                *name
+            };
+            format!("{label:<12} {value}")
+        })
         .collect();
     for finding in &diagnosis.findings {
         lines.push(String::new());
@@ -90,21 +99,22 @@ fn for_people(diagnosis: &Diagnosis, verify: &str) -> String {
             finding.what
         ));
         lines.push(format!("  why   {}", finding.why));
-        if let Some(mend) = &finding.mend {
-            lines.push(format!("  mend  {mend}"));
+        if let Some(fix) = &finding.mend {
+            lines.push(format!("  fix   {fix}"));
         }
     }
-    let next = match (diagnosis.is_sound(), diagnosis.has_chain) {
+    let next = match (diagnosis.is_healthy(), diagnosis.has_chain) {
         (true, true) => Some(format!(
-            "No problem was found. {} applies every rule to every block again:\n  {verify}",
-            match diagnosis.is_used {
-                true => "Once the node is stopped, this",
-                false => "This",
+            "No problems found. To revalidate every block, {}run:\n  {verify}",
+            if diagnosis.is_used {
+                "stop the node and "
+            } else {
+                ""
             }
         )),
-        // Of what is not there nothing can be said.
+        // There is no chain to verify.
         (true, false) => None,
-        (false, _) => Some("After mending, call doctor again.".to_owned()),
+        (false, _) => Some("Apply the fixes, then run doctor again.".to_owned()),
     };
     lines.extend(next.into_iter().flat_map(|next| [String::new(), next]));
     lines.join("\n")

@@ -1,31 +1,34 @@
-//! `health`: for the health checks of containers.
+//! The `health` command, for container health checks.
 
 use std::fs;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::node::Endpoints;
 use crate::rpc::NodeFile;
 
-/// How long the node may take to answer; below the five seconds that a container's check has.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// Request timeout. It is below the 5 s timeout of the Dockerfile's `HEALTHCHECK`.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Succeeds if the node's `/healthy` answers so.
+/// Succeeds if the node's `/healthy` endpoint returns a success status.
 pub(super) fn run(context: &Context) -> CliResult {
     let unhealthy = |reason: String| CliError::Failure(format!("not healthy: {reason}"));
     let explorer = find(context)?
         .and_then(|node| node.explorer)
         .ok_or_else(|| {
-            let folder = context.network();
-            unhealthy(format!("no node is running in {}", folder.path().display()))
+            let datadir = context.network();
+            unhealthy(format!(
+                "no node is running in {}",
+                datadir.path().display()
+            ))
         })?;
     let explorer = Endpoints::local(explorer);
     let agent: ureq::Agent = ureq::Agent::config_builder()
         .proxy(None)
-        .timeout_global(Some(PATIENCE))
+        .timeout_global(Some(REQUEST_TIMEOUT))
         .build()
         .into();
     match agent.get(format!("http://{explorer}/healthy")).call() {
@@ -36,16 +39,17 @@ pub(super) fn run(context: &Context) -> CliResult {
     }
 }
 
-/// The node of the network that is meant, or, if none was named, whichever the data folder has: the check of an image does not
-/// know the arguments of a container, such as `--chain regtest up`.
+/// Returns the `node.json` of the selected network or, if none was selected, of any network in the
+/// data directory. An image's health check does not see the container's arguments, such as `--chain
+/// regtest up`.
 fn find(context: &Context) -> CliResult<Option<NodeFile>> {
-    let folder = context.network();
-    let node = NodeFile::read(folder.path());
-    let node = node.or_fail_to(format!("read {}", folder.node_file().display()))?;
+    let datadir = context.network();
+    let node = NodeFile::read(datadir.path());
+    let node = node.or_fail_to(format!("read {}", datadir.node_file().display()))?;
     if node.is_some() || context.settings.chain.is_some() {
         return Ok(node);
     }
-    let entries = fs::read_dir(context.folder.path());
+    let entries = fs::read_dir(context.datadir.path());
     let mut networks = entries.into_iter().flatten().flatten();
     Ok(networks.find_map(|network| NodeFile::read(&network.path()).ok().flatten()))
 }

@@ -1,62 +1,62 @@
-//! `mine`: blocks now, for networks on which they are easy, and for those who can wait.
+//! The `mine` command: mines blocks on demand. It is fast only at low difficulty.
 //!
-//! A running node finds them and takes what waits in its mempool. Without one they are found here, and hold nothing else than
-//! their rewards.
+//! A running node mines the blocks and includes its mempool transactions. Without a node, this
+//! process mines blocks that contain only a coinbase transaction.
 
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::super::access::{Access, Missing, told};
-use super::super::args::MineArgs;
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::progress;
-use super::super::wallet_access;
+use crate::cli::args::MineArgs;
+use crate::cli::backend::{Backend, IfMissing, rpc_failure};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::progress;
+use crate::cli::wallet_access;
 use crate::primitives::BlockHash;
 
-/// How long a part of the blocks may take before the next part is made smaller: progress is told after each.
-const PART_TIME: Duration = Duration::from_millis(500);
-/// Blocks in a part at most, so that a node's answer stays small.
-const MAX_PART: u32 = 10_000;
+/// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
+/// after a faster batch and halves after a slower one.
+const BATCH_TIME: Duration = Duration::from_millis(500);
+/// Maximum number of blocks per batch, which bounds the size of the RPC response.
+const MAX_BATCH: u32 = 10_000;
 
-/// Mines, and prints the hash of each block.
+/// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     let known = match &args.address {
         Some(text) => Some(context.address("--address", text)?.pubkey_hash()),
         None if context.named_wallet().is_some() => Some(wallet_access::payout(context)?),
         None => None,
     };
-    let access = Access::find(context, Missing::Make)?;
+    let backend = Backend::find(context, IfMissing::Create)?;
     let payout = match known {
         Some(payout) => payout,
-        // Makes the default wallet if there is none, so not before it is sure that there is a chain.
+        // This may create the default wallet, so it comes after the chain has been opened
+        // successfully.
         None => wallet_access::payout(context)?,
     };
     let address = context.address_of(payout).to_string();
     let mine = |count: u32, more: u32| -> CliResult<Vec<BlockHash>> {
-        match &access {
-            Access::Online(client) => client
+        match &backend {
+            Backend::Online(client) => client
                 .get("generatetoaddress", json!([count, address, null, more]))
-                .map_err(told),
-            Access::Offline(chain) => chain.mine(payout, count, more).or_fail(),
+                .map_err(rpc_failure),
+            Backend::Offline(chain) => chain.mine(payout, count, more).or_fail(),
         }
     };
     let mut hashes = Vec::new();
-    let ended = in_parts(context, args.count.get(), mine, &mut hashes);
-    access.close()?;
+    let ended = in_batches(context, args.count.get(), mine, &mut hashes);
+    backend.close()?;
     if context.out.is_json() && (ended.is_ok() || !hashes.is_empty()) {
         context
             .out
             .json(&json!({ "address": address, "blocks": hashes }))?;
     }
-    ended.map_err(|error| match error {
-        CliError::Failure(why) => CliError::Failure(explain(context, args, hashes.len(), &why)),
-        other => other,
-    })
+    ended.map_err(|error| error.map_message(|why| explain(context, args, hashes.len(), &why)))
 }
 
-/// How many blocks there are, why there are no more, and how to go on.
+/// Formats the error for a run that stopped early: the blocks mined, the reason, and the command
+/// that mines the rest.
 fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> String {
     if mined == 0 {
         return format!("no block was mined: {why}");
@@ -67,34 +67,38 @@ fn explain(context: &Context, args: &MineArgs, mined: usize, why: &str) -> Strin
         rest += &format!(" --address {address}");
     }
     let rest = context.wallet_command(&rest);
-    format!("only {mined} of {wanted} blocks were mined: {why}\nlater, go on with\n  {rest}")
+    format!(
+        "only {mined} of {wanted} blocks were mined: {why}\nto mine the rest later, run\n  {rest}"
+    )
 }
 
-/// Mines part by part, by a function that is told how many blocks follow, and adds them to `hashes`. Each part is printed at
-/// once, so that a command which is interrupted has told nearly all that it mined.
-fn in_parts(
+/// Mines `count` blocks in batches and appends their hashes to `hashes`. `mine` receives the batch
+/// size and the number of blocks remaining after the batch. Each batch is printed immediately, so
+/// an interrupted command has reported nearly all of its blocks.
+fn in_batches(
     context: &Context,
     count: u32,
     mine: impl Fn(u32, u32) -> CliResult<Vec<BlockHash>>,
     hashes: &mut Vec<BlockHash>,
 ) -> CliResult {
     let bar = progress::blocks("Mining", count.into());
-    let (mut left, mut part) = (count, 1);
+    let (mut left, mut batch) = (count, 1);
     while left > 0 {
         let begin = Instant::now();
-        let count = part.min(left);
+        let count = batch.min(left);
         let mined = mine(count, left - count)?;
-        part = match begin.elapsed() < PART_TIME {
-            true => (part * 2).min(MAX_PART),
-            false => (part / 2).max(1),
+        batch = if begin.elapsed() < BATCH_TIME {
+            (batch * 2).min(MAX_BATCH)
+        } else {
+            (batch / 2).max(1)
         };
         left = left.saturating_sub(u32::try_from(mined.len()).unwrap_or(u32::MAX));
         bar.inc(mined.len() as u64);
         if !context.out.is_json() {
             match bar.suspend(|| mined.iter().try_for_each(|hash| context.out.line(hash))) {
-                // As behind `| head`: the blocks are wanted all the same.
+                // Keep mining if the reader has closed the pipe, as in `quarry mine 101 | head`.
                 Err(CliError::PipeClosed) => {}
-                told => told?,
+                printed => printed?,
             }
         }
         hashes.extend(mined);

@@ -1,22 +1,23 @@
-//! `network-key`: the pre-shared key of a closed network.
+//! The `network-key` command: generates the pre-shared key (libp2p `pnet`) of a private network.
 
 use serde_json::json;
 
-use super::super::args::NetworkKeyCommand;
-use super::super::context::Context;
-use super::super::error::{CliResult, Context as _};
-use crate::node::create_network_key;
+use crate::cli::args::NetworkKeyCommand;
+use crate::cli::context::Context;
+use crate::cli::error::{CliResult, Context as _};
+use crate::network::create_network_key;
 use crate::os::files::make_folder;
 
-/// Makes the key, and tells where it is; the key itself is shown nowhere.
+/// Writes a new key file and prints its path. The key itself is never printed.
 pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
     let NetworkKeyCommand::New { out } = command;
     let path = match out {
         Some(path) => path.clone(),
         None => {
-            let folder = context.folder.path();
-            make_folder(folder).or_fail_to(format_args!("make the folder {}", folder.display()))?;
-            folder.join("network.key")
+            let datadir = context.datadir.path();
+            make_folder(datadir)
+                .or_fail_to(format_args!("create directory {}", datadir.display()))?;
+            datadir.join("network.key")
         }
     };
     create_network_key(&path).or_fail()?;

@@ -1,30 +1,32 @@
-//! `create-wallet`, `list-addresses`, `restore-wallet` and `wallet …`.
+//! The `create-wallet`, `list-addresses`, `restore-wallet` and `wallet` commands.
 
 use serde_json::{Value, json};
 
-use super::super::access::{Access, Missing};
-use super::super::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
-use super::super::context::Context;
-use super::super::error::{CliError, CliResult, Context as _};
-use super::super::funds::search_used;
-use super::super::passphrase::{self, Secret};
-use super::super::wallet_access;
+use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
+use crate::cli::backend::{Backend, IfMissing};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::funds::discover_addresses;
+use crate::cli::term::passphrase::{self, Secret};
+use crate::cli::wallet_access;
 use crate::wallet::Wallet;
 
-/// `create-wallet`: one more address, in a new wallet if there is none.
+/// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
-    let mut wallet = match args.encrypt {
-        true => make_encrypted(context)?,
-        false => wallet_access::open_or_make(context)?,
+    let mut wallet = if args.encrypt {
+        create_encrypted(context)?
+    } else {
+        wallet_access::open_or_create(context)?
     };
     if args.show_phrase {
         wallet_access::unlock(context, &mut wallet)?;
     }
     let hash = wallet_access::new_address(context, &mut wallet)?;
     let address = context.address_of(hash).to_string();
-    let phrase = match args.show_phrase {
-        true => Some(wallet.recovery_phrase().or_fail()?),
-        false => None,
+    let phrase = if args.show_phrase {
+        Some(wallet.recovery_phrase().or_fail()?)
+    } else {
+        None
     };
     if context.out.is_json() {
         let mut value = json!({ "address": address });
@@ -42,28 +44,29 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     Ok(())
 }
 
-fn make_encrypted(context: &Context) -> CliResult<Wallet> {
+fn create_encrypted(context: &Context) -> CliResult<Wallet> {
     let file = &context.wallet_file;
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
-            "there is a wallet at {} already; set its passphrase with `{}`",
+            "a wallet already exists at {}; set its passphrase with `{}`",
             file.display(),
             context.wallet_command("wallet passphrase")
         )));
     }
-    let passphrase = context.passphrase.new_one()?;
+    let passphrase = context.passphrase.new_passphrase()?;
     Wallet::create(file, Some(&passphrase)).or_fail()
 }
 
-/// The passphrase that a restored wallet gets, if any.
+/// Returns the passphrase for a restored wallet. It is optional unless `ask` is set.
 fn passphrase_for_new(context: &Context, ask: bool) -> CliResult<Option<Secret>> {
-    match ask {
-        true => context.passphrase.new_one().map(Some),
-        false => context.passphrase.given(),
+    if ask {
+        context.passphrase.new_passphrase().map(Some)
+    } else {
+        context.passphrase.given()
     }
 }
 
-/// `list-addresses`.
+/// Runs `list-addresses`.
 pub(super) fn list(context: &Context) -> CliResult {
     let wallet = wallet_access::open(context)?;
     let addresses = wallet.addresses(context.spec.coin_type);
@@ -87,11 +90,12 @@ pub(super) fn list(context: &Context) -> CliResult {
     Ok(())
 }
 
-/// `restore-wallet`: the wallet of a phrase, with the addresses that were ever paid on the chain that is here.
+/// Runs `restore-wallet`: recreates the wallet from its recovery phrase, and scans the local chain
+/// for its used addresses.
 pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
-            "there is a wallet at {} already; move it away first if you really want another one here",
+            "a wallet already exists at {}; move it away before restoring another",
             context.wallet_file.display()
         )));
     }
@@ -100,18 +104,19 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let passphrase = passphrase.as_deref().map(String::as_str);
     let file = &context.wallet_file;
     let mut wallet = Wallet::restore(file, &phrase, passphrase).or_fail()?;
-    let found = match context.network().has_chain() {
-        true => find_used(context, &mut wallet).map(Some),
-        false => Ok(None),
+    let found = if context.network().has_chain() {
+        find_used(context, &mut wallet).map(Some)
+    } else {
+        Ok(None)
     };
-    // Without one a node would look for none of the others.
+    // A node scans for further addresses only if the wallet has at least one.
     if wallet.addresses(context.spec.coin_type).is_empty() {
         wallet_access::new_address(context, &mut wallet)?;
     }
     let found = found.map_err(|error| {
-        CliError::Failure(format!(
-            "the wallet is restored, but the chain could not be searched for its used addresses, which a node will do: {error}"
-        ))
+        error.map_message(|reason| format!(
+"the wallet is restored, but the scan for its used addresses failed (a running node will repeat it): {reason}"
+))
     })?;
     let addresses = wallet.addresses(context.spec.coin_type);
     let first = addresses
@@ -122,7 +127,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         || {
             let first = first.clone().unwrap_or_default();
             let found = match found {
-                None => "Wallet restored. There is no chain here yet: used addresses are found as the node follows it".to_owned(),
+                None => "Wallet restored. There is no local chain yet: the node will find used addresses as it syncs".to_owned(),
                 Some(1) => "Wallet restored: 1 used address found".to_owned(),
                 Some(count) => format!("Wallet restored: {count} used addresses found"),
             };
@@ -131,16 +136,16 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     )
 }
 
-/// Searches the chain for addresses of the wallet that were used.
+/// Scans the chain for used addresses of the wallet and returns their number.
 fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
-    let access = Access::find(context, Missing::Refuse)?;
-    let found = search_used(context, &access, |is_used| {
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let found = discover_addresses(context, &backend, |is_used| {
         wallet.discover(context.spec.coin_type, is_used)
     })?;
-    access.close().map(|()| found)
+    backend.close().map(|()| found)
 }
 
-/// `wallet phrase` and `wallet passphrase`.
+/// Runs `wallet phrase` or `wallet passphrase`.
 pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
     let mut wallet = wallet_access::open(context)?;
     match command {
@@ -157,14 +162,15 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
             wallet_access::unlock(context, &mut wallet)?;
             let new = match (remove, was_encrypted) {
                 (true, _) => None,
-                // File and variable hold the old one.
+                // The passphrase file and variable hold the old passphrase, so prompt for the new
+                // one.
                 (false, true) => {
                     let change = context.wallet_command("rpc --stdin walletpassphrasechange");
-                    Some(context.passphrase.ask_new(&format!(
-                        "change it on one, or with a running node by `{change}`, which reads the old and the new one, a line each"
+                    Some(context.passphrase.prompt_new(&format!(
+                        "run this command in a terminal or, with a running node, use `{change}`, which reads the old and the new passphrase on separate lines"
                     ))?)
                 }
-                (false, false) => Some(context.passphrase.new_one()?),
+                (false, false) => Some(context.passphrase.new_passphrase()?),
             };
             wallet
                 .set_passphrase(new.as_deref().map(String::as_str))
@@ -172,11 +178,13 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
             let encrypted = wallet.is_encrypted();
             context.out.show(
                 || json!({ "encrypted": encrypted }),
-                || match encrypted {
-                    true => {
-                        "The wallet is encrypted. Copies made before are as they were.".to_owned()
+                || {
+                    if encrypted {
+                        "The wallet is encrypted. Earlier copies and backups are not affected."
+                            .to_owned()
+                    } else {
+                        "The wallet is stored without a passphrase.".to_owned()
                     }
-                    false => "The wallet is stored without a passphrase.".to_owned(),
                 },
             )
         }

@@ -1,0 +1,264 @@
+//! The startup summary of a node: a banner on a terminal, otherwise a log line and optionally JSON.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::cli::context::Context;
+use crate::cli::term::screen::Screen;
+use crate::consensus::ChainSpec;
+use crate::node::{Endpoints, NodeConfig};
+
+/// The startup summary. Its serialized fields are the output of `up --json`.
+#[derive(Debug, Serialize)]
+pub(super) struct Summary {
+    version: &'static str,
+    pid: u32,
+    network: String,
+    chain_id: String,
+    datadir: PathBuf,
+    mining_address: Option<String>,
+    threads: usize,
+    cpu_share: f64,
+    p2p: String,
+    rpc: String,
+    explorer: String,
+    stratum: Option<String>,
+    peer_addresses: Vec<String>,
+    stepped_over: Vec<String>,
+    /// Example commands that address this node.
+    #[serde(skip)]
+    commands: Vec<String>,
+    /// The command that starts another node on the same network.
+    #[serde(skip)]
+    start_another: &'static str,
+    /// For a custom network, the command that prints the chain spec that another node needs.
+    #[serde(skip)]
+    show_network: Option<String>,
+    /// For a private network, the pre-shared key file that another node needs.
+    #[serde(skip)]
+    network_key: Option<PathBuf>,
+}
+
+impl Summary {
+    /// Builds the summary of a node that has just started.
+    pub(super) fn new(
+        context: &Context,
+        config: &NodeConfig,
+        endpoints: &Endpoints,
+        peer_addresses: Vec<String>,
+    ) -> Self {
+        let explorer = Endpoints::local(endpoints.explorer);
+        let stepped_over = endpoints.stepped_over.iter().map(|(service, port)| {
+            let taken = endpoints.of(*service).map(|at| at.port().to_string());
+            format!(
+                "port {port} is in use, so the {} service uses {}",
+                service.name(),
+                taken.as_deref().unwrap_or("the next free port")
+            )
+        });
+        // A node that does not mine does not create a wallet.
+        let wallet = if context.wallet_file.exists() {
+            "list-addresses"
+        } else {
+            "create-wallet"
+        };
+        let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
+        let spec = &config.spec;
+        let is_custom = ![ChainSpec::dev(), ChainSpec::regtest()].contains(spec);
+        Self {
+            version: env!("CARGO_PKG_VERSION"),
+            pid: std::process::id(),
+            network: spec.name.clone(),
+            chain_id: spec.chain_id().to_string(),
+            datadir: config.folder.path().to_owned(),
+            mining_address: config
+                .mine_to
+                .map(|hash| context.address_of(hash).to_string()),
+            threads: config.threads.get().get(),
+            cpu_share: config.cpu_share.get(),
+            p2p: endpoints.p2p.to_string(),
+            rpc: endpoints.rpc.to_string(),
+            explorer: format!("http://{explorer}/"),
+            stratum: endpoints.stratum.map(|at| at.to_string()),
+            peer_addresses,
+            stepped_over: stepped_over.collect(),
+            commands: commands.map(|words| context.command(words)).into(),
+            start_another: match spec {
+                _ if is_custom => "quarry --chain NETWORK.toml up",
+                spec if *spec == ChainSpec::regtest() => "quarry --chain regtest up",
+                _ => "quarry up",
+            },
+            show_network: is_custom.then(|| context.command("chain show")),
+            network_key: config.network_key_file.clone(),
+        }
+    }
+
+    /// Returns the multiaddr to give to other nodes, preferring one that is not on loopback.
+    fn peer_address(&self) -> Option<&str> {
+        let is_local =
+            |address: &&String| address.contains("/127.0.0.1/") || address.contains("/::1/");
+        let other = self
+            .peer_addresses
+            .iter()
+            .find(|address| !is_local(address));
+        other.or(self.peer_addresses.first()).map(String::as_str)
+    }
+
+    /// Logs the summary, and a warning for each default port that was in use.
+    pub(super) fn log(&self) {
+        for note in &self.stepped_over {
+            tracing::warn!("{note}");
+        }
+        tracing::info!(
+            version = self.version,
+            network = self.network,
+            chain_id = self.chain_id,
+            datadir = %self.datadir.display(),
+            mining_address = self.mining_address.as_deref().unwrap_or("off"),
+            p2p = self.p2p,
+            rpc = self.rpc,
+            explorer = self.explorer,
+            stratum = self.stratum.as_deref().unwrap_or("off"),
+            peer = self.peer_address().unwrap_or("unknown"),
+            "node is up"
+        );
+    }
+
+    /// Prints the summary as a banner.
+    pub(super) fn print(&self, screen: &Screen) {
+        screen.line(&self.banner());
+    }
+
+    fn banner(&self) -> String {
+        let mining = match &self.mining_address {
+            Some(address) if self.cpu_share < 1.0 => format!(
+                "to {address}, threads: {}, CPU share per thread: {}",
+                self.threads, self.cpu_share
+            ),
+            Some(address) => format!("to {address}, threads: {}", self.threads),
+            None => "off".to_owned(),
+        };
+        let rows = [
+            (
+                "network",
+                format!("{} (chain id {}…)", self.network, &self.chain_id[..16]),
+            ),
+            ("data dir", self.datadir.display().to_string()),
+            ("mining", mining),
+            ("P2P", format!("{} (tcp)", self.p2p)),
+            ("RPC", self.rpc.clone()),
+            ("explorer", self.explorer.clone()),
+        ];
+        let stratum = self
+            .stratum
+            .as_ref()
+            .map(|at| ("Stratum", format!("stratum+tcp://{at}")));
+        let rows = rows.into_iter().chain(stratum);
+        let mut lines = vec![format!("Quarry {}", self.version), String::new()];
+        lines.extend(rows.map(|(name, value)| format!("  {name:<12} {value}")));
+        lines.extend(
+            self.stepped_over
+                .iter()
+                .map(|note| format!("  note: {note}")),
+        );
+        if let Some(address) = self.peer_address() {
+            lines.push(String::new());
+            lines.push("Connect another node to this one:".to_owned());
+            let key = match &self.network_key {
+                Some(_) => " --network-key-file KEY",
+                None => "",
+            };
+            lines.push(format!("  {}{key} --peer {address}", self.start_another));
+            let show = self.show_network.iter();
+            lines.extend(show.map(|show| format!("  NETWORK.toml is the output of: {show}")));
+            let key = self.network_key.iter();
+            lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
+        }
+        lines.push(String::new());
+        lines.push("Try in another terminal:".to_owned());
+        lines.extend(self.commands.iter().map(|command| format!("  {command}")));
+        lines.push(String::new());
+        lines.push("q or Ctrl-C stops the node.".to_owned());
+        lines.push(String::new());
+        lines.join("\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Args, Command};
+    use clap::Parser;
+
+    /// Returns the banner for the command line `words` followed by `up --no-mine`.
+    fn banner(words: &[&str]) -> String {
+        let words = words.iter().copied().chain(["up", "--no-mine"]);
+        let Args { global, command } = Args::try_parse_from(words).expect("valid arguments");
+        let Command::Up(up) = command else {
+            panic!("up")
+        };
+        let context = Context::new(&global, *up).expect("valid context");
+        let config = super::super::config(&context).expect("valid settings");
+        let address = "127.0.0.1:1".parse().expect("valid address");
+        let endpoints = Endpoints {
+            p2p: address,
+            rpc: address,
+            explorer: address,
+            stratum: None,
+            stepped_over: Vec::new(),
+        };
+        let peer = "/ip4/10.0.0.7/tcp/1".to_owned();
+        Summary::new(&context, &config, &endpoints, vec![peer]).banner()
+    }
+
+    // The suggested commands must select the node's network, not the default one.
+    #[test]
+    fn suggested_commands_select_this_node_and_network() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let datadir = tmp.path().join("a node");
+        std::fs::create_dir(&datadir).expect("create a directory");
+        let own = ChainSpec {
+            name: "mine".into(),
+            ..ChainSpec::regtest()
+        };
+        std::fs::write(datadir.join("network.toml"), own.to_toml()).expect("write the file");
+        let datadir = datadir.to_str().expect("valid UTF-8");
+        for (chain, another) in [
+            (Some("dev"), "quarry up"),
+            (Some("regtest"), "quarry --chain regtest up"),
+            (None, "quarry --chain NETWORK.toml up"),
+        ] {
+            let mut words = vec!["quarry", "--datadir", datadir];
+            words.extend(chain.iter().flat_map(|chain| ["--chain", *chain]));
+            let banner = banner(&words);
+            let chosen = chain.map_or_else(String::new, |chain| format!(" --chain {chain}"));
+            let here = format!("quarry --datadir '{datadir}'{chosen}");
+            let status = format!("  {here} status\n");
+            let another = format!("  {another} --peer /ip4/10.0.0.7/tcp/1\n");
+            assert!(
+                banner.contains(&status) && banner.contains(&another),
+                "{banner}"
+            );
+            let spec = format!("  NETWORK.toml is the output of: {here} chain show\n");
+            assert_eq!(banner.contains(&spec), chain.is_none(), "{banner}");
+            // There is no wallet yet, so `list-addresses` would fail.
+            assert!(banner.contains("create-wallet\n"), "{banner}");
+        }
+    }
+    #[test]
+    fn join_command_includes_the_pre_shared_key() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let datadir = tmp.path().to_str().expect("valid UTF-8");
+        let key = tmp.path().join("swarm.key");
+        let settings = tmp.path().join("quarry.toml");
+        std::fs::write(settings, "network-key-file = 'swarm.key'").expect("write the file");
+        let banner = banner(&["quarry", "--datadir", datadir]);
+        let another = "  quarry up --network-key-file KEY --peer /ip4/10.0.0.7/tcp/1\n";
+        let copy = format!("  KEY is a copy of {}\n", key.display());
+        assert!(
+            banner.contains(another) && banner.contains(&copy),
+            "{banner}"
+        );
+    }
+}

@@ -1,0 +1,315 @@
+//! The `up` command: runs a node, with a banner and a status line on a terminal, or plain log
+//! output otherwise.
+
+mod banner;
+mod status_line;
+
+use std::io::{self, IsTerminal};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+
+use crate::cli::backend::other_network_hint;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::keyboard;
+use crate::cli::term::screen::{LogWriter, Screen};
+use crate::cli::wallet_access;
+use crate::consensus::ChainSpec;
+use crate::node::{self, Node, NodeConfig, RunningNode, StartError, StratumSettings};
+use crate::primitives::PubkeyHash;
+use crate::rpc::RpcUser;
+use banner::Summary;
+
+/// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
+/// own threads.
+const MAX_WORKERS: usize = 4;
+
+/// How long the banner waits for libp2p to report the node's listen addresses.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Shutdown timeout of the tokio runtime, after the node has stopped.
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Runs a node until it is stopped or fails.
+pub(super) fn run(context: Context) -> CliResult {
+    run_until_stopped(|stop| start_and_run(Arc::new(context), stop))
+}
+
+/// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
+/// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
+pub(super) fn run_as_child(context: Context) -> CliResult {
+    run_until_stopped(|stop| async move {
+        stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
+        start_and_run(Arc::new(context), stop).await
+    })
+}
+
+fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
+    let read = move || {
+        // A read error counts as end of input.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        stop.cancel();
+    };
+    // The blocking read cannot be interrupted, so the thread is detached and ends with the process.
+    thread::Builder::new()
+        .name("input".into())
+        .spawn(read)
+        .map(drop)
+}
+
+/// Runs `work` on a new tokio runtime. Signal handlers that cancel its token are installed before
+/// `work` starts.
+pub(super) fn run_until_stopped<W: Future<Output = CliResult>>(
+    work: impl FnOnce(CancellationToken) -> W,
+) -> CliResult {
+    let runtime = runtime()?;
+    let stop = CancellationToken::new();
+    let result = runtime.block_on(async {
+        node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
+        work(stop).await
+    });
+    // A blocking DNS lookup for a peer may still be in progress; do not wait for it.
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+    result
+}
+
+async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliResult {
+    // If another network's node is running here and --chain was omitted, the user probably forgot
+    // the flag. Do not create a second chain by accident.
+    if !context.network().has_chain()
+        && let Some(hint) = other_network_hint(&context)
+    {
+        return Err(CliError::Failure(format!(
+            "{hint}; to create a new chain alongside it, add --chain {}",
+            context.spec.name
+        )));
+    }
+    let screen = screen(&context)?;
+    let config = {
+        let context = Arc::clone(&context);
+        // This blocks: it may prompt for a passphrase and derive keys.
+        let configured = spawn_blocking(move || config(&context));
+        tokio::select! {
+            configured = configured => configured.or_fail_to("prepare the node")??,
+            () = stop.cancelled() => return Ok(()),
+        }
+    };
+    match Node::start(config.clone(), stop).await {
+        Ok(node) => run_node(&context, &config, node, screen).await,
+        Err(StartError::Stopped) => Ok(()),
+        Err(error) => Err(error).or_fail(),
+    }
+}
+
+fn runtime() -> CliResult<Runtime> {
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
+    Builder::new_multi_thread()
+        .worker_threads(cores.clamp(1, MAX_WORKERS))
+        .enable_all()
+        .build()
+        .or_fail_to("start the async runtime")
+}
+
+/// Initializes logging. Returns the screen if the command runs interactively: in the foreground of
+/// a terminal and without `--json`.
+pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
+    let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+    let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
+    let screen = interactive.then(|| Arc::new(Screen::default()));
+    start_logs(context, screen.as_ref())?;
+    Ok(screen)
+}
+
+/// On a terminal, logs only warnings by default, and omits reorgs because they get a highlighted
+/// line of their own. Otherwise logs at `info`.
+fn start_logs(context: &Context, screen: Option<&Arc<Screen>>) -> CliResult {
+    let settings = &context.settings;
+    let format = settings.log_format.unwrap_or_default();
+    let colours = io::stderr().is_terminal();
+    let on_screen = screen.filter(|_| colours);
+    let level = settings.log_level.as_deref();
+    let (level, writer) = match on_screen {
+        Some(screen) => {
+            let screen = Arc::clone(screen);
+            let writer = BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen)));
+            (level.unwrap_or("warn,reorg=off"), writer)
+        }
+        None => (level.unwrap_or("info"), BoxMakeWriter::new(io::stderr)),
+    };
+    node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
+}
+
+pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
+    let settings = context.settings.clone();
+    let mine_to = mine_to(context)?;
+    let stratum = match settings.stratum_listen {
+        None => None,
+        // Stratum can use `--mining-address` even if CPU mining is off.
+        Some(listen) => Some(StratumSettings {
+            listen,
+            payout: mine_to.or(mining_address(context)?),
+        }),
+    };
+    Ok(NodeConfig {
+        folder: context.datadir.clone(),
+        spec: context.spec.clone(),
+        listen: settings.listen.unwrap_or_default(),
+        rpc_listen: settings.rpc_listen.unwrap_or_default(),
+        explorer_listen: settings.explorer_listen.unwrap_or_default(),
+        port_offset: settings.port_offset.unwrap_or(0),
+        allowed_hosts: settings.allow_host.unwrap_or_default(),
+        rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
+        quic: settings.quic.unwrap_or(false),
+        kademlia: settings.kademlia.unwrap_or(false),
+        external_addresses: settings.external_address.unwrap_or_default(),
+        // mDNS is off by default on regtest, so that a test does not reorganise to the longer chain
+        // of another test on the same LAN.
+        mdns: !settings.no_mdns.unwrap_or(is_on_regtest(context)),
+        peers: settings.peer.unwrap_or_default(),
+        bootnodes: settings.bootnode.unwrap_or_default(),
+        network_key_file: settings.network_key_file,
+        minimum_work: settings.minimum_chain_work.unwrap_or_default(),
+        mine_to,
+        threads: settings.threads.unwrap_or_default(),
+        miner_kernel: settings.miner_kernel,
+        cpu_share: settings.cpu_share.unwrap_or_default(),
+        miner_nice: settings.miner_nice.unwrap_or_default(),
+        stratum,
+    })
+}
+
+/// Parses `--mining-address`, if given.
+fn mining_address(context: &Context) -> CliResult<Option<PubkeyHash>> {
+    let given = context.settings.mining_address.as_deref();
+    let address = given.map(|text| context.address("--mining-address", text));
+    Ok(address.transpose()?.map(|address| address.pubkey_hash()))
+}
+
+fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
+    let users = texts.iter().map(|text| text.parse().or_bad("--rpc-auth"));
+    users.collect()
+}
+
+fn is_on_regtest(context: &Context) -> bool {
+    context.spec == ChainSpec::regtest()
+}
+
+/// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are
+/// generated on demand.
+fn mining_enabled(context: &Context) -> bool {
+    let settings = &context.settings;
+    let is_requested = settings.threads.is_some() || settings.mining_address.is_some();
+    match settings.no_mine {
+        Some(no_mine) => !no_mine,
+        None => is_requested || !is_on_regtest(context),
+    }
+}
+
+/// Returns the payout address for CPU mining, or `None` if mining is off. The default is the
+/// wallet's first address; the wallet is created if necessary.
+fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
+    let given = mining_address(context)?;
+    if !mining_enabled(context) {
+        return Ok(None);
+    }
+    match given {
+        Some(payout) => Ok(Some(payout)),
+        None => wallet_access::payout(context).map(Some),
+    }
+}
+
+/// Prints the startup summary, then runs the node until it stops.
+async fn run_node(
+    context: &Context,
+    config: &NodeConfig,
+    node: RunningNode,
+    screen: Option<Arc<Screen>>,
+) -> CliResult {
+    let (view, stop) = (node.view(), node.stop_token());
+    let endpoints = node.endpoints().clone();
+    let summary = async {
+        let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
+        Summary::new(context, config, &endpoints, addresses)
+    };
+    let Some(screen) = screen else {
+        let announce = async {
+            let summary = summary.await;
+            summary.log();
+            if context.out.is_json() {
+                context.out.json(&json!(summary))
+            } else {
+                Ok(())
+            }
+        };
+        let (announced, ended) = tokio::join!(announce, node.run_with_cause());
+        ended.or_fail()?;
+        return announced;
+    };
+    let show = async {
+        summary.await.print(&screen);
+        let keys = keyboard::watch(stop.clone(), |_| {});
+        status_line::run(&screen, &view, stop.clone()).await;
+        keys
+    };
+    let (keys, ended) = tokio::join!(show, node.run_with_cause());
+    screen.clear_status();
+    drop(keys);
+    ended.or_fail()?;
+    screen.line("Stopped.");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::args::{Args, Command};
+
+    /// Returns the context of `quarry up` on `chain` with additional `flags`.
+    fn context(datadir: &Path, chain: &str, flags: &[&str]) -> Context {
+        let datadir = datadir.to_str().expect("valid UTF-8");
+        let words = ["quarry", "--datadir", datadir, "--chain", chain, "up"];
+        let words = words.iter().chain(flags);
+        let Args { global, command } = Args::try_parse_from(words).expect("valid arguments");
+        let Command::Up(up) = command else {
+            panic!("up")
+        };
+        Context::new(&global, *up).expect("valid context")
+    }
+
+    /// With mDNS, two independent regtest nodes on one LAN would merge their chains.
+    #[test]
+    fn mdns_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let looks = |chain: &str, flags: &[&str]| {
+            let flags = [&["--no-mine"], flags].concat();
+            let context = context(datadir.path(), chain, &flags);
+            config(&context).expect("valid settings").mdns
+        };
+        assert!(looks("dev", &[]) && !looks("dev", &["--no-mdns"]));
+        assert!(!looks("regtest", &[]) && looks("regtest", &["--no-mdns=false"]));
+    }
+
+    /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.
+    #[test]
+    fn mining_is_opt_in_on_regtest() {
+        let datadir = tempfile::tempdir().expect("create a directory");
+        let mines =
+            |chain: &str, flags: &[&str]| mining_enabled(&context(datadir.path(), chain, flags));
+        let address = ["--mining-address", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"];
+        assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
+        assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));
+        assert!(mines("regtest", &["--threads", "1"]) && mines("regtest", &address));
+        assert!(mines("regtest", &["--no-mine=false"]));
+    }
+}

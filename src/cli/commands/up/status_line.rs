@@ -1,0 +1,176 @@
+//! The live status line of `quarry up`, and the highlighted line that announces a reorg.
+
+use std::time::Duration;
+
+use crossterm::style::Stylize;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::term::screen::{self, Screen};
+use crate::cli::text;
+use crate::miner::StratumInfo;
+use crate::node::{NodeStatus, NodeView, Notice};
+use crate::primitives::unix_now;
+
+/// Refresh interval of the status line.
+const PERIOD: Duration = Duration::from_millis(500);
+
+/// Refreshes the status line and prints reorgs until `stop` is cancelled.
+pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToken) {
+    let mut notices = view.notices();
+    let mut ticks = interval(PERIOD);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => break,
+            notice = notices.recv() => match notice {
+                Ok(notice) => screen.line(&reorg_line(&notice)),
+                Err(RecvError::Lagged(_)) => {}
+                // The event logger has exited, so the node is shutting down.
+                Err(RecvError::Closed) => stop.cancelled().await,
+            },
+            _ = ticks.tick() => {
+                screen.set_status(line(&view.status().await, unix_now(), screen::width()));
+            }
+        }
+    }
+    screen.set_status("Stopping…".to_owned());
+}
+
+fn reorg_line(notice: &Notice) -> String {
+    let Notice::Reorg {
+        fork_height,
+        old_tip,
+        new_tip,
+        disconnected,
+        connected,
+    } = notice;
+    let what = format!(
+        " REORG  {disconnected} disconnected, {connected} connected after height {fork_height}: tip {} -> {} ",
+        text::tail(&old_tip.to_string()),
+        text::tail(&new_tip.to_string()),
+    );
+    what.black().on_yellow().bold().to_string()
+}
+
+/// A field of the status line with its priority. Low-priority fields are dropped if the terminal is
+/// too narrow.
+type Field = (Priority, String);
+
+/// Display priority of a field, lowest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    ExpectedTime,
+    External,
+    TipAge,
+    Found,
+    HashRate,
+    Mempool,
+    Peers,
+    Height,
+}
+
+fn line(status: &NodeStatus, now: u64, width: usize) -> String {
+    // The age of the genesis block says nothing about the node's progress.
+    let tip = match status.tip.height {
+        0 => "no block yet".to_owned(),
+        _ => format!("tip {}", text::age(status.tip.header.time, now)),
+    };
+    let plural = |count: usize, one: &str, many: &str| {
+        format!("{count} {}", if count == 1 { one } else { many })
+    };
+    let peers = plural(status.network.peers, "peer", "peers");
+    let mempool = format!("{} in mempool", plural(status.mempool, "tx", "txs"));
+    let external = status.stratum.as_ref().map(external_miners);
+    let groups = vec![
+        vec![(Priority::Height, format!("height {}", status.tip.height))],
+        vec![(Priority::TipAge, tip)],
+        vec![(Priority::Peers, peers)],
+        vec![(Priority::Mempool, mempool)],
+        mining(status),
+        Vec::from_iter(external.map(|text| (Priority::External, text))),
+    ];
+    fitted(groups, width)
+}
+
+/// Joins the groups into one line, and drops fields in order of priority until it fits in `width`.
+/// The height is never dropped.
+fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
+    loop {
+        let shown = groups.iter().filter(|group| !group.is_empty());
+        let shown = shown.map(|group| {
+            let texts: Vec<_> = group.iter().map(|(_, text)| text.as_str()).collect();
+            texts.join(", ")
+        });
+        let line = shown.collect::<Vec<_>>().join(" | ");
+        let priorities = groups.iter().flatten().map(|(priority, _)| *priority);
+        let least = priorities.min().filter(|least| *least != Priority::Height);
+        match least {
+            Some(least) if line.chars().count() > width => {
+                for group in &mut groups {
+                    group.retain(|(priority, _)| *priority != least);
+                }
+            }
+            _ => return line,
+        }
+    }
+}
+
+fn external_miners(stratum: &StratumInfo) -> String {
+    format!(
+        "{} external: {}, {}",
+        stratum.active_workers,
+        text::hash_rate(stratum.hash_rate),
+        found(stratum.blocks_found, stratum.stale_blocks)
+    )
+}
+
+fn found(blocks: u64, stale: u64) -> String {
+    match stale {
+        0 => format!("{blocks} found"),
+        stale => format!("{blocks} found ({stale} stale)"),
+    }
+}
+
+fn mining(status: &NodeStatus) -> Vec<Field> {
+    let miner = &status.miner;
+    if miner.payout.is_none() {
+        return Vec::new();
+    }
+    let mut parts = vec![(Priority::HashRate, text::hash_rate(miner.hash_rate))];
+    if let Some(time) = miner.expected_time {
+        let time = text::duration(time.as_secs());
+        parts.push((Priority::ExpectedTime, format!("a block in about {time}")));
+    }
+    let found = found(miner.blocks_found, miner.stale_blocks);
+    parts.push((Priority::Found, found));
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // A narrow terminal must not cut a field in the middle.
+    #[test]
+    fn narrow_terminal_drops_whole_fields_by_priority() {
+        let part = |priority, text: &str| (priority, text.to_owned());
+        let shown = |width| {
+            let mining = vec![
+                part(Priority::HashRate, "5 MH/s"),
+                part(Priority::ExpectedTime, "a block in about 9 s"),
+                part(Priority::Found, "3 found"),
+            ];
+            let height = vec![part(Priority::Height, "height 7")];
+            let tip = vec![part(Priority::TipAge, "tip 1 s old")];
+            fitted(vec![height, tip, mining], width)
+        };
+        let whole = "height 7 | tip 1 s old | 5 MH/s, a block in about 9 s, 3 found";
+        assert_eq!(shown(whole.len()), whole);
+        let shorter = "height 7 | tip 1 s old | 5 MH/s, 3 found";
+        assert_eq!(shown(whole.len() - 1), shorter);
+        assert_eq!(shown(shorter.len() - 1), "height 7 | 5 MH/s, 3 found");
+        assert_eq!(shown(0), "height 7");
+    }
+}

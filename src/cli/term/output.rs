@@ -1,0 +1,155 @@
+//! Printing of command results, as text or JSON.
+
+use std::io::{self, Write};
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::cli::error::{CliError, CliResult};
+use crate::lab::ERROR_PREFIX;
+use crate::primitives::Amount;
+
+/// The output mode of a command.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Output {
+    json: bool,
+}
+
+impl Output {
+    /// Selects JSON output if `json` is true, otherwise text.
+    pub(crate) const fn new(json: bool) -> Self {
+        Self { json }
+    }
+
+    /// Returns true if `--json` was given.
+    pub(crate) const fn is_json(self) -> bool {
+        self.json
+    }
+
+    /// Prints a result: `json()` in JSON mode, otherwise `text()` followed by a newline.
+    pub(crate) fn show(
+        self,
+        json: impl FnOnce() -> Value,
+        text: impl FnOnce() -> String,
+    ) -> CliResult {
+        if self.json {
+            self.json(&json())
+        } else {
+            self.line(text())
+        }
+    }
+
+    /// Like [`Self::show`], but prints the JSON on a single line, for streams of results.
+    pub(crate) fn show_line(
+        self,
+        json: impl FnOnce() -> Value,
+        text: impl FnOnce() -> String,
+    ) -> CliResult {
+        if self.json {
+            self.line(json())
+        } else {
+            self.line(text())
+        }
+    }
+
+    /// Prints a line to standard output and flushes it.
+    pub(crate) fn line(self, text: impl std::fmt::Display) -> CliResult {
+        let mut out = io::stdout().lock();
+        writeln!(out, "{text}")?;
+        Ok(out.flush()?)
+    }
+
+    /// Prints a value as indented JSON.
+    pub(crate) fn json(self, value: &impl Serialize) -> CliResult {
+        let text = serde_json::to_string_pretty(value).map_err(CliError::failure)?;
+        self.line(text)
+    }
+
+    /// Prints a supplementary note to standard error, except in JSON mode.
+    pub(crate) fn note(self, text: impl std::fmt::Display) {
+        if !self.json {
+            // A failure to print the note must not fail the command.
+            let _ = writeln!(io::stderr().lock(), "{text}");
+        }
+    }
+
+    /// Prints the error of a command to standard error.
+    pub(crate) fn error(self, error: &CliError) {
+        let text = error.to_string();
+        if text.is_empty() {
+            return;
+        }
+        let mut out = io::stderr().lock();
+        // A failure to write to standard error cannot be reported anywhere.
+        let _ = if self.json {
+            let object = serde_json::json!({ "error": text });
+            writeln!(out, "{object}")
+        } else if let CliError::Node(_) = error {
+            writeln!(out, "{text}")
+        } else {
+            writeln!(out, "{ERROR_PREFIX}{text}")
+        };
+    }
+}
+
+/// Converts an amount to a JSON number of coins, without floating-point rounding.
+pub(crate) fn coins(amount: Amount) -> Value {
+    let text = amount.to_string();
+    serde_json::from_str(&text).unwrap_or(Value::String(text))
+}
+
+/// Writes a JSON array one element at a time, without holding it in memory.
+pub(crate) struct JsonArray<W: Write> {
+    out: W,
+    empty: bool,
+}
+
+impl<W: Write> JsonArray<W> {
+    /// Writes the opening bracket.
+    pub(crate) fn begin(mut out: W) -> io::Result<Self> {
+        out.write_all(b"[")?;
+        Ok(Self { out, empty: true })
+    }
+
+    /// Writes the next element.
+    pub(crate) fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
+        self.out
+            .write_all(if self.empty { b"\n" } else { b",\n" })?;
+        self.empty = false;
+        serde_json::to_writer_pretty(&mut self.out, value).map_err(io::Error::from)
+    }
+
+    /// Writes the closing bracket and flushes.
+    pub(crate) fn end(mut self) -> io::Result<()> {
+        self.out.write_all(b"\n]\n")?;
+        self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn amounts_are_exact_numbers() {
+        let amount = |text: &str| coins(text.parse().expect("an amount")).to_string();
+        assert_eq!(amount("50"), "50");
+        assert_eq!(amount("0.00000001"), "0.00000001");
+        assert_eq!(amount("20999999.99999999"), "20999999.99999999");
+    }
+
+    #[test]
+    fn an_array_is_valid_at_any_length() {
+        for count in 0..3 {
+            let mut text = Vec::new();
+            let mut array = JsonArray::begin(&mut text).unwrap();
+            for _ in 0..count {
+                array.push(&json!({"a": 1})).unwrap();
+            }
+            array.end().unwrap();
+            let value: Vec<Value> = serde_json::from_slice(&text).unwrap();
+            assert_eq!(value.len(), count);
+        }
+    }
+}

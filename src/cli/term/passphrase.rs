@@ -1,0 +1,195 @@
+//! Reads passphrases, RPC passwords and recovery phrases from a file, the environment or the
+//! terminal. There are no flags for secrets, because other users can read a process's command line.
+
+use std::env;
+use std::fs;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use zeroize::Zeroizing;
+
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::node::read_small_file;
+
+/// Environment variable with the wallet passphrase.
+const VARIABLE: &str = "QUARRY_PASSPHRASE";
+/// Environment variable with the password for `rpc --connect`.
+const PASSWORD_VARIABLE: &str = "QUARRY_RPC_PASSWORD";
+
+/// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
+/// bytes.
+const MAX_PHRASE_BYTES: u64 = 4096;
+
+/// A secret string that is zeroized when dropped.
+pub(crate) type Secret = Zeroizing<String>;
+
+/// Provides the wallet passphrase from a file, the environment or a prompt, in that order.
+#[derive(Debug)]
+pub(crate) struct PassphraseSource {
+    file: Option<PathBuf>,
+}
+
+impl PassphraseSource {
+    /// `file` is the value of `--passphrase-file`. If given, it must exist, even if the wallet
+    /// turns out to be unencrypted.
+    pub(crate) fn new(file: Option<PathBuf>) -> CliResult<Self> {
+        let file = file.filter(|path| !path.as_os_str().is_empty());
+        if let Some(path) = &file {
+            fs::metadata(path)
+                .or_fail_to(format!("find the passphrase file {}", path.display()))?;
+        }
+        Ok(Self { file })
+    }
+
+    /// Returns the passphrase from the file or the environment, without prompting.
+    pub(crate) fn given(&self) -> CliResult<Option<Secret>> {
+        match &self.file {
+            Some(path) => first_line(path, "passphrase").map(Some),
+            None => Ok(variable(VARIABLE)),
+        }
+    }
+
+    /// Returns the passphrase of an existing wallet, prompting for it if necessary.
+    pub(crate) fn existing(&self) -> CliResult<Secret> {
+        if let Some(given) = self.given()? {
+            return Ok(given);
+        }
+        if !io::stdin().is_terminal() {
+            return Err(CliError::Failure(format!(
+                "the wallet is encrypted: provide its passphrase with --passphrase-file FILE or {VARIABLE}"
+            )));
+        }
+        prompt_secret("Passphrase: ")
+    }
+
+    /// Returns the passphrase for a new wallet, prompting for it twice if necessary.
+    pub(crate) fn new_passphrase(&self) -> CliResult<Secret> {
+        if let Some(given) = self.given()? {
+            return Ok(given);
+        }
+        self.prompt_new(&format!(
+            "provide it with --passphrase-file FILE or {VARIABLE}"
+        ))
+    }
+
+    /// Prompts twice for a new passphrase, ignoring the file and the environment. `otherwise` is
+    /// the remedy to report if there is no terminal.
+    pub(crate) fn prompt_new(&self, otherwise: &str) -> CliResult<Secret> {
+        if !io::stdin().is_terminal() {
+            return Err(CliError::Failure(format!(
+                "cannot prompt for a new passphrase without a terminal: {otherwise}"
+            )));
+        }
+        let first = prompt_secret("New passphrase: ")?;
+        let again = prompt_secret("Repeat passphrase: ")?;
+        if first != again {
+            return Err(CliError::failure(
+                "the passphrases do not match; nothing was changed",
+            ));
+        }
+        Ok(first)
+    }
+}
+
+fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
+    let what = format!("read the {what} file {}", path.display());
+    let text = Zeroizing::new(read_small_file(path).or_fail_to(what)?);
+    let line = text.lines().next().unwrap_or_default();
+    Ok(Zeroizing::new(line.to_owned()))
+}
+
+/// Reads a secret from the environment. An empty value counts as unset, because Docker Compose
+/// files often set empty variables.
+fn variable(name: &str) -> Option<Secret> {
+    let variable = env::var(name).ok().map(Zeroizing::new);
+    variable.filter(|text| !text.is_empty())
+}
+
+/// Returns the RPC password of `user` from `file`, the environment or a prompt, in that order.
+pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret> {
+    if let Some(path) = file {
+        return first_line(path, "password");
+    }
+    if let Some(given) = variable(PASSWORD_VARIABLE) {
+        return Ok(given);
+    }
+    if !io::stdin().is_terminal() {
+        return Err(CliError::Failure(format!(
+            "cannot prompt for the password of '{user}' without a terminal: provide it with --password-file FILE or {PASSWORD_VARIABLE}"
+        )));
+    }
+    prompt_secret(&format!("Password for {user}: "))
+}
+
+fn prompt_secret(prompt: &str) -> CliResult<Secret> {
+    match read_hidden(prompt) {
+        Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
+        text => text
+            .map(Zeroizing::new)
+            .or_fail_to("prompt for a passphrase"),
+    }
+}
+
+/// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
+const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+
+/// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
+/// let it terminate the process before the terminal mode is restored.
+#[cfg(unix)]
+fn read_hidden(prompt: &str) -> io::Result<String> {
+    use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
+    use std::io::Write;
+
+    const TERMINAL: &str = "/dev/tty";
+    struct Keyboard(fs::File);
+
+    impl Read for Keyboard {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            const CTRL_C: u8 = 3;
+            let count = self.0.read(buffer)?;
+            if buffer.iter().take(count).any(|byte| *byte == CTRL_C) {
+                Err(INTERRUPTED.into())
+            } else {
+                Ok(count)
+            }
+        }
+    }
+
+    let keyboard = Keyboard(fs::File::open(TERMINAL)?);
+    let config = rpassword::ConfigBuilder::new().input_reader(keyboard);
+    enable_raw_mode()?;
+    let text = rpassword::prompt_password_with_config(prompt, config.build());
+    disable_raw_mode()?;
+    // The newline was not echoed either.
+    fs::File::options()
+        .write(true)
+        .open(TERMINAL)?
+        .write_all(b"\n")?;
+    text
+}
+
+#[cfg(not(unix))]
+fn read_hidden(prompt: &str) -> io::Result<String> {
+    rpassword::prompt_password(prompt)
+}
+
+/// Sends SIGINT to our process group, as the terminal does for Ctrl-C, so that a calling script is
+/// interrupted too.
+fn interrupt() -> CliError {
+    #[cfg(unix)]
+    let _ = rustix::process::kill_current_process_group(rustix::process::Signal::INT);
+    CliError::failure("interrupted")
+}
+
+/// Reads a recovery phrase from a prompt without echo, or from piped standard input.
+pub(crate) fn recovery_phrase() -> CliResult<Secret> {
+    if io::stdin().is_terminal() {
+        return prompt_secret("Recovery phrase (hidden): ");
+    }
+    let mut text = Zeroizing::new(String::new());
+    io::stdin()
+        .take(MAX_PHRASE_BYTES)
+        .read_to_string(&mut text)
+        .or_fail_to("read the recovery phrase from standard input")?;
+    Ok(text)
+}

@@ -1,0 +1,151 @@
+//! A status area pinned to the bottom of the terminal, with other output scrolling above it.
+
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crossterm::cursor::{MoveToColumn, MoveUp};
+use crossterm::queue;
+use crossterm::terminal::{self, Clear, ClearType};
+
+/// Columns and rows to assume if the terminal does not report its size.
+const DEFAULT_SIZE: (usize, usize) = (80, 24);
+
+/// The terminal on standard output. All interactive output of `up` and `network` goes through it.
+#[derive(Debug, Default)]
+pub(crate) struct Screen {
+    status: Mutex<Status>,
+}
+
+/// The pinned status area.
+#[derive(Debug, Default)]
+struct Status {
+    text: Option<String>,
+    /// Number of terminal rows that the status currently occupies.
+    height: u16,
+}
+
+impl Screen {
+    fn status(&self) -> MutexGuard<'_, Status> {
+        // Poisoning is harmless: a stale height causes one bad redraw, which soon scrolls away.
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prints lines above the status.
+    pub(crate) fn line(&self, text: &str) {
+        // A write error cannot be displayed. The keyboard reader detects a closed terminal.
+        let _ = self.status().draw_below(text);
+    }
+
+    /// Replaces the status, which may have several lines.
+    pub(crate) fn set_status(&self, text: String) {
+        let mut status = self.status();
+        status.text = Some(text);
+        let _ = status.draw_below("");
+    }
+
+    /// Removes the status.
+    pub(crate) fn clear_status(&self) {
+        let mut status = self.status();
+        if status.text.take().is_some() {
+            let _ = status.draw_below("");
+        }
+    }
+}
+
+impl Status {
+    /// Erases the status, prints `above` in its place, and redraws the status below it.
+    fn draw_below(&mut self, above: &str) -> io::Result<()> {
+        let mut out = io::stdout().lock();
+        queue!(out, MoveToColumn(0))?;
+        // Terminals treat `MoveUp(0)` as `MoveUp(1)`.
+        if self.height > 1 {
+            queue!(out, MoveUp(self.height - 1))?;
+        }
+        queue!(out, Clear(ClearType::FromCursorDown))?;
+        for line in above.lines() {
+            // In raw mode a line feed does not return to the first column.
+            write!(out, "{line}\r\n")?;
+        }
+        let shown = self.text.as_deref().map(|text| truncate(text, size()));
+        let shown = shown.unwrap_or_default();
+        write!(out, "{}", shown.join("\r\n"))?;
+        self.height = u16::try_from(shown.len()).unwrap_or(u16::MAX);
+        out.flush()
+    }
+}
+
+/// Returns the maximum number of characters in a status line.
+pub(crate) fn width() -> usize {
+    size().0.saturating_sub(1)
+}
+
+/// Returns the terminal's columns and rows.
+fn size() -> (usize, usize) {
+    // Some pseudo-terminals, such as those of scripts, report a size of 0.
+    let reported = terminal::size()
+        .ok()
+        .filter(|(columns, lines)| *columns > 0 && *lines > 0);
+    reported.map_or(DEFAULT_SIZE, |(columns, lines)| {
+        (columns.into(), lines.into())
+    })
+}
+
+/// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be
+/// erased. If there are too many lines, an ellipsis replaces those just before the last one.
+fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
+    let cut = |line: &str| line.chars().take(columns.saturating_sub(1)).collect();
+    let mut shown: Vec<String> = text.lines().map(cut).collect();
+    if shown.len() > lines {
+        let first = lines.saturating_sub(2);
+        let last = shown.len().saturating_sub(1);
+        shown.splice(first..last, ["…".to_owned()]);
+    }
+    shown
+}
+
+/// Buffers one log event and prints it above the status when dropped.
+pub(crate) struct LogWriter {
+    screen: Arc<Screen>,
+    text: Vec<u8>,
+}
+
+impl LogWriter {
+    /// Creates a writer for one log event.
+    pub(crate) const fn new(screen: Arc<Screen>) -> Self {
+        Self {
+            screen,
+            text: Vec::new(),
+        }
+    }
+}
+
+impl Write for LogWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.text.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for LogWriter {
+    fn drop(&mut self) {
+        if !self.text.is_empty() {
+            self.screen.line(&String::from_utf8_lossy(&self.text));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_never_wraps_or_scrolls() {
+        assert_eq!(truncate("abcdef\ngh", (5, 9)), ["abcd", "gh"]);
+        assert_eq!(truncate("1\n2\n3\n4", (9, 4)), ["1", "2", "3", "4"]);
+        assert_eq!(truncate("1\n2\n3\n4\n5", (9, 4)), ["1", "2", "…", "5"]);
+    }
+}
