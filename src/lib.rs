@@ -41,6 +41,8 @@
 
 pub mod os;
 
+pub mod util;
+
 pub mod primitives;
 
 pub mod keys;
@@ -48,6 +50,8 @@ pub mod keys;
 pub mod wire;
 
 pub mod http;
+
+pub mod events;
 
 pub mod consensus;
 
@@ -63,10 +67,14 @@ pub mod miner;
 
 pub mod network;
 
+pub mod wallet_service;
+
 pub mod rpc;
 
 pub mod explorer;
 
 pub mod node;
+
+mod lab;
 
 pub mod cli;

@@ -1,0 +1,1 @@
+//! A network of many nodes on one machine.

@@ -1,0 +1,1 @@
+//! The loaded wallets of a running node.
