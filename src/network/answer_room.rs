@@ -1,34 +1,38 @@
-//! The memory that answers take: which of them may be made, how large, and who has to go when there is no more.
+//! The memory budget for responses to peers' requests.
 //!
-//! [`AnswerRoom`] is a state machine without I/O: the clock is an argument, a peer is a key. An answer is made once there is room
-//! for it, and holds that room until its peer has read it. Whether a peer reads cannot be seen while it does, only afterwards, so
-//! what peers that read nothing can hold is bounded by these rules:
-//! - All large answers together have [`MAX_SERVING_BYTES`]; a peer and a public network (see [`Group`]) have a quarter of that at
-//!   most.
-//! - Newcomers, which have never read a large answer or have failed to read one since, have one half of that together, and each
-//!   of them
-//!   [`UNPROVEN`], but always one answer of the least size. So whoever comes finds room beside nineteen that read nothing, where blocks
-//!   have up to 1 MB, and those that read find the other half.
-//! - Those that read have a quarter each. If more than half is taken, or one of theirs is unread for [`UNREAD_TIME`], they have
-//!   the part
-//!   of one half that they would have if all connected peers wanted as much, but always one answer of the least size.
-//! - An answer is as large as its peer may have it: where that is less than was asked for, answers are shorter.
-//! - What finds no room waits. Those whose peer holds least come first, and of these who asked first.
-//! - If one waits only because others hold what it could have, the peer is cut among these that has left an answer unread for the
-//!   longest time, [`UNREAD_TIME`] at least: among those of its network if that has its quarter, else among the newcomers if it is one
-//!   and they have their half, else among all.
-//! - Small answers are counted apart. A peer may have [`SMALL_ANSWERS`] whatever is held, and is not cut for them: headers never
-//!   wait
-//!   for blocks.
-//! - What is being made counts until it is made, even if its peer is gone: nobody gets more by hanging up and coming back.
+//! [`ResponseBudget`] is a state machine without I/O or a clock. A response is built once memory is
+//! reserved for it, and holds the reservation until the peer has read it. We only learn afterwards
+//! whether a peer reads, so these rules bound what non-reading peers can hold:
+//! - Large responses share [`MAX_SERVING_BYTES`]. One peer, and one public [`NetGroup`], may use at
+//!   most a quarter.
+//! - A peer is *unproven* until it has read a large response, and again after it fails to read a
+//!   response. Unproven peers share half of the budget, with [`UNPROVEN_PER_PEER`] each. With
+//!   blocks of up to 1 MB, a new peer is therefore served alongside 19 non-reading peers, and
+//!   proven peers keep the other half.
+//! - A proven peer may use a quarter. If over half of the budget is in use, or the peer has left a
+//!   response unread for [`UNREAD_TIMEOUT`], its limit drops to an equal share of one half among
+//!   all connected peers.
+//! - A per-peer limit always allows one response of the minimum size. Larger responses are
+//!   truncated to the limit.
+//! - Requests that do not fit are queued, ordered by their peer's usage and then by arrival.
+//! - If a request is blocked only by other peers' usage, the peer with the oldest response unread
+//!   for at least [`UNREAD_TIMEOUT`] is disconnected. It is chosen from the exhausted pool: the
+//!   netgroup, else the unproven peers, else all peers.
+//! - Small responses have a separate allowance of [`SMALL_RESPONSE_BYTES`] per peer and never cause
+//!   a disconnect, so headers never wait for blocks.
+//! - A response under construction counts until it is built, even if its peer has disconnected.
+//!   Reconnecting therefore gains an attacker nothing.
 //!
 //! # Invariants
-//! What large answers hold is never more than [`MAX_SERVING_BYTES`], and what small ones hold never more than [`SMALL_ANSWERS`]
-//! for each peer. Both are counted anew from the answers each time, so that they cannot drift.
+//! Large responses never hold more than [`MAX_SERVING_BYTES`] in total, and small ones never more
+//! than [`SMALL_RESPONSE_BYTES`] per peer. Usage is recomputed on each call, so it cannot drift.
 //!
-//! What callers owe: each [`AnswerRoom::ask`] ends in one call of [`AnswerRoom::end`], or in [`AnswerRoom::gone`];
-//! [`Step::Make`] is followed by [`AnswerRoom::made`], whatever happened meanwhile; [`AnswerRoom::next`] is called after all of these
-//! and a few times a second, until it has nothing more.
+//! # Caller obligations
+//! - End each [`ResponseBudget::request`] with [`ResponseBudget::finish`] or
+//!   [`ResponseBudget::remove_peer`].
+//! - Always follow [`BudgetAction::Build`] with [`ResponseBudget::built`].
+//! - Call [`ResponseBudget::next`] until it returns `None`, after each of those calls and a few
+//!   times per second.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,31 +43,31 @@ use super::{
 };
 use crate::wire::limits::MAX_BLOCK_BYTES;
 
-/// What newcomers have together.
+/// Combined limit for all unproven peers.
 const HALF: usize = MAX_SERVING_BYTES / 2;
-/// What one peer has at most, and one public network.
+/// Limit for one peer, and for one public netgroup.
 const QUARTER: usize = MAX_SERVING_BYTES / 4;
-/// What a newcomer has at most, whoever came first.
+/// Limit for one unproven peer, regardless of arrival order.
 const UNPROVEN: usize = HALF / 20;
 
-// Nobody waits for ever: whatever is asked for, the least of it fits.
+// The minimum size of any response must fit, or its request would be queued forever.
 const _: () = assert!(MAX_BLOCK_BYTES <= QUARTER);
 
-/// Names an answer; never given again. Later ones are greater.
+/// Identifies a reservation. Tickets increase and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Ticket(u64);
 
-/// How many bytes an answer can have.
+/// Size bounds of a response, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Size {
-    /// It is not begun with less.
+    /// The smallest reservation with which the response can be built.
     pub(super) least: usize,
-    /// It never has more; not below `least`.
+    /// The largest possible size; at least `min`.
     pub(super) most: usize,
 }
 
 impl Size {
-    /// Of an answer that cannot be shortened.
+    /// Bounds for a response that cannot be truncated.
     pub(super) const fn whole(bytes: usize) -> Self {
         Self {
             least: bytes,
@@ -72,19 +76,17 @@ impl Size {
     }
 }
 
-/// Something to do.
+/// An action that the caller must perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Make an answer.
+    /// Build the response for a reservation.
     Make {
-        /// Which.
         ticket: Ticket,
-        /// It may have so many bytes.
+        /// Maximum size of the response.
         bytes: usize,
     },
-    /// Disconnect a peer that does not read what it asked for. Its answers are forgotten.
+    /// Disconnect a peer that does not read its responses. Its reservations are released.
     Cut {
-        /// Whom.
         peer: PeerKey,
     },
 }
@@ -92,15 +94,15 @@ pub(super) enum Step {
 #[derive(Debug, Clone, Copy)]
 enum State {
     Waiting,
-    /// It is made, and may have so many bytes.
+    /// Being built, with this many bytes reserved.
     Making {
         bytes: usize,
     },
-    /// Nobody waits for it any more, and it is still being made.
+    /// Cancelled while being built.
     Abandoned {
         bytes: usize,
     },
-    /// The peer has it since a time, and it is not known to be read.
+    /// Handed to libp2p at `since`, and not yet known to have been read.
     Unread {
         bytes: usize,
         since: u64,
@@ -124,7 +126,7 @@ impl Answer {
         matches!(self.state, State::Making { .. } | State::Abandoned { .. })
     }
 
-    /// Nobody waits for it any more. True if it stays nevertheless, until it is made.
+    /// Cancels the response. Returns true if it is being built and must stay reserved until then.
     fn abandon(&mut self) -> bool {
         match self.state {
             State::Making { bytes } | State::Abandoned { bytes } => {
@@ -136,15 +138,15 @@ impl Answer {
     }
 }
 
-/// What a peer holds.
+/// Memory reserved for one peer.
 #[derive(Debug, Clone, Copy)]
 struct Holding {
     group: Group,
-    /// Of large answers.
+    /// Bytes of large responses.
     bytes: usize,
-    /// Since when the oldest of these is unread.
+    /// When the oldest unread large response was sent.
     unread_since: Option<u64>,
-    /// Of small answers.
+    /// Bytes of small responses.
     small: usize,
 }
 
@@ -157,17 +159,17 @@ impl Holding {
 
 type Holdings = BTreeMap<PeerKey, Holding>;
 
-/// See the module's documentation.
+/// Decides which responses may be built, how large, and which non-reading peers to disconnect.
 #[derive(Debug, Default)]
 pub(super) struct AnswerRoom {
     answers: BTreeMap<Ticket, Answer>,
     tickets: u64,
-    /// Peers that have read a large answer, and have failed to read none since. All others are newcomers.
+    /// Peers that have read a large response and have not failed to read any response since.
     readers: BTreeSet<PeerKey>,
 }
 
 impl AnswerRoom {
-    /// A peer wants an answer: it waits for room.
+    /// Queues a reservation for a response to `peer`.
     pub(super) fn ask(&mut self, peer: PeerKey, group: Group, size: Size) -> Ticket {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
@@ -181,7 +183,7 @@ impl AnswerRoom {
         ticket
     }
 
-    /// What is to be done at time `now` (milliseconds), one after the other; `peers` are connected.
+    /// Returns the next action, if any. `peers` is the number of connected peers.
     pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<Step> {
         let step = self.choose(now, peers)?;
         match step {
@@ -195,7 +197,7 @@ impl AnswerRoom {
         Some(step)
     }
 
-    /// An answer was made, has `bytes`, and goes to its peer now. False if nobody waits for it any more.
+    /// Records that a response of `bytes` was built. Returns false if it was cancelled meanwhile.
     pub(super) fn made(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
         let Some(answer) = self.answers.get_mut(&ticket) else {
             return false;
@@ -208,7 +210,8 @@ impl AnswerRoom {
         true
     }
 
-    /// Nobody waits for an answer any more: it was `read`, or not. It may have been forgotten before.
+    /// Releases a reservation; `read` is whether the peer read the response. Unknown tickets are
+    /// ignored.
     pub(super) fn end(&mut self, ticket: Ticket, read: bool) {
         if self.answers.get_mut(&ticket).is_some_and(Answer::abandon) {
             return;
@@ -220,13 +223,13 @@ impl AnswerRoom {
             if !read {
                 self.readers.remove(&answer.peer);
             } else if bytes > SMALL_ANSWERS {
-                // Less fits into the buffers on the way, and may have been read by nobody.
+                // A smaller response fits in transport buffers, so it does not prove reading.
                 self.readers.insert(answer.peer);
             }
         }
     }
 
-    /// A peer is gone, and what it asked for with it.
+    /// Cancels all reservations of a disconnected peer.
     pub(super) fn gone(&mut self, peer: PeerKey) {
         self.answers
             .retain(|_, answer| answer.peer != peer || answer.abandon());
@@ -254,7 +257,7 @@ impl AnswerRoom {
                         bytes: most,
                     });
                 }
-                // It waits until its peer has read others.
+                // Stays queued until the peer has read earlier responses.
                 continue;
             }
             let is_newcomer = is_new(&answer.peer);
@@ -267,11 +270,11 @@ impl AnswerRoom {
             };
             let own = limit.max(least).saturating_sub(held.bytes);
             if own < least {
-                // The same holds for it.
+                // The peer is at its own limit and must read earlier responses first.
                 continue;
             }
             let of_network = match answer.group {
-                // Nobody's in particular.
+                // Local addresses have no netgroup limit.
                 Group::Local => usize::MAX,
                 group @ (Group::V4(_) | Group::V6(_)) => {
                     QUARTER.saturating_sub(bytes_of(&holdings, |_, other| other.group == group))
@@ -303,7 +306,7 @@ impl AnswerRoom {
         None
     }
 
-    /// What each peer holds that has asked for anything.
+    /// Current usage of each peer that has a reservation.
     fn holdings(&self) -> Holdings {
         let mut holdings = Holdings::new();
         for answer in self.answers.values() {
@@ -329,7 +332,7 @@ impl AnswerRoom {
         holdings
     }
 
-    /// The answers that wait, in the order in which they may be made, each with what its peer holds.
+    /// Queued reservations in service order, each with its peer's usage.
     fn waiting(&self, holdings: &Holdings) -> Vec<(Ticket, &Answer, Holding)> {
         let mut waiting: Vec<_> = self
             .answers
@@ -345,7 +348,7 @@ impl AnswerRoom {
     }
 }
 
-/// What those peers hold together that count.
+/// Total bytes of large responses over the peers that match `counts`.
 fn bytes_of(holdings: &Holdings, counts: impl Fn(&PeerKey, &Holding) -> bool) -> usize {
     let counted = holdings
         .iter()
@@ -353,7 +356,7 @@ fn bytes_of(holdings: &Holdings, counts: impl Fn(&PeerKey, &Holding) -> bool) ->
     counted.map(|(_, holding)| holding.bytes).sum()
 }
 
-/// Which of those peers that count has left an answer unread for the longest time, if that is too long.
+/// Among the stalled peers that match `counts`, the peer with the oldest unread response.
 fn longest_unread(
     now: u64,
     holdings: &Holdings,
@@ -361,7 +364,7 @@ fn longest_unread(
 ) -> Option<PeerKey> {
     holdings
         .iter()
-        // An answer of nothing makes no room.
+        // Disconnecting a peer whose responses are empty would free nothing.
         .filter(|&(_, holding)| holding.bytes > 0 && holding.is_stalled(now))
         .filter(|&(peer, holding)| counts(peer, holding))
         .min_by_key(|&(peer, holding)| (holding.unread_since, *peer))

@@ -1,4 +1,4 @@
-//! The swarm: transport, protocols and their settings.
+//! The combined libp2p behaviour and the construction of the swarm.
 
 #[cfg(test)]
 mod tests;
@@ -30,35 +30,37 @@ use super::{
 };
 use crate::{primitives::ChainId, wire::Protocol};
 
-/// All protocols. The order matters: what may refuse a connection comes first, else those before
-/// it keep state of a connection that never was; gossip, which keeps the most, comes last.
+/// All protocols of the node.
+///
+/// Field order matters. The gate comes first, because behaviours listed before the one that denies
+/// a connection leak their state for it. Gossipsub keeps the most state and comes last.
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
-    /// Refuses by IP, ban, network and number.
+    /// Enforces bans and connection limits.
     pub(super) gate: Gate,
-    /// Tells addresses, agent and protocols.
+    /// Exchanges listen addresses and supported protocols.
     pub(super) identify: identify::Behaviour,
-    /// Measures latency and finds dead links.
+    /// Measures latency and detects dead connections.
     pub(super) ping: ping::Behaviour,
-    /// Finds peers on the local network.
+    /// Discovers peers on the LAN.
     pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
-    /// Hears of nodes there that have our identity.
+    /// Detects LAN nodes that use our peer ID.
     pub(super) twins: Toggle<Twins>,
-    /// Finds peers by asking peers, in large networks.
+    /// Discovers peers in large networks.
     pub(super) kademlia: Toggle<Kademlia>,
-    /// Handshake and polls.
+    /// Status handshake and periodic status polls.
     pub(super) status: request_response::Behaviour<Codec>,
-    /// Headers after a locator.
+    /// Block headers following a locator.
     pub(super) headers: request_response::Behaviour<Codec>,
     /// Blocks by hash.
     pub(super) blocks: request_response::Behaviour<Codec>,
-    /// Transactions of announced blocks.
+    /// Missing transactions of compact blocks.
     pub(super) block_transactions: request_response::Behaviour<Codec>,
-    /// What waits in mempools.
+    /// Mempool sync.
     pub(super) mempool: request_response::Behaviour<Codec>,
-    /// Addresses of other peers.
+    /// Peer address exchange.
     pub(super) addresses: request_response::Behaviour<Codec>,
-    /// Blocks and transactions as they appear.
+    /// Relay of new blocks and transactions.
     pub(super) gossip: Placeless,
 }
 
@@ -79,7 +81,7 @@ impl Behaviour {
     }
 }
 
-/// The id of a protocol on one network: `/quarry/<net>/<name>/1`.
+/// The chain-specific protocol ID: `/quarry/<net>/<name>/1`.
 pub(super) fn protocol_id(chain: &ChainId, protocol: Protocol) -> StreamProtocol {
     StreamProtocol::try_from_owned(format!("/quarry/{}/{}/1", chain.short(), protocol.name()))
         .expect("the id starts with a slash")
@@ -137,7 +139,7 @@ fn behaviour(
     })
 }
 
-/// Builds the swarm; it listens nowhere yet. Must be called inside a tokio runtime.
+/// Builds the swarm, without listeners. Must be called inside a tokio runtime.
 pub(super) fn build(
     config: &NetworkConfig,
     chain: &ChainId,
@@ -161,9 +163,9 @@ pub(super) fn build(
                 .with_notify_handler_buffer_size(
                     EVENT_BUFFER.try_into().expect("the constant is not zero"),
                 )
-                // Streams beyond would wait with all that was sent on them, without a time limit.
+                // Streams over this limit would be queued with their buffered data and no timeout.
                 .with_max_negotiating_inbound_streams(YAMUX_STREAMS)
-                // Else every request costs a round trip more.
+                // Saves one round trip per request.
                 .with_substream_upgrade_protocol_override(upgrade::Version::V1Lazy)
         })
         .with_connection_timeout(DIAL_TIMEOUT)

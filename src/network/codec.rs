@@ -1,6 +1,7 @@
-//! How requests and answers are framed on a stream: four bytes of length, big endian, then
-//! protobuf. The length is compared with the protocol's maximum before anything is allocated, and
-//! the buffer grows only as bytes arrive, so a lying length costs the liar, not us.
+//! Framing of requests and responses: a 4-byte big-endian length, then a protobuf message.
+//!
+//! The length is checked against the protocol's maximum before allocating, and the buffer grows
+//! only as data arrives. A false length prefix therefore cannot exhaust memory.
 
 use std::io;
 
@@ -9,11 +10,11 @@ use libp2p::{StreamProtocol, request_response};
 
 use crate::wire::{Protocol, Request, Response, WireError};
 
-/// The buffer grows by this much at a time.
+/// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
 
-/// A request as it came, or why it is none. The library tells nobody of a request that its codec refuses, so this is how the
-/// service hears who sent it.
+/// A decoded request, or the reason that it is malformed. libp2p emits no event for a request that
+/// the codec fails, so errors travel as values to let the service penalize the sender.
 pub(super) type Received = Result<Request, String>;
 
 /// The codec of one protocol.
@@ -47,7 +48,7 @@ where
     Ok(frame)
 }
 
-/// Writes a message that is given in pieces, and keeps none that is written: a peer may take long to read.
+/// Writes a message given in chunks, freeing each once written, because the peer may read slowly.
 async fn write_frame<T>(io: &mut T, pieces: Vec<Vec<u8>>, limit: usize) -> io::Result<()>
 where
     T: AsyncWrite + Unpin + Send,
@@ -66,7 +67,7 @@ where
     io.flush().await
 }
 
-/// What a malformed message becomes; told from broken connections by its kind.
+/// The error for a malformed message. Its kind distinguishes it from a connection failure.
 fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + std::marker::Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
@@ -137,7 +138,7 @@ mod tests {
     use futures::io::Cursor;
 
     #[tokio::test]
-    async fn frames_survive_a_round_trip() {
+    async fn frames_round_trip() {
         for length in [0, 1, STEP - 1, STEP, STEP + 1, 5 * STEP] {
             let frame: Vec<u8> = (0..length).map(|i| i as u8).collect();
             let mut stream = Cursor::new(Vec::new());
@@ -148,18 +149,18 @@ mod tests {
         }
     }
 
-    /// P2: a frame over the limit is cut before its body is read.
+    /// P2: an oversized frame is rejected before its body is read.
     #[tokio::test]
-    async fn p02_an_oversize_frame_is_refused_by_its_length() {
+    async fn p02_oversized_frame_is_rejected_by_its_length_prefix() {
         let mut stream = Cursor::new(vec![0xff; 100]);
         let error = read_frame(&mut stream, 1_000).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         assert_eq!(stream.position(), 4, "nothing behind the length was read");
     }
 
-    /// P1: a length within the limit with nothing behind it costs one step of memory.
+    /// P1: a valid length prefix without a body allocates only one buffer increment.
     #[tokio::test]
-    async fn p01_a_lying_length_ends_as_a_broken_stream() {
+    async fn p01_false_length_prefix_ends_in_unexpected_eof() {
         let mut stream = Cursor::new((8u32 << 20).to_be_bytes().to_vec());
         let error = read_frame(&mut stream, 8 << 20).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

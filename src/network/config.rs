@@ -1,4 +1,4 @@
-//! What the network layer is told at start.
+//! Configuration of the network layer.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -7,46 +7,53 @@ use crate::primitives::Work;
 /// Settings of [`spawn`](super::spawn).
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
-    /// TCP addresses to listen on. Port 0 takes a free one. With 127.0.0.1 only, mDNS finds nobody.
+    /// TCP addresses to listen on. Port 0 picks a free port. mDNS finds no peers if the node
+    /// listens only on 127.0.0.1.
     pub listen: Vec<SocketAddr>,
-    /// Listen by QUIC on the same ports of UDP, and try it before TCP where a peer has it. Not in a closed network.
+    /// Also listen for QUIC on the same UDP ports, and prefer QUIC when dialing. Cannot be combined
+    /// with a private network.
     pub quic: bool,
-    /// Find peers on the local network.
+    /// Discover peers on the LAN with mDNS.
     pub mdns: bool,
-    /// Find peers by asking peers near ever other places: for networks of some fifty nodes and more.
+    /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
     pub kademlia: bool,
-    /// Where others reach us, if they cannot see that themselves: told first. An IP and a port, or a multiaddress without a name.
+    /// Our public addresses, advertised ahead of those that peers observe. Each is `IP:port` or a
+    /// multiaddr without a DNS name.
     pub external: Vec<String>,
-    /// Reserved peers (`--peer`): always connected, above limits and bans. `host:port`,
-    /// `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or `/dns4/…/tcp/…[/p2p/…]`.
+    /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
+    /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
+    /// `/dns4/…/tcp/…[/p2p/…]`.
     pub peers: Vec<String>,
-    /// First contacts (`--bootnode`), in the same forms.
+    /// Bootnodes (`--bootnode`), in the same formats as `peers`.
     pub bootnodes: Vec<String>,
-    /// The pre-shared key of a closed network: who has another or none cannot connect.
+    /// Pre-shared key file of a private network. Only nodes with the same key can connect.
     pub network_key_file: Option<PathBuf>,
-    /// Our identity; made, with mode 0600, if it does not exist.
+    /// File with the libp2p identity key. Created with mode 0600 if missing.
     pub identity_file: PathBuf,
-    /// Known addresses and bans; made if it does not exist.
+    /// File with known addresses and bans. Created if missing.
     pub peers_file: PathBuf,
-    /// Announce large blocks by short transaction ids; else by their header, whose body is then fetched: to compare the two.
+    /// Announce large blocks as compact blocks. If false, only the header is announced and peers
+    /// download the block, which is useful for comparing the two methods.
     pub compact_blocks: bool,
-    /// Ask peers for addresses of others, and dial these; else a node has the links that it was told of, and those made to it.
+    /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
     pub ask_addresses: bool,
-    /// When a link counts as broken.
+    /// Timeouts for detecting broken connections.
     pub link_times: LinkTimes,
-    /// Chains with less work are neither stored nor relayed: what a node that has no chain yet knows of its network.
+    /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
+    /// which protects a node that has no chain yet.
     pub minimum_work: Work,
-    /// Name and version told to peers, such as `quarry/0.1.0`; at most 64 bytes.
+    /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
     pub agent: String,
 }
 
-/// How long a link may look whole and be broken. The defaults fit every network; tests cannot wait so long.
+/// Timeouts for detecting connections that are open but broken. The defaults suit every network;
+/// tests shorten them.
 #[derive(Debug, Clone, Copy)]
 pub struct LinkTimes {
-    /// A peer that tells of new blocks by status, and whose gossip brings none for so long or for ten block times, whichever is
-    /// longer, is connected anew.
+    /// A peer is reconnected if its status reports new blocks but it delivers no block gossip for
+    /// this long, or for ten target spacings if that is longer.
     pub gossip_silence: Duration,
-    /// A second connection to a peer means that it was restarted, if the first is older than this.
+    /// A second connection from a peer indicates a restart if the first is older than this.
     pub restart_age: Duration,
 }
 
@@ -60,7 +67,7 @@ impl Default for LinkTimes {
 }
 
 impl NetworkConfig {
-    /// Settings that listen on `listen` and keep their files in `dir`, with mDNS and no peers.
+    /// Default settings with mDNS and no peers, listening on `listen` and storing files in `dir`.
     pub fn new(dir: &std::path::Path, listen: Vec<SocketAddr>) -> Self {
         Self {
             listen,

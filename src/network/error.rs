@@ -1,69 +1,70 @@
-//! What can go wrong at start and at run time.
+//! Errors of the network layer.
 
 use std::{io, path::PathBuf};
 
 use thiserror::Error;
 
-/// Why the network could not start, or stopped.
+/// An error that prevents the network from starting, or stops it.
 #[derive(Debug, Error)]
 pub enum NetworkError {
-    /// Another program listens there.
+    /// Another process is listening on the port.
     #[error("cannot listen on {address}: the port is in use; choose another one")]
     PortBusy {
         /// IP and port.
         address: String,
     },
-    /// Listening failed otherwise.
+    /// Listening failed for another reason.
     #[error("cannot listen on {address}: {reason}")]
     Listen {
         /// IP and port, or a multiaddress.
         address: String,
-        /// Why.
+        /// The underlying error.
         reason: String,
     },
-    /// The identity file is there but unusable.
+    /// The identity file exists but is corrupt.
     #[error("the identity file {path} is damaged ({reason}); delete it to get a new identity")]
     BadIdentity {
-        /// The file.
+        /// Path of the identity file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why the file cannot be parsed.
         reason: String,
     },
     /// A file could not be read or written.
     #[error("{path}: {source}")]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The key of the closed network cannot be used.
+    /// The private network's pre-shared key cannot be loaded.
     #[error(transparent)]
     NetworkKey(#[from] super::NetworkKeyError),
-    /// QUIC has no place for the key of a closed network.
+    /// QUIC was enabled in a private network, but libp2p supports pre-shared keys only over TCP.
     #[error(
         "--quic and --network-key-file exclude each other: what keeps a network closed works over TCP alone"
     )]
     QuicInClosedNetwork,
-    /// A peer or bootnode that is no address.
+    /// The address of a manual peer or bootnode is invalid.
     #[error(transparent)]
     Address(#[from] AddressError),
-    /// An address of our own that others could not use.
+    /// A configured external address is invalid.
     #[error(
         "--external-address {input}: {reason}; give an IP that others reach and a port, such as 203.0.113.5:7667, or a multiaddress of these"
     )]
     External {
-        /// What was given.
+        /// The address as configured.
         input: String,
-        /// What is wrong with it.
+        /// Why the address is invalid.
         reason: String,
     },
-    /// The transport or a protocol could not be set up: a bug or an exhausted system.
+    /// The transport or a protocol failed to initialize, due to a bug or exhausted system
+    /// resources.
     #[error("cannot set up {part}: {reason}")]
     Setup {
-        /// What.
+        /// The component that failed.
         part: &'static str,
-        /// Why.
+        /// The underlying error.
         reason: String,
     },
     /// The chain has stopped or failed.
@@ -74,14 +75,14 @@ pub enum NetworkError {
     Task(String),
 }
 
-/// A string that is no peer address.
+/// A peer address that cannot be parsed.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 #[error(
     "'{input}' is no peer address ({reason}); use host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667, with /p2p/<id> behind if wanted"
 )]
 pub struct AddressError {
-    /// What was given.
+    /// The input, truncated if very long.
     pub input: String,
-    /// What is wrong with it.
+    /// Why the input is invalid.
     pub reason: String,
 }

@@ -1,5 +1,7 @@
-//! Yamux tells a peer that breaks its protocol to go away (GO_AWAY with an error), and then waits for the peer to go. This ends the
-//! connection as soon as the farewell is sent: whoever breaks the protocol need not be waited for.
+//! Closes a connection as soon as Yamux has sent a GoAway frame with an error code.
+//!
+//! Yamux sends that frame on a protocol violation and then waits for the peer to disconnect, which
+//! a malicious peer never does.
 
 use std::{
     io, iter,
@@ -13,14 +15,14 @@ use libp2p::{
     yamux,
 };
 
-/// Bytes of the head of a frame: version, kind, flags (2), stream (4), length or code (4).
+/// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
 const HEAD: usize = 12;
-/// Kind of a frame that is followed by as many bytes as its length says.
+/// Type of a data frame, whose length field is the size of its body.
 const DATA: u8 = 0;
-/// Kind of a frame whose length is a code; 0 means that all is well.
+/// Type of a GoAway frame, whose length field is an error code; 0 means normal termination.
 const GO_AWAY: u8 = 3;
 
-/// Yamux on a connection that ends after a farewell.
+/// A Yamux upgrade that wraps the connection in [`CloseOnGoAway`].
 #[derive(Clone)]
 pub(super) struct Yamux(pub(super) yamux::Config);
 
@@ -53,7 +55,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
     }
 }
 
-/// Carries the frames that Yamux writes, and reads nothing more after one that says farewell.
+/// Watches outgoing Yamux frames, and reports EOF on reads after a GoAway with an error code.
 pub(super) struct Farewell<C> {
     inner: C,
     frames: Frames,
@@ -75,7 +77,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for Farewell<C> {
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         if self.frames.is_farewell_said {
-            // It should arrive, if the peer takes it.
+            // Flush first, so that the peer can receive the GoAway frame.
             ready!(Pin::new(&mut self.inner).poll_flush(context))?;
             return Poll::Ready(Ok(0));
         }
@@ -103,13 +105,13 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Farewell<C> {
     }
 }
 
-/// Follows frames that come in pieces.
+/// Incremental parser of Yamux frame boundaries.
 #[derive(Debug, Default)]
 struct Frames {
     head: [u8; HEAD],
-    /// Bytes of the head that were seen.
+    /// Header bytes parsed so far.
     seen: usize,
-    /// Bytes of the body that are still to come.
+    /// Body bytes remaining in the current frame.
     body: usize,
     is_farewell_said: bool,
 }
@@ -153,8 +155,8 @@ mod tests {
     }
 
     #[test]
-    fn p10_a_farewell_is_seen_in_whatever_pieces_it_comes() {
-        // A body that looks like a farewell is none.
+    fn p10_go_away_is_detected_across_write_boundaries() {
+        // A data frame whose body looks like a GoAway frame must not match.
         let body = frame(GO_AWAY, 1, &[]);
         let before = [
             frame(DATA, 12, &body),

@@ -1,9 +1,8 @@
-//! The first behaviour of the swarm: refuses connections before they cost anything.
+//! The connection gate: denies connections before other behaviours allocate state for them.
 //!
-//! Inbound connections are judged by IP before the Noise handshake; banned peers, strangers of
-//! other networks and those for whom there is no place as soon as their id is known. Behaviours
-//! behind this one never hear of what it refuses (they would leak state, so the order in the struct
-//! matters).
+//! Inbound connections are checked by IP before the Noise handshake. Bans by peer ID and slot
+//! limits are checked once the ID is known. The gate must be the swarm's first behaviour, because
+//! earlier behaviours would leak state for denied connections.
 
 mod numbers;
 
@@ -31,66 +30,67 @@ use super::{
 use crate::primitives::unix_now;
 use numbers::{Direction, Numbers};
 
-/// Refused peers and subnets remembered, each; the entries that end first make room.
+/// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_REFUSED: usize = 1_000;
 
-/// Why a connection was refused.
+/// The reason for denying a connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refused(&'static str);
 
-/// See the module's documentation.
+/// Enforces bans, per-IP limits and connection slots.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
-    /// Nobody gets through.
+    /// Whether all connections are denied (`setnetworkactive false`).
     closed: bool,
-    /// Who is refused, and until when. Unix seconds, as in the book: the steady clock stands still while a computer sleeps.
+    /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
+    /// unsuitable because it stops during system suspend.
     peers: HashMap<PeerId, u64>,
     subnets: HashMap<Subnet, u64>,
     inbound: HashMap<ConnectionId, IpAddr>,
-    /// Peers banned since the start, by the owners of their addresses.
+    /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
     bans: HashMap<Subnet, usize>,
     numbers: Numbers,
 }
 
 impl Gate {
-    /// Refuses everybody from now on, or no longer.
+    /// Starts or stops denying all connections.
     pub(super) fn set_closed(&mut self, closed: bool) {
         self.closed = closed;
     }
 
-    /// Whether everybody is refused.
+    /// Whether all connections are denied.
     pub(super) fn is_closed(&self) -> bool {
         self.closed
     }
 
-    /// How many may come in from now on.
+    /// Updates the inbound connection limit.
     pub(super) fn set_places(&mut self, places: Places) {
         self.numbers.set_places(places);
     }
 
-    /// A peer is kept from now on: no ban holds against it, and it needs no free place.
+    /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
     pub(super) fn keep(&mut self, peer: &PeerId) {
         self.forgive_peer(peer);
         self.numbers.set_kept(peer, true);
     }
 
-    /// It needs a free place again.
+    /// Makes a former manual peer subject to slot limits again.
     pub(super) fn keep_no_more(&mut self, peer: &PeerId) {
         self.numbers.set_kept(peer, false);
     }
 
-    /// Refuses connections with `peer` for `time`.
+    /// Denies connections with `peer` for `time`.
     pub(super) fn refuse_peer(&mut self, peer: PeerId, time: Duration) {
         insert_bounded(&mut self.peers, peer, time);
     }
 
-    /// Lets `peer` in again.
+    /// Lifts the block on `peer`.
     pub(super) fn forgive_peer(&mut self, peer: &PeerId) {
         self.peers.remove(peer);
     }
 
-    /// Refuses connections with whom the target means for `time`.
+    /// Denies connections with a peer or subnet for `time`.
     pub(super) fn refuse(&mut self, target: BanTarget, time: Duration) {
         match target {
             BanTarget::Peer(peer) => self.refuse_peer(peer, time),
@@ -100,7 +100,7 @@ impl Gate {
         }
     }
 
-    /// Ends what [`Self::refuse`] began.
+    /// Lifts a block set by [`Self::block`].
     pub(super) fn forgive(&mut self, target: &BanTarget) {
         match target {
             BanTarget::Peer(peer) => self.forgive_peer(peer),
@@ -110,14 +110,15 @@ impl Gate {
         }
     }
 
-    /// Whether connections with `ip` are refused now.
+    /// Whether `ip` is in a blocked subnet.
     pub(super) fn refuses_ip(&self, ip: IpAddr) -> bool {
         let now = unix_now();
         let mut subnets = self.subnets.iter();
         subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
     }
 
-    /// Counts a banned peer at `ip`; returns what else the owner of that has, and how many there were.
+    /// Records the ban of a peer at `ip`. Returns its IPv4 address or IPv6 /64, and the number of
+    /// bans recorded there.
     pub(super) fn count_ban(&mut self, ip: IpAddr) -> (Subnet, usize) {
         if self.bans.len() >= MAX_REFUSED {
             self.bans.clear();
@@ -128,15 +129,15 @@ impl Gate {
         (owned, *count)
     }
 
-    /// Whether connections with `peer` are refused now.
+    /// Whether `peer` is blocked.
     pub(super) fn refuses(&self, peer: &PeerId) -> bool {
         self.peers
             .get(peer)
             .is_some_and(|until| *until > unix_now())
     }
 
-    /// Forgets the refusals that have ended at `unix`, so that a clock that is set back brings none of them back; returns the peers
-    /// among them.
+    /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
+    /// them. Returns the unblocked peers.
     pub(super) fn take_ended(&mut self, unix: u64) -> Vec<PeerId> {
         self.subnets.retain(|_, until| *until > unix);
         let ended = self.peers.extract_if(|_, until| *until <= unix);
@@ -191,11 +192,11 @@ impl Gate {
     }
 }
 
-/// Prefix lengths for IPv4 and IPv6 of what counts as one host and as one subnet.
+/// The (IPv4, IPv6) prefix lengths that count as one host and as one subnet.
 const HOST: (u32, u32) = (32, 64);
 const SUBNET: (u32, u32) = (24, 48);
 
-/// The first bits of an address; IPv4 and IPv6 never compare equal.
+/// The prefix of an address. IPv4 and IPv6 prefixes never compare equal.
 fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
     match ip {
         IpAddr::V4(ip) => (false, u128::from(ip.to_bits() >> (32 - bits.0))),
@@ -320,14 +321,14 @@ mod tests {
         let remote: Multiaddr = format!("{ip}/tcp/1").parse().unwrap();
         let id = ConnectionId::new_unchecked(id);
         let comes_in = gate.handle_pending_inbound_connection(id, &Multiaddr::empty(), &remote);
-        // Its handshake is no matter here.
+        // These tests do not cover the limit on pending handshakes.
         gate.numbers.ended(&id);
         comes_in.is_ok()
     }
 
-    /// P8: one address cannot take all places.
+    /// P8: one IP address cannot take all inbound slots.
     #[test]
-    fn p08_public_addresses_are_limited_and_local_ones_are_not() {
+    fn p08_per_ip_limits_apply_only_to_public_addresses() {
         let mut gate = Gate::default();
         let same: Vec<_> = (0..6)
             .map(|i| knock(&mut gate, i, "/ip4/9.9.9.9"))
@@ -341,10 +342,10 @@ mod tests {
         assert!((200..300).all(|i| knock(&mut gate, i, "/ip4/127.0.0.1")));
     }
 
-    /// P8: 10,000 connections from as many addresses of forty subnets; who has a place keeps it, and a place that is left is
-    /// given again.
+    /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
+    /// their slots, and a freed slot is reused.
     #[test]
-    fn p08_many_addresses_have_the_places_of_their_subnets() {
+    fn p08_connections_are_limited_per_subnet() {
         let mut gate = Gate::default();
         assert!(knock(&mut gate, 0, "/ip4/8.8.8.8"));
         let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
@@ -362,9 +363,9 @@ mod tests {
         assert!(!knock(&mut gate, 20_001, &from(taken[0])));
     }
 
-    /// P20: an IPv4 address written as IPv6 is the same address.
+    /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
     #[test]
-    fn p20_mapped_addresses_are_one() {
+    fn p20_ban_applies_to_ipv4_mapped_addresses() {
         let mut gate = Gate::default();
         let banned = BanTarget::Subnet(Subnet::host("9.9.9.9".parse().unwrap()));
         gate.refuse(banned, Duration::from_secs(60));
@@ -375,9 +376,9 @@ mod tests {
         assert!(knock(&mut gate, 4, "/ip4/9.9.9.9"));
     }
 
-    /// Bans are kept over restarts, and a node that was given a banned peer by `--peer` never connected to it.
+    /// Bans persist across restarts, but must not stop a connection to a `--peer`.
     #[test]
-    fn a_peer_that_is_kept_is_neither_refused_nor_counted() {
+    fn manual_peer_is_exempt_from_bans_and_limits() {
         let mut gate = Gate::default();
         let peer = PeerId::random();
         gate.refuse_peer(peer, Duration::from_secs(60));
@@ -385,9 +386,9 @@ mod tests {
         assert!(!gate.refuses(&peer) && gate.numbers.is_kept(&peer));
     }
 
-    /// Whoever has one address of IPv6 has 2^64, and came back from the next after each ban.
+    /// An IPv6 attacker has 2^64 addresses and could use a new one after each ban.
     #[test]
-    fn bans_are_counted_by_owner() {
+    fn bans_are_counted_per_ipv4_address_or_ipv6_prefix() {
         let mut gate = Gate::default();
         let ip = |text: &str| -> IpAddr { text.parse().unwrap() };
         let mut count = |text: &str| gate.count_ban(ip(text));
@@ -399,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_end_and_are_bounded() {
+    fn blocks_can_be_lifted_and_are_bounded() {
         let mut gate = Gate::default();
         let peer = PeerId::random();
         gate.refuse_peer(peer, Duration::from_secs(60));
@@ -412,9 +413,9 @@ mod tests {
         assert_eq!(gate.peers.len(), MAX_REFUSED);
     }
 
-    /// After a laptop had slept through a ban, `listbanned` showed none, and the peer was refused for all of its time.
+    /// A ban that expires during system suspend must end in the gate as it does in `listbanned`.
     #[test]
-    fn refusals_end_by_the_clock_on_the_wall() {
+    fn blocks_expire_by_wall_clock() {
         let mut gate = Gate::default();
         let peer = PeerId::random();
         gate.refuse_peer(peer, Duration::from_secs(3_600));
@@ -428,9 +429,9 @@ mod tests {
         assert!(!gate.refuses(&peer) && !gate.refuses_ip(ip));
     }
 
-    /// A ban by hand may have no end: the sum overflowed, and the node stopped.
+    /// A manual ban can have any duration, so computing its expiry must not overflow.
     #[test]
-    fn who_is_refused_for_ever_is_refused() {
+    fn unlimited_block_duration_does_not_overflow() {
         let mut gate = Gate::default();
         let peer = PeerId::random();
         gate.refuse_peer(peer, Duration::MAX);

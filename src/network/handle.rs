@@ -1,4 +1,4 @@
-//! What the rest of the node sees of the network.
+//! The handle through which the rest of the node controls the network task.
 
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -9,57 +9,58 @@ use super::{
     traffic::{ByteCounts, Traffic},
 };
 
-/// Commands from handles to the task.
+/// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Tell about all peers.
+    /// List connected peers.
     Peers(oneshot::Sender<Vec<PeerInfo>>),
-    /// Keep connected to this one. Answers whether it was not kept already.
+    /// Add a manual peer. Replies true if it was not one already.
     Add(Route, oneshot::Sender<bool>),
-    /// Forget a reserved peer, and disconnect from it. Answers whether it was known.
+    /// Remove a manual peer and disconnect it. Replies true if it was found.
     Remove(RemoveTarget, oneshot::Sender<bool>),
-    /// Dial this one once.
+    /// Dial an address once.
     Try(Route, oneshot::Sender<()>),
-    /// Tell about peers that are kept.
+    /// List manual peers.
     Added(oneshot::Sender<Vec<AddedPeer>>),
-    /// Tell of all peers of the address book.
+    /// List the address book.
     Known(oneshot::Sender<Vec<KnownPeer>>),
-    /// Disconnect from whom this means. Answers whether there was anybody.
+    /// Disconnect the matching peers. Replies true if there were any.
     Disconnect(PeerChoice, oneshot::Sender<bool>),
-    /// Ban until a time, Unix seconds. Answers whether it could be done: kept peers are not banned.
+    /// Ban until a Unix time in seconds. Replies false for a manual peer, which cannot be banned.
     Ban(BanTarget, u64, oneshot::Sender<bool>),
-    /// End a ban. Answers whether there was one.
+    /// Lift a ban. Replies true if it was active.
     Unban(BanTarget, oneshot::Sender<bool>),
-    /// Tell about all bans.
+    /// List active bans.
     Bans(oneshot::Sender<Vec<BanInfo>>),
-    /// End all bans.
+    /// Lift all bans.
     ClearBans(oneshot::Sender<()>),
-    /// Have connections, or none.
+    /// Enable or disable all connections.
     SetActive(bool, oneshot::Sender<()>),
-    /// Panic, for tests of what happens then.
+    /// Panic, to test task supervision.
     #[cfg(test)]
     Panic,
 }
 
-/// Which connected peer is meant.
+/// Selects a connected peer.
 #[derive(Debug)]
 pub(super) enum PeerChoice {
-    /// [`PeerInfo::number`].
+    /// By [`PeerInfo::number`].
     Number(u64),
-    /// Its id, its address as [`PeerInfo::address`] shows it, or IP and port of that.
+    /// By peer ID, by [`PeerInfo::address`], or by `IP:port`.
     Text(String),
 }
 
-/// What `remove_peer` was given.
+/// The parsed argument of `remove_peer`.
 #[derive(Debug)]
 pub(super) enum RemoveTarget {
-    /// An address, as it was given to `add_peer`.
+    /// An address, as passed to `add_peer`.
     Route(Route),
-    /// A peer id.
+    /// A peer ID.
     Peer(String),
 }
 
-/// Talks to the network task. Cheap to clone. After the task has ended, questions get empty answers.
+/// A cheaply cloned handle to the network task. Queries return empty results once the task has
+/// ended.
 #[derive(Debug, Clone)]
 pub struct NetworkHandle {
     pub(super) commands: mpsc::Sender<Command>,
@@ -69,41 +70,41 @@ pub struct NetworkHandle {
 }
 
 impl NetworkHandle {
-    /// Asks the task; `None` when it has ended.
+    /// Sends a command and awaits the reply. Returns `None` if the task has ended.
     async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
         let (reply, answer) = oneshot::channel();
         self.commands.send(command(reply)).await.ok()?;
         answer.await.ok()
     }
 
-    /// All peers whose handshake has ended, in no particular order.
+    /// Returns the peers that have completed the status handshake, in no particular order.
     pub async fn peers(&self) -> Vec<PeerInfo> {
         self.ask(Command::Peers).await.unwrap_or_default()
     }
 
-    /// Keeps a connection to this peer, as `--peer` does. Answers whether that is new.
+    /// Adds a manual peer, like `--peer`. Returns false if it was already added.
     ///
     /// # Errors
-    /// [`AddressError`] when `address` is none.
+    /// [`AddressError`] if `address` is invalid.
     pub async fn add_peer(&self, address: &str) -> Result<bool, AddressError> {
         let route = Route::parse(address)?;
         let added = self.ask(|reply| Command::Add(route, reply)).await;
-        // No answer means that the node is stopping: there is nobody to add a peer to, and nothing is wrong with it.
+        // No reply means that the node is shutting down, which is not the caller's error.
         Ok(added.unwrap_or(true))
     }
 
-    /// Dials this peer once, now, whether or not there is a free place.
+    /// Dials a peer once, immediately, even if no outbound slot is free.
     ///
     /// # Errors
-    /// [`AddressError`] when `address` is none.
+    /// [`AddressError`] if `address` is invalid.
     pub async fn try_peer(&self, address: &str) -> Result<(), AddressError> {
         let route = Route::parse(address)?;
         self.ask(|reply| Command::Try(route, reply)).await;
         Ok(())
     }
 
-    /// Undoes [`Self::add_peer`] (same address) or disconnects from a peer (its id). Answers
-    /// whether there was such a peer.
+    /// Given an address, undoes [`Self::add_peer`]; given a peer ID, disconnects that peer. Returns
+    /// whether the peer was found.
     pub async fn remove_peer(&self, address_or_id: &str) -> bool {
         let target = match Route::parse(address_or_id) {
             Ok(route) => RemoveTarget::Route(route),
@@ -113,81 +114,84 @@ impl NetworkHandle {
         removed.unwrap_or(false)
     }
 
-    /// The peers that are kept: given by `--peer` or [`Self::add_peer`].
+    /// Returns the manual peers, added by `--peer` or [`Self::add_peer`].
     pub async fn added_peers(&self) -> Vec<AddedPeer> {
         self.ask(Command::Added).await.unwrap_or_default()
     }
 
-    /// All peers of the address book, in an order of chance that spreads them over networks: the first of them are a fair choice.
+    /// Returns the address book in random order, interleaved by netgroup, so that any prefix is a
+    /// fair sample.
     pub async fn known_peers(&self) -> Vec<KnownPeer> {
         self.ask(Command::Known).await.unwrap_or_default()
     }
 
-    /// Disconnects from the peer with this [`PeerInfo::number`]. Answers whether there is one. A kept peer is dialled again.
+    /// Disconnects the peer with this [`PeerInfo::number`], and returns whether it was found. A
+    /// manual peer is redialed.
     pub async fn disconnect_number(&self, number: u64) -> bool {
         let choice = PeerChoice::Number(number);
         let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
         found.unwrap_or(false)
     }
 
-    /// Disconnects from the peer with this id or address. Answers whether there is one. A kept peer is dialled again.
+    /// Disconnects the peer with this ID or address, and returns whether it was found. A manual
+    /// peer is redialed.
     pub async fn disconnect(&self, id_or_address: &str) -> bool {
         let choice = PeerChoice::Text(id_or_address.into());
         let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
         found.unwrap_or(false)
     }
 
-    /// Refuses whom `target` means until a time (Unix seconds), and disconnects from them. Answers whether it was done: a peer
-    /// that is kept cannot be banned by its id, and is left out of what bans its address.
+    /// Bans `target` until a Unix time in seconds, and disconnects matching peers. Returns false if
+    /// `target` is the ID of a manual peer. Manual peers are also exempt from subnet bans.
     pub async fn ban(&self, target: BanTarget, until: u64) -> bool {
         let done = self.ask(|reply| Command::Ban(target, until, reply)).await;
         done.unwrap_or(false)
     }
 
-    /// Ends a ban. Answers whether there was one.
+    /// Lifts a ban. Returns whether it was active.
     pub async fn unban(&self, target: BanTarget) -> bool {
         let found = self.ask(|reply| Command::Unban(target, reply)).await;
         found.unwrap_or(false)
     }
 
-    /// All bans that have not ended.
+    /// Returns the active bans.
     pub async fn bans(&self) -> Vec<BanInfo> {
         self.ask(Command::Bans).await.unwrap_or_default()
     }
 
-    /// Ends all bans.
+    /// Lifts all bans.
     pub async fn clear_bans(&self) {
         self.ask(Command::ClearBans).await;
     }
 
-    /// Ends all connections and refuses new ones, or has them again. The node goes on by itself meanwhile: this is how to make a
-    /// fork.
+    /// Enables or disables networking. Disabling closes all connections and denies new ones while
+    /// the node keeps running, which is a way to create a fork.
     pub async fn set_active(&self, active: bool) {
         self.ask(|reply| Command::SetActive(active, reply)).await;
     }
 
-    /// Makes the task panic, for tests of what happens then.
+    /// Makes the network task panic, to test task supervision.
     #[cfg(test)]
     pub(crate) async fn panic_in_its_task(&self) {
         let _ = self.commands.send(Command::Panic).await;
     }
 
-    /// Bytes of all connections since the start.
+    /// Returns the bytes transferred over all connections since startup.
     pub fn traffic(&self) -> ByteCounts {
         self.traffic.total()
     }
 
-    /// Multiaddresses that we listen on, with our id.
+    /// Returns our listen multiaddrs, including our peer ID.
     pub fn listen_addresses(&self) -> Vec<String> {
         self.status.borrow().listening.clone()
     }
 
-    /// Our own id.
+    /// Returns our peer ID.
     pub fn local_peer_id(&self) -> &str {
         &self.local_peer_id
     }
 
-    /// The current status; `changed()` waits for the next.
+    /// Subscribes to the network status.
     pub fn status(&self) -> watch::Receiver<NetworkStatus> {
         self.status.clone()
     }

@@ -1,5 +1,7 @@
-//! Ends a connection that we close although its peer takes nothing more. Yamux first sends what waits, and a farewell; a peer
-//! that does not read would keep that in our memory for ever, and its place among the connections, even if it is banned.
+//! A timeout for closing connections.
+//!
+//! On close, Yamux first flushes pending data and a GoAway frame. Without a timeout, a peer that
+//! stops reading would hold those buffers and its connection slot forever, even when banned.
 
 use std::{
     io,
@@ -11,11 +13,11 @@ use std::{
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use tokio::time::Sleep;
 
-/// A connection that is closed within `patience`, or dropped.
+/// A muxer whose `poll_close` gives up after `timeout`.
 pub(super) struct Hangup<M> {
     inner: M,
     patience: Duration,
-    /// The end of the patience, once the connection is being closed.
+    /// Set when closing starts.
     end: Option<Pin<Box<Sleep>>>,
 }
 
@@ -62,7 +64,7 @@ where
             .end
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(patience)));
         ready!(end.as_mut().poll(context));
-        // It is dropped now: closed by us.
+        // Report a normal local close; the caller then drops the connection.
         Poll::Ready(Ok(()))
     }
 
@@ -84,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    /// A connection that never has anything, and is never closed unless `closes`.
+    /// An idle muxer that finishes closing only if `closes` is set.
     struct Silent {
         closes: bool,
     }
@@ -121,17 +123,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_whose_peer_takes_nothing_ends_all_the_same() {
+    async fn close_times_out_when_the_peer_does_not_read() {
         let start = Instant::now();
         let patience = Duration::from_millis(50);
         let closed = Hangup::new(Silent { closes: false }, patience).close();
-        // An error would be told as the reason of the end, which is that we closed it.
+        // An error would be reported as the disconnect reason, hiding that we closed it.
         closed.await.expect("it is dropped");
         assert!(start.elapsed() >= patience);
     }
 
     #[tokio::test]
-    async fn a_connection_that_closes_is_not_waited_for() {
+    async fn prompt_close_does_not_wait_for_the_timeout() {
         let patience = Duration::from_secs(3_600);
         let closed = Hangup::new(Silent { closes: true }, patience).close();
         closed.await.expect("it is closed");

@@ -1,114 +1,115 @@
-//! What is told of the network and its peers.
+//! Status types that the network layer reports to the rest of the node.
 
 use serde::Serialize;
 
 use super::{sync::SyncState, traffic::ByteCounts};
 use crate::primitives::{BlockHash, Work};
 
-/// A connected peer whose handshake has ended.
+/// A connected peer that has completed the status handshake.
 #[derive(Debug, Clone, Serialize)]
 pub struct PeerInfo {
-    /// Its number: never given again while the node runs.
+    /// Sequential peer number, not reused while the node runs.
     pub number: u64,
-    /// libp2p's id of it.
+    /// The libp2p peer ID.
     pub peer_id: String,
-    /// Where we see it.
+    /// Remote multiaddr of the connection.
     pub address: String,
-    /// How its bytes travel: `tcp` or `quic-v1`.
+    /// Transport protocol: `tcp` or `quic-v1`.
     pub transport: String,
-    /// Whether it dialled us.
+    /// Whether the peer dialed us.
     pub inbound: bool,
-    /// Whether it was given by `--peer` or `add_peer`.
+    /// Whether this is a manual peer, added by `--peer` or `add_peer`.
     pub reserved: bool,
-    /// For how long it has been connected.
+    /// Age of the connection, in seconds.
     pub connected_seconds: u64,
-    /// Last round trip.
+    /// Latest ping round-trip time.
     pub latency_ms: Option<u64>,
-    /// Shortest round trip.
+    /// Minimum ping round-trip time.
     pub least_latency_ms: Option<u64>,
-    /// Bytes over its connections.
+    /// Bytes transferred over the peer's connections.
     pub bytes: ByteCounts,
-    /// Name and version of its software; printable ASCII.
+    /// The peer's user agent, in printable ASCII.
     pub agent: String,
-    /// Height that it claims.
+    /// Tip height claimed by the peer.
     pub height: u32,
-    /// Tip that it claims.
+    /// Tip hash claimed by the peer.
     pub best_hash: BlockHash,
-    /// Work that it claims.
+    /// Chain work claimed by the peer.
     pub work: Work,
-    /// Misbehaviour: 0 is spotless, 100 is banned.
+    /// Misbehavior score, from 0 up to the ban threshold of 100.
     pub score: f64,
-    /// gossipsub's score: below 0 it is trusted less.
+    /// Gossipsub peer score; negative values reduce trust in the peer.
     pub gossip_score: f64,
-    /// Messages received: gossip, requests and answers.
+    /// Gossip messages, requests and responses received.
     pub messages_received: u64,
-    /// Messages sent: requests and answers (gossip goes by mesh, not by peer).
+    /// Requests and responses sent. Outgoing gossip is not counted per peer.
     pub messages_sent: u64,
 }
 
-/// What changes often, for the status line and health checks.
+/// The current network state, for the status line and health checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkStatus {
-    /// Whether it may have connections: see [`set_active`](super::NetworkHandle::set_active).
+    /// Whether networking is enabled; see [`set_active`](super::NetworkHandle::set_active).
     pub active: bool,
-    /// Peers whose handshake has ended.
+    /// Number of peers that have completed the status handshake.
     pub peers: usize,
-    /// Those of them that dialled us.
+    /// How many of `peers` are inbound.
     pub inbound: usize,
-    /// How far sync is.
+    /// Progress of chain sync.
     pub sync: SyncState,
-    /// Multiaddresses that we listen on, with our id: what to give to another node.
+    /// Our listen multiaddrs, including our peer ID, as another node would dial them.
     pub listening: Vec<String>,
-    /// Multiaddresses at which others reach us, set by hand or seen by peers of several networks, with our id.
+    /// Our external multiaddrs, including our peer ID: configured, or observed by peers in several
+    /// netgroups.
     pub external: Vec<String>,
-    /// For those who watch over the node; no news by themselves.
+    /// Monitoring data. A change in the metrics alone does not notify subscribers.
     pub metrics: NetworkMetrics,
 }
 
-/// What tells whether the network layer is alive.
+/// Metrics on the health of the network layer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NetworkMetrics {
-    /// Peers in the mesh of the topic `blocks`.
+    /// Peers in the gossipsub mesh of the `blocks` topic.
     pub mesh_blocks: usize,
-    /// Peers in the mesh of the topic `txs`.
+    /// Peers in the gossipsub mesh of the `txs` topic.
     pub mesh_transactions: usize,
-    /// Links that were ended because their gossip did not arrive, since the start.
+    /// Peers disconnected since startup because they stopped delivering gossip.
     pub silent_links: u64,
-    /// Bans that have not ended.
+    /// Number of active bans.
     pub bans: usize,
     /// Peers in the address book.
     pub addresses: usize,
-    /// Bytes of all connections since the start.
+    /// Bytes transferred over all connections since startup.
     pub bytes: ByteCounts,
 }
 
 /// A peer in the address book.
 #[derive(Debug, Clone)]
 pub struct KnownPeer {
-    /// libp2p's id of it.
+    /// The libp2p peer ID.
     pub peer_id: String,
-    /// Where it is, as a multiaddress: of TCP if one is known, and of these the newest.
+    /// The peer's newest multiaddr, preferring TCP.
     pub address: String,
-    /// When it was last seen, by us or by whoever told of it: Unix seconds.
+    /// When we, or the peer that advertised the address, last saw it, in Unix seconds.
     pub last_seen: u64,
 }
 
-/// A peer that is kept: given by `--peer` or added by hand.
+/// A manual peer, added by `--peer` or at run time.
 #[derive(Debug, Clone)]
 pub struct AddedPeer {
-    /// As it can be given again.
+    /// The address, in a format that `add_peer` accepts.
     pub address: String,
-    /// Its connections: where we see it, and whether it dialled us.
+    /// The remote address of each connection, and whether it is inbound.
     pub connections: Vec<(String, bool)>,
 }
 
 /// A ban. Times are Unix seconds.
 #[derive(Debug, Clone)]
 pub struct BanInfo {
-    /// The peer's id, or addresses such as `10.0.0.0/8`.
+    /// A peer ID, or a subnet such as `10.0.0.0/8`.
     pub target: String,
-    /// When it was given; 0 if that is not known.
+    /// When the ban was created; 0 if unknown.
     pub created: u64,
-    /// When it ends.
+    /// When the ban expires.
     pub until: u64,
 }

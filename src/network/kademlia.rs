@@ -1,7 +1,10 @@
-//! Kademlia as a way to hear of peers, and no more: every question goes to peers that we are connected to, what they tell is handed
-//! out as [`Told`], and whom to dial is decided where it always is. So nobody can choose our connections by answering well.
+//! Kademlia, restricted to address discovery.
 //!
-//! Nothing is stored for others, and the table holds connected peers alone.
+//! Queries go only to connected peers. Dials that Kademlia requests are cancelled and reported as
+//! [`DiscoveredPeer`] events, and our own dialer decides whom to connect to. An attacker therefore
+//! cannot choose our connections through query responses.
+//!
+//! No records are stored, and the routing table holds only connected peers.
 
 use std::{
     collections::HashMap,
@@ -21,30 +24,29 @@ use libp2p::{
 
 use crate::primitives::ChainId;
 
-/// A question ends after this time, whatever was answered.
+/// Maximum duration of a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// An answer tells of 20 peers, each with a few addresses.
+/// Maximum response size: enough for 20 peers with a few addresses each.
 const MAX_ANSWER: usize = 16 * 1_024;
 
 type Inner = kad::Behaviour<MemoryStore>;
 
-/// Somebody told of a peer.
+/// A peer named in a Kademlia response.
 #[derive(Debug)]
 pub(super) struct Told {
-    /// Its id.
     pub(super) peer: PeerId,
-    /// Where it may be.
+    /// Unverified addresses of the peer.
     pub(super) addresses: Vec<Multiaddr>,
 }
 
-/// See the module's documentation.
+/// A Kademlia behaviour that never dials.
 pub(super) struct Kademlia {
     inner: Inner,
-    /// Whom the table holds, and where.
+    /// The peers in the routing table, with their addresses.
     members: HashMap<PeerId, Multiaddr>,
 }
 
-/// The protocol on one network.
+/// The chain-specific Kademlia protocol ID.
 pub(super) fn protocol_id(chain: &ChainId) -> StreamProtocol {
     StreamProtocol::try_from_owned(format!("/quarry/{}/kademlia/1", chain.short()))
         .expect("the id starts with a slash")
@@ -57,7 +59,7 @@ impl Kademlia {
             .set_query_timeout(QUERY_TIMEOUT)
             .set_max_packet_size(MAX_ANSWER)
             .set_kbucket_inserts(kad::BucketInserts::Manual)
-            // Records and providers wait for a consent that nobody gives.
+            // Records and providers are stored only on approval, which we never give.
             .set_record_filtering(kad::StoreInserts::FilterBoth)
             .set_replication_interval(None)
             .set_publication_interval(None)
@@ -71,10 +73,10 @@ impl Kademlia {
         }
     }
 
-    /// The connected peers that speak the protocol, each with the address where it is reached: these are asked, and told of to
-    /// others. Answers whether one of them is new, or has moved.
+    /// Replaces the routing table with `members`: the connected peers that support Kademlia, with
+    /// their listen addresses. Returns whether a peer was added or changed its address.
     pub(super) fn set_members(&mut self, members: HashMap<PeerId, Multiaddr>) -> bool {
-        // Who has moved goes first, or would be told of at all its former addresses as well.
+        // Remove peers whose address changed, or Kademlia would advertise their old addresses too.
         for (peer, address) in &self.members {
             if members.get(peer) != Some(address) {
                 self.inner.remove_peer(peer);
@@ -91,17 +93,17 @@ impl Kademlia {
         is_news
     }
 
-    /// Whether there is anybody to ask.
+    /// Whether there is a peer to query.
     pub(super) fn has_members(&self) -> bool {
         !self.members.is_empty()
     }
 
-    /// Asks for peers near a place that chance chooses.
+    /// Starts a random walk: a lookup of a random key.
     pub(super) fn walk(&mut self) {
         self.inner.get_closest_peers(PeerId::random());
     }
 
-    /// The table wants to dial: it is told that nobody answers, and we learn whom it knows of.
+    /// Fails a dial that Kademlia requested, and returns the addresses that it would have used.
     fn decline(&mut self, peer: PeerId, connection: ConnectionId) -> Told {
         let addresses = self.inner.handle_pending_outbound_connection(
             connection,
@@ -177,7 +179,7 @@ impl NetworkBehaviour for Kademlia {
                         return Poll::Ready(ToSwarm::GenerateEvent(told));
                     }
                 }
-                // How the questions go on does not matter: who is told of came above.
+                // Query progress is irrelevant: discovered peers arrive as the dials above.
                 Poll::Ready(ToSwarm::GenerateEvent(_)) => {}
                 Poll::Ready(other) => {
                     let other = other.map_out(|_| unreachable!("events are matched above"));
@@ -193,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_holds_the_members_where_they_are_now() {
+    fn routing_table_tracks_current_members() {
         let chain = ChainId::from_bytes([7; 32]);
         let mut kademlia = Kademlia::new(&chain, PeerId::random());
         let (stays, moves, leaves) = (PeerId::random(), PeerId::random(), PeerId::random());

@@ -1,161 +1,165 @@
-//! Every limit of the network layer, with what breaks without it.
+//! Limits and rate quotas of the network layer, each with its reason.
 //!
-//! The sizes of messages are in `wire::limits`. Values come from the network's written settings;
-//! quotas are enforced by the serving side, and we hold ourselves to 80 % of them.
+//! Message sizes are in `wire::limits`. The serving side enforces the quotas, and as a client we
+//! use at most 80% of them. See `docs/reference/p2p.md`.
 
 use std::time::Duration;
 
 use super::quota::Quota;
 use crate::wire::{Protocol, limits::MAX_BLOCKS};
 
-/// Outbound connections that we make by ourselves (reserved and lately lost peers come on top).
+/// Target number of automatic outbound connections. Manual and recently lost peers are extra.
 pub(super) const OUTBOUND_TARGET: usize = 8;
-/// Up to this many known peers we connect to all of them.
+/// With at most this many known peers, we connect to all of them.
 pub(super) const CONNECT_TO_ALL: usize = 10;
-/// Outbound connections in all; double the target, so that lost peers can be tried again while
-/// the places are taken, without which two halves of a network might never meet again.
+/// Maximum outbound connections. Twice the target, so that lost peers can be redialed while the
+/// regular slots are full; otherwise a network partition might never heal.
 pub(super) const MAX_OUTBOUND: u32 = 16;
-/// Inbound connections in all; how many of these there may be now, `peers::places` says.
+/// Upper bound on inbound slots. `peers::slots` computes the current limit.
 pub(super) const MAX_INBOUND: u32 = 40;
-/// Inbound connections beyond these for a moment, until it is decided who goes.
+/// Inbound connections briefly allowed over the limit, until eviction has picked a peer.
 pub(super) const NEWCOMERS: u32 = 4;
-/// Connections to one peer: two, since both sides may dial at once and since a restarted peer's
-/// new connection may arrive before the death of the old one is noticed.
+/// Maximum connections per peer. Both sides may dial at once, and a restarted peer may reconnect
+/// before we notice that its old connection is dead.
 pub(super) const MAX_PER_PEER: u32 = 2;
-/// Inbound connections that have not ended their handshakes.
+/// Maximum inbound connections with an unfinished transport handshake.
 pub(super) const MAX_PENDING_INBOUND: u32 = 32;
-/// Dials under way.
+/// Maximum concurrent dials.
 pub(super) const MAX_PENDING_OUTBOUND: u32 = 16;
-/// Inbound connections from one public IP (one /64 of IPv6).
+/// Maximum inbound connections from one public IPv4 address or IPv6 /64.
 pub(super) const MAX_PER_IP: usize = 4;
-/// Inbound connections from one public /24 (one /48 of IPv6).
+/// Maximum inbound connections from one public IPv4 /24 or IPv6 /48.
 pub(super) const MAX_PER_SUBNET: usize = 8;
 
-/// A dial with all its handshakes ends within this time. Short, since a dial that began while a
-/// link was cut delays the next one.
+/// Timeout for a dial, including transport handshakes. It is short because a dial started during an
+/// outage delays the next attempt.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The status exchange ends within this many milliseconds of connecting, else we disconnect.
+/// A peer that has not sent its status this long after connecting is disconnected.
 pub(super) const HANDSHAKE_TIMEOUT: u64 = 5_000;
-/// Idle connections are kept; ping closes dead ones.
+/// Timeout for idle connections. It is long because ping detects dead connections.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Ping interval and timeout. Two failures close the connection: 20 to 40 s.
+/// Ping interval and timeout. Two failures close the connection, after 20 to 40 s.
 pub(super) const PING: Duration = Duration::from_secs(10);
-/// A connection that we close is told so within this time, then dropped. The library would wait for ever until a peer takes what
-/// was sent before, and keep all of it, and the place.
+/// Time allowed for a graceful close before the connection is dropped. libp2p alone would wait
+/// forever for a non-reading peer, keeping its buffers and its slot.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Peers of other networks and other programs are left alone for this long.
+/// How long we avoid a peer that is on another chain or is not a Quarry node.
 pub(super) const STRANGER_TIME: Duration = Duration::from_secs(3_600);
 
-/// Yamux streams of one connection: twice what all protocols use together. A peer may send 256 KiB ahead on each, 16 MiB in
-/// all, and no other limit bounds that.
+/// Maximum Yamux streams per connection: twice what all protocols need. A peer can send 256 KiB of
+/// unread data per stream, so this is the only bound on those buffers (16 MiB).
 pub(super) const YAMUX_STREAMS: usize = 64;
-/// A QUIC handshake ends within this time, and then TCP is tried: there are networks that do not let UDP through.
+/// QUIC handshake timeout, after which we fall back to TCP, because some networks block UDP.
 pub(super) const QUIC_TIMEOUT: Duration = Duration::from_secs(2);
-/// Bytes that a peer may send ahead on one QUIC stream. The library's 10 MB would be the memory of the node for few peers; with
-/// this, a line of half a second there and back still brings 2 MB a second.
+/// QUIC receive window per stream. The default of 10 MB would let a few peers exhaust memory. This
+/// value still allows 2 MB/s at a round-trip time of 500 ms.
 pub(super) const QUIC_STREAM_BYTES: u32 = 1 << 20;
-/// The same for all streams of one QUIC connection.
+/// QUIC receive window per connection.
 pub(super) const QUIC_CONNECTION_BYTES: u32 = 4 << 20;
-/// Events a connection may queue before it waits for the swarm, and the other way round.
+/// Capacity of the event queues between a connection and the swarm, in each direction.
 pub(super) const EVENT_BUFFER: usize = 64;
 
-/// mDNS asks this often. The library's 5 min would make some pairs meet only then.
+/// mDNS query interval. With the default of 5 min, some nodes would take that long to meet.
 pub(super) const MDNS_QUERY: Duration = Duration::from_secs(5);
-/// Neighbours that mDNS remembers. How long they stay and how many there are is up to whoever tells of them.
+/// mDNS is disabled above this many discovered peers, because senders control both the number and
+/// the lifetime of records.
 pub(super) const MAX_NEIGHBOURS: usize = 10_000;
-/// mDNS records live this long without being heard of.
+/// Lifetime of an mDNS record that is not refreshed.
 pub(super) const MDNS_TTL: Duration = Duration::from_secs(120);
 
-/// Requests of one peer that are not answered, or whose answers it has not read: those beyond are refused. Without this a peer
-/// could let as many wait as there are streams.
+/// Maximum requests per peer that are being served or whose responses are unread. Further requests
+/// are rejected; otherwise a peer could queue one per stream.
 pub(super) const MAX_SERVING_PER_PEER: usize = 4;
-/// Answers being read from the chain at once. Each may need several times its bytes until it is made.
+/// Maximum responses built concurrently. Building one can take several times its size in memory.
 pub(super) const MAX_ANSWERS_MADE: usize = 8;
-/// Bytes of large answers that are being made, or were not read yet, in all (see `answer_room`): what the memory of a node grows
-/// by when peers ask and do not read. Half of it has room for twenty peers that have yet to show that they read, with a block of
-/// 1 MB each.
+/// Total memory for large responses that are being built or are unread (see `req_resp::budget`).
+/// This bounds the memory that non-reading peers can pin. Half of it holds a 1 MB block for each of
+/// 20 unproven peers.
 pub(super) const MAX_SERVING_BYTES: usize = 40 << 20;
-/// Bytes of small answers, which have no more than this each, that each peer may have beyond these: two full answers of headers.
-/// They would wait for blocks otherwise.
+/// Size up to which a response is small, and also each peer's separate allowance for small
+/// responses. It fits two full headers responses, so that headers never wait for blocks.
 pub(super) const SMALL_ANSWERS: usize = 320 << 10;
-/// An answer that was not read after so many milliseconds is in the way of those that wait for room: two full answers by a line of
-/// 8.3 Mbit/s.
+/// A peer that leaves a response unread this long may be disconnected to free memory. This is the
+/// time for two full responses at 8.3 Mbit/s.
 pub(super) const UNREAD_TIME: u64 = 10_000;
-/// Gossiped blocks being judged (see `gossip::Judging` for whose); messages beyond are ignored, and their sender is asked for
-/// headers.
+/// Maximum gossiped blocks under validation, shared through `gossip::ValidationQuota`. Further
+/// messages are ignored, and we request headers from their sender instead.
 pub(super) const MAX_BLOCK_CALLS: usize = 128;
-/// Bytes of gossiped batches of transactions being judged: payments go on coming while the mempool takes in a large block.
-/// Batches beyond are ignored, and what was in them is asked for later (see `missed`).
+/// Maximum bytes of gossiped transaction batches under validation; they accumulate while the
+/// mempool processes a large block. Further batches are ignored and recovered by mempool sync.
 pub(super) const MAX_TRANSACTION_BYTES: usize = 8 << 20;
-/// What a batch counts of these at least: a task waits for each.
+/// Minimum bytes charged per batch, because each batch occupies a task.
 pub(super) const LEAST_BATCH: usize = 4 << 10;
-/// Lines of the log that strangers may cause in an hour: those who misbehave, who are of another network or no node at all. Whoever
-/// comes under ever new identities would fill the disk otherwise.
+/// Log lines per hour about misbehaving or incompatible peers. Without a limit, an attacker cycling
+/// through peer IDs could fill the disk.
 pub(super) const STRANGER_LINES: u32 = 60;
-/// Lines in an hour about peers that were given by hand and are of another network: they are dialled again and again.
+/// Log lines per hour about incompatible manual peers, which are redialed indefinitely.
 pub(super) const OWN_LINES: u32 = 6;
-/// Commands from handles waiting for the task.
+/// Capacity of the command channel from handles to the network task.
 pub(super) const COMMAND_BUFFER: usize = 32;
-/// Bodies looked ahead for: two full requests to each of four peers. Large ones would be too much memory, so sync also counts
-/// bytes.
+/// Block download window: two full requests to each of four peers. Sync also limits the window in
+/// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
-/// Network-wide quota of status requests.
+/// Per-peer quota for status requests.
 pub(super) fn status_quota() -> Quota {
     Quota::new(5, 15_000)
 }
 
-/// Network-wide quota of what a peer is served of the chain, headers and blocks alike, in bytes. Blocks are not counted: a month of
-/// empty ones would take minutes else, and has the bytes of a few large ones.
+/// Per-peer quota for serving headers and blocks, in bytes. A quota by block count would make a
+/// month of empty blocks take minutes, although they are no larger than a few full blocks.
 pub(super) fn chain_quota() -> Quota {
     Quota::new(64 << 20, 10_000)
 }
 
-/// What a request costs beside the bytes of its answer, in bytes of [`chain_quota`]: one that finds nothing is not free.
+/// Bytes charged to [`chain_quota`] per request, so that a request with an empty response is not
+/// free.
 pub(super) const REQUEST_COST: u64 = 1 << 10;
-/// What each block that is asked for costs beside its bytes: it has to be looked up, whether or not it is there.
+/// Bytes charged per requested block, for the lookup, whether or not the block exists.
 const BLOCK_COST: u64 = 256;
 
-/// What a request for so many blocks costs beside their bytes.
+/// The cost of a request for `blocks` blocks, excluding the response size.
 pub(super) const fn blocks_request_cost(blocks: usize) -> u64 {
     REQUEST_COST + BLOCK_COST * blocks as u64
 }
 
-/// Network-wide quota of requests for transactions of announced blocks: 16 blocks in 10 s.
+/// Per-peer quota for requests for missing transactions of compact blocks.
 pub(super) fn block_transactions_quota() -> Quota {
     Quota::new(16, 10_000)
 }
 
-/// Network-wide quota of portions of the mempool: ten in 10 s, 1 MB each.
+/// Per-peer quota for mempool pages, which are up to 1 MB each.
 pub(super) fn mempool_quota() -> Quota {
     Quota::new(10, 10_000)
 }
 
-/// Network-wide quota of requests for addresses: one in [`ADDRESSES_PERIOD`]. Without it anybody could read the whole book, and
-/// knock with a flood.
+/// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods
+/// and scraping of the address book.
 pub(super) fn addresses_quota() -> Quota {
     Quota::new(1, ADDRESSES_PERIOD)
 }
 
-/// Gossiped messages of a peer that are ignored because they tell nothing new, or nothing that can be judged. gossipsub remembers
-/// each for two minutes, so this bounds what a connection can fill: some 20 MB. Where nobody means harm there are few: batches
-/// that were put together anew, and unconfirmed payments of its own, some ten messages a second at the most. Honest peers send
-/// hundreds while somebody gives each payment to many nodes at once, to each in another message, but never relay more than 80 %
-/// of this.
+/// Per-peer quota for gossip messages that we ignore as redundant or unverifiable.
+///
+/// Gossipsub caches each message ID for two minutes, so this bounds one connection's memory use to
+/// about 20 MB. Normal traffic has at most about ten ignored messages per second, from re-batched
+/// and rebroadcast transactions. Honest peers send hundreds while an attacker submits each
+/// transaction to many nodes in different batches, but never relay more than 80% of this quota.
 pub(super) fn ignored_quota() -> Quota {
     Quota::new(4_000, 10_000)
 }
 
-/// Bytes of gossiped blocks that are kept although their chain has no more work than ours. Honest forks are far below it. Where the
-/// chain stands still, blocks beside its tip become cheap to make, and each would lie on the disk of every node for good.
+/// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
+/// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to
+/// mine, and every node would store each of them forever.
 pub(super) fn side_blocks_quota() -> Quota {
     Quota::new(64 << 20, 3_600_000)
 }
 
-/// See [`addresses_quota`], milliseconds.
+/// Period of [`addresses_quota`].
 pub(super) const ADDRESSES_PERIOD: u64 = 300_000;
 
-/// How long a request of `protocol` may take, from both ends.
+/// Request timeout of `protocol`, for both the client and the server.
 pub(super) fn request_timeout(protocol: Protocol) -> Duration {
     Duration::from_secs(match protocol {
         Protocol::Status => 5,
@@ -166,13 +170,13 @@ pub(super) fn request_timeout(protocol: Protocol) -> Duration {
     })
 }
 
-/// Streams of `protocol` on one connection. Both directions share them, and over the limit
-/// inbound ones vanish without a word, so this is more than either side uses.
+/// Maximum concurrent streams of `protocol` per connection. Both directions share the limit, and
+/// libp2p silently drops inbound streams over it, so it exceeds what either side uses.
 pub(super) const fn max_streams(protocol: Protocol) -> usize {
     match protocol {
         Protocol::Status | Protocol::Headers | Protocol::BlockTransactions | Protocol::Mempool => 4,
         Protocol::Blocks => 8,
-        // One each way.
+        // One in each direction.
         Protocol::Addresses => 2,
     }
 }

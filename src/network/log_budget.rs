@@ -1,22 +1,21 @@
-//! How many lines of the log strangers may cause: whoever connects under ever new identities could fill the disk otherwise
+//! A rate limit for log lines that remote peers can trigger, so that they cannot fill the disk
 //! (CVE-2025-54604, CVE-2025-54605).
 
-/// An hour, milliseconds.
 const WINDOW: u64 = 3_600_000;
 
-/// Counts lines. A state machine without a clock.
+/// Allows a fixed number of log lines per hour. The caller supplies the time.
 #[derive(Debug)]
 pub struct LogBudget {
     about: &'static str,
-    /// Lines in one [`WINDOW`].
+    /// Lines allowed per [`WINDOW`].
     lines: u32,
-    /// When the window ends.
+    /// End of the current window.
     until: u64,
     used: u32,
 }
 
 impl LogBudget {
-    /// For so many lines an hour.
+    /// Allows `lines` lines per hour. `subject` names them in the warning about suppression.
     pub const fn about(about: &'static str, lines: u32) -> Self {
         Self {
             about,
@@ -26,7 +25,8 @@ impl LogBudget {
         }
     }
 
-    /// Whether one more line may be written at `now` (milliseconds). Says once an hour that lines are left out from here on.
+    /// Whether another line may be logged at `now`, in milliseconds since any fixed instant. Logs
+    /// one warning per hour when suppression starts.
     pub fn allows(&mut self, now: u64) -> bool {
         if now >= self.until {
             self.until = now + WINDOW;
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p19_lines_are_bounded_and_come_back_after_an_hour() {
+    fn p19_log_lines_are_limited_per_hour() {
         let mut budget = LogBudget::about("nothing", 60);
         let written = (0..1_000_000).filter(|_| budget.allows(5)).count();
         assert_eq!(written, 60);

@@ -1,37 +1,39 @@
-//! Whose mempools are asked for what passed before we were there: a state machine without clock or peers of its own.
+//! Mempool sync (as in BIP35): decides which peers' mempools to download. It is a state machine
+//! without I/O or a clock.
 //!
-//! Gossip tells of a payment once, and repeats it only while the node where it was made is there. So whoever starts, catches up or
-//! meets the other half of a network again asks a few peers what waits with them, portion by portion, as soon as they have our tip
-//! (before, what their last blocks held is not there yet).
+//! A transaction is gossiped once, and only its originating node rebroadcasts it. After startup,
+//! IBD or a healed partition we therefore download the mempools of a few peers, page by page. A
+//! peer is queried only once it has our tip, so that both mempools build on the same blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{limits::mempool_quota, quota::Quota, sync::PeerKey};
 use crate::wire::Bookmark;
 
-/// Peers that are asked at once, and again in [`PERIOD`]: those of one moment know the same, as a rule.
+/// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
 const FEW: u64 = 4;
-/// Milliseconds.
 const PERIOD: u64 = 600_000;
-/// Portions that one peer is asked for: 64 MB. Without a limit it could go on for ever.
+/// Maximum pages per download (64 MB), so that a peer cannot prolong it forever.
 const MAX_PORTIONS: u32 = 64;
-/// A peer whose payments did not reach us is asked again once none was lost for so many milliseconds.
+/// After we drop a peer's transactions, its mempool is requested once none has been dropped for
+/// this long.
 const CALM: u64 = 2_000;
-/// A peer whose answer did not come in time is asked again after so many milliseconds: at once, a slow line would be full for ever.
+/// Extra delay before retrying a request that timed out. An immediate retry would saturate a slow
+/// link forever.
 const SLOW: u64 = 150_000;
 
-/// How far a peer has told.
+/// Progress of the download of one peer's mempool.
 #[derive(Debug)]
 struct Asked {
     portions: u32,
-    /// Where the next portion begins, if it is wanted and not asked for yet: the first one begins at no bookmark.
+    /// The cursor of the next page to request, if any. `Some(None)` is the first page.
     next: Option<Option<Bookmark>>,
-    /// What we ask the peer for, within its quota.
+    /// Keeps our requests within the peer's quota.
     quota: Quota,
 }
 
 impl Asked {
-    /// A peer that is to be asked for all.
+    /// A download that starts at the first page.
     fn new() -> Self {
         Self {
             portions: 0,
@@ -40,19 +42,19 @@ impl Asked {
         }
     }
 
-    /// It is asked for all once more.
+    /// Restarts from the first page.
     fn begin_anew(&mut self) {
         self.portions = 0;
         self.next = Some(None);
     }
 }
 
-/// See the module's documentation.
+/// Schedules mempool downloads from peers.
 #[derive(Debug)]
 pub(super) struct Missed {
     few: Quota,
     asked: BTreeMap<PeerKey, Asked>,
-    /// Peers whose payments did not reach us, and when that was last.
+    /// Peers whose transactions we dropped, with the time of the latest drop.
     lost: BTreeMap<PeerKey, u64>,
 }
 
@@ -67,29 +69,30 @@ impl Default for Missed {
 }
 
 impl Missed {
-    /// We have caught up: everybody may know of payments that we do not.
+    /// Starts over after IBD, when any peer may have transactions that we lack.
     pub(super) fn begin(&mut self) {
         *self = Self::default();
     }
 
-    /// A peer has gone.
+    /// Forgets a disconnected peer.
     pub(super) fn gone(&mut self, peer: PeerKey) {
         self.asked.remove(&peer);
         self.lost.remove(&peer);
     }
 
-    /// Payments of a peer did not reach us. Nobody sends them again, so it is asked anew, however many are asked already.
+    /// Records that we dropped transactions from `peer`. They will not be resent, so its mempool is
+    /// downloaded regardless of [`PEERS_PER_PERIOD`].
     pub(super) fn lost(&mut self, now: u64, peer: PeerKey) {
         self.lost.insert(peer, now);
     }
 
-    /// A peer did not answer in time.
+    /// Records that a request to `peer` timed out.
     pub(super) fn unanswered(&mut self, now: u64, peer: PeerKey) {
         self.lost.entry(peer).or_insert(now + SLOW);
     }
 
-    /// Whom to ask now, and from where on; `level` are the peers that have our tip. Those that came last are asked first: they
-    /// may come from another part of the network.
+    /// Returns the peers to query now, each with its cursor. `synced` are the peers that have our
+    /// tip. The newest peers go first, because they may come from the other side of a partition.
     pub(super) fn due(
         &mut self,
         now: u64,
@@ -119,9 +122,9 @@ impl Missed {
         due
     }
 
-    /// A peer has told a portion, and whether there are more.
+    /// Records a received page, with the cursor of the following page if there is one.
     pub(super) fn told(&mut self, peer: PeerKey, next: Option<Bookmark>) {
-        // If it is to begin anew meanwhile, it does.
+        // A pending restart takes precedence over the cursor.
         if let Some(asked) = self.asked.get_mut(&peer)
             && asked.portions < MAX_PORTIONS
             && asked.next.is_none()
@@ -136,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_few_peers_are_asked_and_each_portion_once() {
+    fn few_peers_are_queried_and_each_page_once() {
         let mut missed = Missed::default();
         let level = || (1..=8).map(PeerKey);
         let first = missed.due(0, level());
@@ -146,18 +149,18 @@ mod tests {
         missed.told(PeerKey(8), None);
         assert_eq!(missed.due(2_000, level()), [(PeerKey(7), Some([1; 32]))]);
         assert_eq!(missed.due(3_000, level()), []);
-        // The others in their time; all again once we have caught up.
+        // The remaining peers are queried in the next period. A reset starts over.
         assert_eq!(missed.due(PERIOD, level()).len(), 4);
         missed.begin();
         assert_eq!(missed.due(PERIOD, level()), first);
-        // Who comes anew is another.
+        // A reconnected peer has a new key.
         missed.gone(PeerKey(8));
         assert_eq!(missed.due(2 * PERIOD, [PeerKey(9)].into_iter()).len(), 1);
     }
 
-    /// While a node was busy it ignored payments, and heard of them no more.
+    /// Transactions that a busy node ignores are not gossiped again.
     #[test]
-    fn a_peer_whose_gossip_was_lost_is_asked_again() {
+    fn peer_is_queried_again_after_its_gossip_was_dropped() {
         let mut missed = Missed::default();
         let level = || [1, 2].map(PeerKey).into_iter();
         assert_eq!(missed.due(0, level()).len(), 2);
@@ -171,9 +174,9 @@ mod tests {
         assert!(missed.lost.is_empty());
     }
 
-    /// The few that are asked at the start left no turn for those whose gossip was lost a moment later: they waited for minutes.
+    /// The downloads at startup use up the per-period limit, which must not delay recovery.
     #[test]
-    fn lost_payments_do_not_wait_for_a_turn() {
+    fn recovery_bypasses_the_peer_limit() {
         let mut missed = Missed::default();
         let level = || (1..=6).map(PeerKey);
         assert_eq!(missed.due(0, level()).len(), 4);
@@ -184,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_line_has_time_for_other_things() {
+    fn timed_out_request_is_retried_after_a_delay() {
         let mut missed = Missed::default();
         let level = || [1].map(PeerKey).into_iter();
         assert_eq!(missed.due(0, level()).len(), 1);
@@ -193,9 +196,10 @@ mod tests {
         assert_eq!(missed.due(10_000 + SLOW + CALM, level()).len(), 1);
     }
 
-    /// A peer that always has more is left in the end, and never asked for more than it has to answer.
+    /// A peer that always returns another cursor is cut off, and our requests stay within its
+    /// quota.
     #[test]
-    fn an_endless_mempool_ends() {
+    fn endless_mempool_download_is_bounded() {
         let mut missed = Missed::default();
         let peer = PeerKey(1);
         let mut times = Vec::new();

@@ -1,21 +1,23 @@
-//! The peer-to-peer network: the only place that knows libp2p.
+//! The peer-to-peer network. This is the only module that uses libp2p.
 //!
-//! [`spawn`] builds the swarm and starts one tokio task that owns it (`service`). The task ends when
-//! its cancellation token is cancelled, or with an error when something it cannot do without fails;
-//! whoever called [`spawn`] joins it. Nothing heavy runs in it: calls of chain and mempool are
-//! made in bounded helper tasks, and their results come back as events.
+//! [`spawn`] builds the swarm and starts one tokio task that owns it. The task ends when its token
+//! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool
+//! run in a bounded number of background tasks, whose results return as events.
 //!
-//! Where to find:
-//! - `service`: the task; its head says which file does what.
-//! - [`sync`]: headers-first sync, a pure state machine.
-//! - `peers`: addresses, dialling, address file, identity, misbehaviour.
-//! - `compact`: from a block's announcement to the block, a pure state machine. `answer_room`: the memory that answers take,
-//!   another.
-//! - `gossip`: topics, settings, what waits to be published.
-//! - `transport`, `farewell`, `hangup`, `traffic`: connections, their end, and the bytes they carry. `network_key`: what keeps a
-//!   network closed.
-//! - `behaviour`, `codec`, `gate`, `kademlia`, `twins`: the swarm and what it is made of. `limits`: every limit; `log_budget`: of
-//!   lines.
+//! | module | job |
+//! |---|---|
+//! | `transport` | TCP, QUIC, Noise, Yamux, private networks, bandwidth accounting |
+//! | `discovery` | address parsing, the address book, the peers file, Kademlia |
+//! | `peers` | connected peers, dial schedule, slots, eviction, misbehavior, bans |
+//! | `gossip` | gossipsub settings, transaction batching, validation quotas |
+//! | `req_resp` | request-response framing and the response memory budget |
+//! | [`sync`] | headers-first chain sync and mempool sync, as pure state machines |
+//! | `compact` | compact block reconstruction, as a pure state machine |
+//! | `service` | the event loop and the components that it drives |
+//! | `behaviour`, `limits` | the combined libp2p behaviour; limits and quotas |
+//!
+//! Internally, a point in time is the `Duration` since the task started. Times that are stored or
+//! sent to peers are Unix seconds.
 
 pub mod sync;
 

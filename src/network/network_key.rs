@@ -1,7 +1,8 @@
-//! The pre-shared key of a closed network: who does not have it cannot even begin the Noise handshake.
+//! The pre-shared key of a private network (libp2p `pnet`). A node without the key cannot start the
+//! Noise handshake.
 //!
-//! The file is the `swarm.key` of other libp2p software: `/key/swarm/psk/1.0.0/`, `/base16/` and 64 hexadecimal digits, a line
-//! each.
+//! The file has libp2p's `swarm.key` format, with three lines: `/key/swarm/psk/1.0.0/`, `/base16/`
+//! and 64 hexadecimal digits.
 
 use std::{
     fmt,
@@ -13,52 +14,53 @@ use std::{
 use libp2p::pnet::{PnetConfig, PreSharedKey};
 use zeroize::Zeroizing;
 
-/// The two lines before the digits.
+/// The two header lines of a key file.
 const HEAD: &str = "/key/swarm/psk/1.0.0/\n/base16/\n";
-/// A longer file is no such key.
+/// Maximum size of a key file, in bytes.
 const MAX_FILE: u64 = 1_024;
 
-/// Why there is no network key. No message holds any part of the key.
+/// An error reading or creating a network key. Messages never contain key material.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkKeyError {
-    /// The path is taken; whatever is there stays.
+    /// The file to create already exists and was not overwritten.
     #[error("{} exists already and is left as it is; choose another file with --out", .0.display())]
     Exists(PathBuf),
-    /// Not a plain file, a link included.
+    /// The path is not a regular file. Symbolic links are rejected too.
     #[error("{} is not a plain file; the network key must be one", .0.display())]
     NotAFile(PathBuf),
-    /// Others may use the file.
+    /// The file is accessible to other users.
     #[error("others may use {} (mode {mode:04o}); take it from them with: chmod 600 FILE", .path.display())]
     WrongMode {
-        /// The file.
+        /// Path of the key file.
         path: PathBuf,
-        /// Its mode.
+        /// The file's permission bits.
         mode: u32,
     },
-    /// Not the format.
+    /// The file does not have the `swarm.key` format.
     #[error("{} is no network key: expected {what}; make one with: quarry network-key new", .path.display())]
     Malformed {
-        /// The file.
+        /// Path of the key file.
         path: PathBuf,
-        /// What should be there.
+        /// The content that was expected.
         what: &'static str,
     },
-    /// The disk, or the system's randomness.
+    /// File I/O or the system's random number generator failed.
     #[error("cannot {action} the network key {}: {source}", .path.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed: `read` or `write`.
         action: &'static str,
-        /// The file.
+        /// Path of the key file.
         path: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// The key of a closed network.
+/// The pre-shared key of a private network.
 ///
 /// # Security
-/// Wiped when dropped, and in no `Debug` form. libp2p keeps a copy of its own, which lives as long as the node.
+/// Zeroized on drop and omitted from `Debug` output. libp2p keeps its own copy for the lifetime of
+/// the node.
 #[derive(Clone)]
 pub(super) struct NetworkKey(Zeroizing<[u8; 32]>);
 
@@ -72,7 +74,8 @@ impl NetworkKey {
     /// Reads a key file.
     ///
     /// # Errors
-    /// [`NetworkKeyError`]; links and files that others may use are refused, like the wallet's.
+    /// [`NetworkKeyError`]. As for wallet files, symbolic links and files that other users can
+    /// access are rejected.
     pub(super) fn load(path: &Path) -> Result<Self, NetworkKeyError> {
         let failed = |source| NetworkKeyError::Io {
             action: "read",
@@ -83,13 +86,13 @@ impl NetworkKey {
             path: path.into(),
             what,
         };
-        // Before it is opened: opening a pipe waits for a writer.
+        // Check before opening, because opening a FIFO blocks until it has a writer.
         if !fs::symlink_metadata(path).map_err(failed)?.is_file() {
             return Err(NetworkKeyError::NotAFile(path.into()));
         }
         let file = File::open(path).map_err(failed)?;
         check_mode(&file, path).map_err(failed)??;
-        // As long as it will be: a text that grows leaves copies behind.
+        // Preallocate, because reallocation would leave copies of the key in memory.
         let mut text = Zeroizing::new(String::with_capacity(MAX_FILE as usize + 1));
         file.take(MAX_FILE + 1)
             .read_to_string(&mut text)
@@ -111,24 +114,24 @@ impl NetworkKey {
         Ok(Self(key))
     }
 
-    /// What a connection goes through before anything else.
+    /// The `pnet` handshake, which precedes all other connection upgrades.
     pub(super) fn handshake(&self) -> PnetConfig {
         PnetConfig::new(PreSharedKey::new(*self.0))
     }
 }
 
-/// Whether the file holds the key of a closed network, and nobody else may read it.
+/// Checks that the file contains a network key and that no other user can access it.
 ///
 /// # Errors
-/// [`NetworkKeyError`].
+/// [`NetworkKeyError`] if a node could not use the file.
 pub fn check_network_key(path: &Path) -> Result<(), NetworkKeyError> {
     NetworkKey::load(path).map(drop)
 }
 
-/// Makes a key and writes it to `path` with mode 0600.
+/// Generates a key and writes it to `path` with mode 0600.
 ///
 /// # Errors
-/// [`NetworkKeyError`]; a file that exists is never overwritten.
+/// [`NetworkKeyError`]. An existing file is never overwritten.
 pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
     let failed = |source| NetworkKeyError::Io {
         action: "write",
@@ -169,7 +172,7 @@ fn check_mode(file: &File, path: &Path) -> io::Result<Result<(), NetworkKeyError
     })
 }
 
-// Elsewhere the folder's own access list protects the file.
+// On other platforms, the directory's access control list protects the file.
 #[cfg(not(unix))]
 fn check_mode(_: &File, _: &Path) -> io::Result<Result<(), NetworkKeyError>> {
     Ok(Ok(()))
@@ -180,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_made_once_and_read_by_libp2p_too() {
+    fn key_is_created_once_in_libp2p_format() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("network.key");
         create_network_key(&path).unwrap();
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_without_showing_it() {
+    fn malformed_key_is_rejected_without_leaking_it() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("network.key");
         create_network_key(&path).unwrap();
@@ -226,7 +229,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn a_key_that_others_may_use_and_a_link_are_refused() {
+    fn symlink_and_loose_permissions_are_rejected() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("network.key");

@@ -1,18 +1,18 @@
-//! A token bucket on a clock given as argument, used on both sides: we hold peers to the quotas
-//! of the protocol, and ourselves to 80 % of them.
+//! A token bucket rate limiter with millisecond resolution. The caller supplies the time.
 
-/// Allows `capacity` units at once, refilled evenly over `period` milliseconds.
+/// Allows bursts of up to `capacity` tokens, and refills `capacity` tokens per `period`.
 #[derive(Debug, Clone)]
 pub(super) struct Quota {
     capacity: u64,
     period: u64,
-    /// Units left, times the period: one millisecond then adds exactly `capacity`. Less than nothing after a large charge.
+    /// Available tokens multiplied by the period in milliseconds, so that each millisecond adds
+    /// exactly `capacity`. Negative when the bucket is in debt.
     scaled: i64,
     updated: u64,
 }
 
 impl Quota {
-    /// A full bucket of `capacity` units per `period` milliseconds.
+    /// Creates a full bucket.
     pub(super) fn new(capacity: u64, period: u64) -> Self {
         let period = period.max(1);
         Self {
@@ -23,12 +23,13 @@ impl Quota {
         }
     }
 
-    /// The same quota with 80 % of the capacity: what we allow ourselves.
+    /// Returns a full bucket with 80% of this capacity. A client uses it to stay safely within a
+    /// limit that the server enforces.
     pub(super) fn own_share(&self) -> Self {
         Self::new((self.capacity * 4 / 5).max(1), self.period)
     }
 
-    /// Units available at `now` (milliseconds).
+    /// Refills the bucket up to `now` and returns the available tokens.
     pub(super) fn left(&mut self, now: u64) -> u64 {
         let elapsed = now.saturating_sub(self.updated);
         let refill = scaled(self.capacity, elapsed);
@@ -38,7 +39,8 @@ impl Quota {
         u64::try_from(self.scaled).map_or(0, |scaled| scaled / self.period)
     }
 
-    /// Takes `units` if they are there. Taking more than the capacity needs a full bucket.
+    /// Acquires `tokens` if they are available. Acquiring more than the capacity needs a full
+    /// bucket.
     pub(super) fn take(&mut self, now: u64, units: u64) -> bool {
         if self.left(now) < units.min(self.capacity) {
             return false;
@@ -47,7 +49,8 @@ impl Quota {
         true
     }
 
-    /// Takes `units` that have been spent already. Those that are not there are owed, and nothing is left until they are refilled.
+    /// Deducts `tokens` unconditionally. Any shortfall becomes debt that refills must pay off
+    /// first.
     pub(super) fn charge(&mut self, units: u64) {
         self.scaled = self.scaled.saturating_sub(scaled(units, self.period));
     }
@@ -62,14 +65,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_than_capacity_per_period_in_the_long_run() {
+    fn long_run_rate_is_capacity_per_period() {
         let mut quota = Quota::new(10, 1_000);
         let taken = (0..60_000).filter(|now| quota.take(*now, 1)).count();
         assert!((600..=611).contains(&taken), "{taken} units in 60 periods");
     }
 
     #[test]
-    fn an_empty_bucket_refills_and_a_clock_that_stands_still_gives_nothing() {
+    fn bucket_refills_only_as_time_advances() {
         let mut quota = Quota::new(5, 10_000);
         assert!(quota.take(0, 5));
         assert!(!quota.take(0, 1));
@@ -81,10 +84,10 @@ mod tests {
         );
     }
 
-    /// Answers are charged when their size is known. What was beyond the quota was forgotten once, and the next millisecond
-    /// allowed as much again.
+    /// Responses are charged once their size is known. If the excess were forgiven, a peer could
+    /// overdraw again every millisecond.
     #[test]
-    fn p13_what_was_spent_beyond_the_quota_is_owed() {
+    fn p13_overdraft_is_carried_as_debt() {
         let mut quota = Quota::new(100, 1_000);
         let mut spent = 0;
         for now in 0..60_000 {
@@ -97,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_quota_is_not_lost_to_rounding() {
+    fn slow_refill_is_not_lost_to_rounding() {
         let mut quota = Quota::new(1, 300_000);
         assert!(quota.take(0, 1));
         let granted = (1..=600).filter(|s| quota.take(s * 1_000, 1)).count();

@@ -1,4 +1,4 @@
-//! What the tests of several swarms share.
+//! Helpers for tests that use real swarms.
 
 use futures::StreamExt;
 use libp2p::{
@@ -6,7 +6,7 @@ use libp2p::{
     swarm::{NetworkBehaviour, SwarmEvent},
 };
 
-/// Listens on loopback, and tells where.
+/// Listens on a free loopback port and returns the address.
 pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiaddr {
     swarm
         .listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())

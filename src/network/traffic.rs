@@ -1,7 +1,7 @@
-//! How many bytes go to and come from each peer.
+//! Bandwidth accounting, per peer and in total.
 //!
-//! Counted is what goes over the streams of an authenticated connection: messages of all protocols with their framing and
-//! negotiation. What Noise, Yamux, TCP and IP add is not, nor are handshakes that fail.
+//! Counts the stream data of authenticated connections, including framing and protocol negotiation.
+//! Overhead from Noise, Yamux, TCP and IP is excluded, as are failed handshakes.
 
 use std::{
     collections::HashMap,
@@ -23,16 +23,16 @@ use serde::Serialize;
 
 use crate::primitives::unix_now;
 
-/// Bytes in both directions.
+/// Bytes transferred in each direction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct ByteCounts {
     /// Bytes received.
     pub received: u64,
     /// Bytes sent.
     pub sent: u64,
-    /// When bytes came last, Unix seconds; 0 for never.
+    /// Time of the last read, in Unix seconds; 0 if none.
     pub last_received: u64,
-    /// When bytes went last, Unix seconds; 0 for never.
+    /// Time of the last write, in Unix seconds; 0 if none.
     pub last_sent: u64,
 }
 
@@ -55,9 +55,9 @@ impl Counter {
     }
 }
 
-/// The counters of a node. Clones count together.
+/// A node's byte counters, shared between clones.
 ///
-/// A peer's counter lives as long as a connection with it.
+/// A peer's counter is dropped with its last connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Traffic {
     total: Arc<Counter>,
@@ -65,23 +65,23 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    /// All bytes since the start.
+    /// Bytes transferred since startup.
     pub(super) fn total(&self) -> ByteCounts {
         self.total.read()
     }
 
-    /// The bytes of the connections with `peer`, from the first of those that overlap; none if there is no connection.
+    /// Bytes transferred with `peer` since it was last fully disconnected; zero if not connected.
     pub(super) fn of(&self, peer: &PeerId) -> ByteCounts {
         let counter = self.lock().get(peer).and_then(Weak::upgrade);
         counter.map_or_else(ByteCounts::default, |counter| counter.read())
     }
 
-    /// Counts a connection's streams.
+    /// Wraps a connection so that its streams are counted.
     pub(super) fn count(&self, peer: PeerId, connection: StreamMuxerBox) -> Counted {
         let mut peers = self.lock();
         let known = peers.get(&peer).and_then(Weak::upgrade);
         let counter = known.unwrap_or_else(|| {
-            // As many as there are connections remain, whose number is limited.
+            // Prune disconnected peers, so that the connection limit bounds this map.
             peers.retain(|_, counter| counter.strong_count() > 0);
             let counter = Arc::default();
             peers.insert(peer, Arc::downgrade(&counter));
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
     use futures::{AsyncReadExt, AsyncWriteExt, io::Cursor};
 
-    /// A connection whose streams hold 5 bytes.
+    /// A muxer whose streams each contain 5 bytes.
     struct Five;
 
     impl StreamMuxer for Five {
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_are_counted_by_peer_and_in_all() {
+    async fn bytes_are_counted_per_peer_and_in_total() {
         let traffic = Traffic::default();
         let (a, b) = (PeerId::random(), PeerId::random());
         let mut first = traffic.count(a, StreamMuxerBox::new(Five));
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn counters_of_peers_that_are_gone_take_no_room() {
+    async fn counters_of_disconnected_peers_are_pruned() {
         let traffic = Traffic::default();
         for _ in 0..1_000 {
             drop(traffic.count(PeerId::random(), StreamMuxerBox::new(Five)));

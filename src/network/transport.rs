@@ -1,5 +1,5 @@
-//! How bytes travel: TCP, in a closed network under its key, encrypted and authenticated by Noise, split into streams by Yamux, and
-//! counted. QUIC beside it where that is wanted, which brings encryption and streams of its own.
+//! The libp2p transport stack: TCP, an optional pre-shared key, Noise and Yamux, with optional QUIC
+//! alongside. All connections pass through bandwidth accounting.
 
 use futures::future::Either;
 use libp2p::{
@@ -22,10 +22,10 @@ use super::{
     traffic::Traffic,
 };
 
-/// The transport of a node. Must be called inside a tokio runtime.
+/// Builds the transport. Must be called inside a tokio runtime.
 ///
 /// # Errors
-/// The key cannot be used with Noise; QUIC is wanted in a closed network, whose key it cannot carry.
+/// Fails if Noise cannot use the identity key, or if QUIC is enabled in a private network.
 pub(super) fn build(
     key: &Keypair,
     network_key: Option<&NetworkKey>,
@@ -65,7 +65,7 @@ pub(super) fn build(
     } else {
         by_tcp.boxed()
     };
-    // Here and nowhere else, whatever the connection came by.
+    // Count at this one layer, so that TCP and QUIC are measured alike.
     let counted = transport.map(move |(peer, connection), _| {
         let counted = traffic.count(peer, connection);
         (peer, StreamMuxerBox::new(counted))
@@ -88,7 +88,7 @@ mod tests {
     use crate::network::create_network_key;
 
     #[tokio::test]
-    async fn quic_and_a_closed_network_exclude_each_other() {
+    async fn quic_is_rejected_in_a_private_network() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("network.key");
         create_network_key(&path).unwrap();

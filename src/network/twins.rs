@@ -1,9 +1,10 @@
-//! Whoever else on the local network announces our own id: a node whose data folder was copied, with the identity in it. Two such
-//! nodes never connect, and each would wait for others without a word.
+//! Detects another node on the LAN with our peer ID, as happens when a data directory is copied.
+//! Two such nodes never connect, and would otherwise report no error.
 //!
-//! What finds peers by mDNS leaves out our own id. So a second one listens here, under an id of nobody, for a minute after each new
-//! address that we listen on: whoever starts later, or comes to this network, hears of who is there. It is told of no address of
-//! ours, so it announces nothing. It also hears our own announcements; who is at an address is seen by dialling it.
+//! The regular mDNS behaviour filters out our own ID. A second instance with a random ID therefore
+//! listens for a minute after each new listen address, so the node that starts or joins later
+//! detects the duplicate. That instance has no addresses and announces nothing. It also sees our
+//! own announcements, so the service dials each address to check it.
 
 use std::{
     task::{Context, Poll},
@@ -22,19 +23,19 @@ use libp2p::{
 
 use super::peers::ip_of;
 
-/// How long it listens. To go on for ever would double the answers of every node to each question on the network.
+/// How long to listen. Listening permanently would double the mDNS responses on the LAN.
 const LISTENING: Duration = Duration::from_secs(60);
 
-/// See the module's documentation. Its events are the addresses where our own id was announced, our own ones among them.
+/// Emits the addresses at which our peer ID is announced, including our own addresses.
 pub(super) struct Twins {
     local: PeerId,
     settings: mdns::Config,
-    /// What listens, and until when.
+    /// The second mDNS instance and its deadline.
     ears: Option<(mdns::tokio::Behaviour, Instant)>,
 }
 
 impl Twins {
-    /// For the node `local`, which finds peers with these settings.
+    /// Creates a detector for the peer ID `local`, with the node's mDNS settings.
     pub(super) fn new(local: PeerId, settings: mdns::Config) -> Self {
         Self {
             local,
@@ -82,7 +83,7 @@ impl NetworkBehaviour for Twins {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
-        // Nobody announces anything on loopback.
+        // mDNS does not run on loopback.
         if let FromSwarm::NewListenAddr(new) = event
             && ip_of(new.addr).is_some_and(|ip| !ip.is_loopback())
         {
@@ -103,14 +104,14 @@ impl NetworkBehaviour for Twins {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<ToSwarm<Vec<Multiaddr>, THandlerInEvent<Self>>> {
-        // The task looks at the swarm several times a second, so that the end needs no timer.
+        // The swarm is polled several times per second, so the deadline needs no timer.
         let now = Instant::now();
         let Some((ears, _)) = self.ears.as_mut().filter(|(_, end)| now < *end) else {
             self.ears = None;
             return Poll::Pending;
         };
         while let Poll::Ready(event) = ears.poll(context) {
-            // All else is told by what finds peers.
+            // The regular mDNS behaviour reports all other peers.
             if let ToSwarm::GenerateEvent(mdns::Event::Discovered(list)) = event {
                 let ours = list.into_iter().filter(|(peer, _)| *peer == self.local);
                 let addresses: Vec<_> = ours.map(|(_, address)| address).collect();

@@ -1,15 +1,15 @@
-//! Who may be answered, how large, and who is cut: the laws of the room for peers that read, read slowly or read nothing.
+//! Tests of the response budget with fast, slow and non-reading peers.
 
 use super::*;
 
-/// The largest block.
+/// Maximum block size in these tests.
 const BLOCK: usize = 1_000_000;
-/// Sixteen of these.
+/// A response to a request for 16 blocks.
 const BLOCKS: Size = Size {
     least: BLOCK,
     most: (4 << 20) + BLOCK,
 };
-/// A block of the largest size that any network has.
+/// A block of the maximum size that any chain spec allows.
 const LARGEST: Size = Size::whole(4_000_000);
 const HEADERS: Size = Size::whole(160_000);
 
@@ -17,7 +17,7 @@ fn ask(room: &mut AnswerRoom, peer: u64, size: Size) -> Ticket {
     room.ask(PeerKey(peer), Group::Local, size)
 }
 
-/// Makes what may be made, as large as it may be; returns that, and who was cut.
+/// Builds all permitted responses at full size. Returns them and the disconnected peers.
 fn serve(room: &mut AnswerRoom, now: u64, peers: usize) -> (Vec<(Ticket, usize)>, Vec<u64>) {
     let (mut made, mut cut) = (Vec::new(), Vec::new());
     while let Some(step) = room.next(now, peers) {
@@ -32,12 +32,12 @@ fn serve(room: &mut AnswerRoom, now: u64, peers: usize) -> (Vec<(Ticket, usize)>
     (made, cut)
 }
 
-/// What large answers hold.
+/// Total bytes of large responses.
 fn held(room: &AnswerRoom) -> usize {
     bytes_of(&room.holdings(), |_, _| true)
 }
 
-/// A peer that has read a large answer.
+/// Makes `peer` proven by letting it read a large response.
 fn let_read(room: &mut AnswerRoom, peer: u64) {
     let ticket = ask(room, peer, LARGEST);
     assert_eq!(serve(room, 0, 2).0, [(ticket, LARGEST.most)]);
@@ -45,21 +45,21 @@ fn let_read(room: &mut AnswerRoom, peer: u64) {
 }
 
 #[test]
-fn a_reader_has_a_quarter_and_waits_for_the_rest() {
+fn proven_peer_is_limited_to_a_quarter() {
     let mut room = AnswerRoom::default();
     let_read(&mut room, 1);
     let tickets: Vec<_> = (0..3).map(|_| ask(&mut room, 1, BLOCKS)).collect();
     let full = |place: usize| (tickets[place], BLOCKS.most);
     assert_eq!(serve(&mut room, 0, 1), (vec![full(0), full(1)], vec![]));
     assert!(held(&room) <= QUARTER);
-    // However long: it has only itself to wait for.
+    // No disconnect, however long it takes: the peer blocks only its own requests.
     assert_eq!(serve(&mut room, 100_000, 1), (vec![], vec![]));
     room.end(tickets[0], true);
     assert_eq!(serve(&mut room, 100_000, 1), (vec![full(2)], vec![]));
 }
 
 #[test]
-fn a_reader_that_leaves_one_unread_has_less() {
+fn stalled_proven_peer_gets_a_lower_limit() {
     let mut room = AnswerRoom::default();
     let_read(&mut room, 1);
     let first = ask(&mut room, 1, BLOCKS);
@@ -71,9 +71,9 @@ fn a_reader_that_leaves_one_unread_has_less() {
     assert_eq!(serve(&mut room, UNREAD_TIME, 40), (vec![full], vec![]));
 }
 
-/// Those who came first had a quarter each, and the third one waited.
+/// The first peers to connect must not take so much that later peers have to wait.
 #[test]
-fn whoever_comes_finds_room_from_the_first_on() {
+fn twenty_unproven_peers_are_served_immediately() {
     let mut room = AnswerRoom::default();
     for (peers, peer) in (1..).zip(1..=20) {
         let ticket = ask(&mut room, peer, BLOCKS);
@@ -83,10 +83,10 @@ fn whoever_comes_finds_room_from_the_first_on() {
     }
 }
 
-/// By a line of less than 8 Mbit/s two full answers need longer than [`UNREAD_TIME`]. Such peers were cut for newcomers, whose half
-/// they were taken to fill.
+/// Below 8 Mbit/s, two full responses take longer than [`UNREAD_TIMEOUT`]. Such slow proven peers
+/// must not be counted against the unproven peers' half and disconnected.
 #[test]
-fn slow_readers_are_not_cut_for_newcomers() {
+fn slow_proven_peers_are_not_disconnected_for_unproven_peers() {
     let mut room = AnswerRoom::default();
     for peer in [1, 2] {
         let_read(&mut room, peer);
@@ -100,15 +100,16 @@ fn slow_readers_are_not_cut_for_newcomers() {
     }
     let (made, cut) = serve(&mut room, UNREAD_TIME, 22);
     assert_eq!((made.len(), cut), (20, vec![]));
-    // Where newcomers have no room left, one of them goes, although others have been slow for longer.
+    // When the unproven half is full, an unproven peer is disconnected, although proven peers have
+    // been stalled for longer.
     ask(&mut room, 23, BLOCKS);
     let (made, cut) = serve(&mut room, 2 * UNREAD_TIME, 23);
     assert_eq!((made.len(), cut), (1, vec![3]));
 }
 
-/// P13: whoever comes is served beside them, at once and always, and nobody is cut.
+/// P13: a new peer is served without delay, and no peer is disconnected.
 #[test]
-fn p13_sixteen_peers_that_read_nothing_leave_room() {
+fn p13_sixteen_non_reading_peers_do_not_exhaust_the_budget() {
     let mut room = AnswerRoom::default();
     for peer in 1..=16 {
         for _ in 0..4 {
@@ -133,9 +134,9 @@ fn p13_sixteen_peers_that_read_nothing_leave_room() {
     }
 }
 
-/// P13: each waiting peer has one of those cut that kept it waiting, the one that has done so for the longest time.
+/// P13: each blocked request disconnects the peer that has been stalled the longest.
 #[test]
-fn p13_who_leaves_answers_unread_goes_when_others_need_the_room() {
+fn p13_longest_stalled_peer_is_disconnected_when_budget_is_full() {
     let mut room = AnswerRoom::default();
     for peer in 1..=5 {
         ask(&mut room, peer, LARGEST);
@@ -152,7 +153,7 @@ fn p13_who_leaves_answers_unread_goes_when_others_need_the_room() {
 }
 
 #[test]
-fn those_that_read_have_a_half_that_others_cannot_take() {
+fn half_of_the_budget_is_reserved_for_proven_peers() {
     let mut room = AnswerRoom::default();
     let_read(&mut room, 9);
     for peer in 1..=8 {
@@ -165,7 +166,7 @@ fn those_that_read_have_a_half_that_others_cannot_take() {
         assert_eq!(served, (vec![(ticket, LARGEST.most)], vec![]));
         room.end(ticket, true);
     }
-    // Who fails to read is like all others.
+    // A peer that fails to read a response becomes unproven again.
     let ticket = ask(&mut room, 9, LARGEST);
     serve(&mut room, 0, 10);
     room.end(ticket, false);
@@ -173,10 +174,10 @@ fn those_that_read_have_a_half_that_others_cannot_take() {
     assert_eq!(serve(&mut room, 0, 10), (vec![], vec![]));
 }
 
-/// One that waits for its network has one of that cut, and nobody else: an honest peer beside silent ones of the same provider
-/// waited until its request timed out.
+/// A request blocked by its netgroup's limit disconnects a stalled peer of that netgroup only.
+/// Otherwise an honest peer would time out behind non-reading peers at the same provider.
 #[test]
-fn a_public_network_has_a_quarter() {
+fn public_netgroup_is_limited_to_a_quarter() {
     let mut room = AnswerRoom::default();
     let public = |room: &mut AnswerRoom, peer, network| {
         room.ask(PeerKey(peer), Group::V4(network), LARGEST);
@@ -197,14 +198,14 @@ fn a_public_network_has_a_quarter() {
 }
 
 #[test]
-fn small_answers_need_no_room_and_take_none() {
+fn small_responses_have_a_separate_allowance() {
     let mut room = AnswerRoom::default();
     for peer in 1..=8 {
         ask(&mut room, peer, Size::whole(HALF / 5));
     }
     assert_eq!(serve(&mut room, 0, 40).0.len(), 5);
     assert_eq!(held(&room), HALF);
-    // Whether they hold what they may, wait for room, or want nothing else.
+    // Includes peers at their limit, peers with queued requests and idle peers.
     for peer in 1..=40 {
         for _ in 0..3 {
             ask(&mut room, peer, HEADERS);
@@ -213,14 +214,14 @@ fn small_answers_need_no_room_and_take_none() {
     let (made, cut) = serve(&mut room, 0, 40);
     assert_eq!((made.len(), cut), (80, vec![]), "the third waits");
     assert_eq!(held(&room), HALF);
-    // Those with large answers go for the three that still wait for such.
+    // Three stalled peers are disconnected for the three queued large responses.
     let (made, cut) = serve(&mut room, 1_000_000, 40);
     assert_eq!((made.len(), cut), (3, vec![1, 2, 3]));
 }
 
-/// Peers that asked, hung up and came back had as many answers made as they liked.
+/// Requesting, disconnecting and reconnecting must not allow unlimited concurrent builds.
 #[test]
-fn answers_that_nobody_waits_for_count_until_they_are_made() {
+fn cancelled_responses_count_until_built() {
     let mut room = AnswerRoom::default();
     let mut making = Vec::new();
     for peer in 0..20 {
@@ -247,7 +248,7 @@ fn answers_that_nobody_waits_for_count_until_they_are_made() {
 }
 
 #[test]
-fn what_is_smaller_than_expected_leaves_the_rest_to_others() {
+fn unused_reservation_is_released_after_building() {
     let mut room = AnswerRoom::default();
     let first = ask(&mut room, 1, LARGEST);
     for peer in 2..=6 {
@@ -260,7 +261,7 @@ fn what_is_smaller_than_expected_leaves_the_rest_to_others() {
 }
 
 #[test]
-fn few_answers_are_made_at_once() {
+fn concurrent_builds_are_limited() {
     let mut room = AnswerRoom::default();
     for peer in 0..20 {
         ask(&mut room, peer, HEADERS);
@@ -274,7 +275,7 @@ fn few_answers_are_made_at_once() {
     assert!(room.next(0, 20).is_some() && room.next(0, 20).is_none());
 }
 
-/// Whatever happens in whatever order: the limits hold, and when all are gone nothing is left.
+/// Under random operations the limits hold, and no state remains once all peers are removed.
 #[test]
 fn limits_hold_and_nothing_leaks() {
     const PEERS: u64 = 30;
@@ -310,7 +311,7 @@ fn limits_hold_and_nothing_leaks() {
             }
             5 => {
                 if let Some((ticket, bytes)) = making.pop() {
-                    // False where its peer is gone.
+                    // Returns false if the peer has been removed.
                     room.made(now, ticket, bytes / 2);
                 }
             }

@@ -1,4 +1,4 @@
-//! The whole behaviour in real swarms on loopback.
+//! Tests of the combined behaviour, using real swarms on loopback.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
     wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response},
 };
 
-/// No wait takes longer; nothing is decided by it.
+/// Upper bound on every wait, to turn a hang into a failure.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn swarm() -> Swarm<Behaviour> {
@@ -38,9 +38,9 @@ fn swarm() -> Swarm<Behaviour> {
     .unwrap()
 }
 
-/// Behaviours before the one that refuses a connection keep state of it for ever.
+/// A behaviour listed before the gate would leak state for every denied connection.
 #[tokio::test]
-async fn trap05_a_refused_connection_leaves_no_state_in_gossip() {
+async fn trap05_denied_connection_leaves_no_gossipsub_state() {
     let mut node = swarm();
     let address = listen(&mut node).await;
     for _ in 0..5 {
@@ -66,7 +66,7 @@ async fn trap05_a_refused_connection_leaves_no_state_in_gossip() {
     }
     assert_eq!(node.behaviour().gossip.all_peers().count(), 0);
 
-    // One that is not refused is known, so the count means something.
+    // Control: gossipsub does track a peer that is allowed to connect.
     let mut welcome = swarm();
     welcome.dial(address).unwrap();
     let attempt = async {
@@ -106,10 +106,11 @@ fn request(protocol: Protocol) -> Request {
     }
 }
 
-/// Both directions share the streams of a protocol, and what comes over the limit vanishes without a word. So half of them each
-/// way at once must all arrive before the first is answered.
+/// Inbound and outbound requests share a protocol's stream limit, and libp2p silently drops streams
+/// over it. With half of the limit in each direction, all requests must arrive before the first
+/// response is sent.
 #[tokio::test]
-async fn trap13_requests_both_ways_at_once_are_all_served() {
+async fn trap13_concurrent_requests_in_both_directions_are_served() {
     let (mut a, mut b) = (swarm(), swarm());
     let address = listen(&mut a).await;
     b.dial(address).unwrap();

@@ -1,4 +1,5 @@
-//! Putting a block together, and taking transactions out of one. Both take milliseconds for a large block, so helper tasks do it.
+//! Block reconstruction and transaction extraction. Both take milliseconds for a large block, so
+//! they run in background tasks.
 
 use std::sync::Arc;
 
@@ -7,12 +8,12 @@ use crate::{
     wire::limits::MAX_BLOCK_BYTES,
 };
 
-/// The block of `header` and `transactions`, if these are what the header commits to.
+/// Builds the block, or returns `None` if it is oversized, mutated or has the wrong merkle root.
 pub(in crate::network) fn assemble(
     header: BlockHeader,
     transactions: &[Arc<Transaction>],
 ) -> Option<Block> {
-    // A false announcement may name more than fits; it is not copied.
+    // Check the size before cloning: a forged compact block can reference too many transactions.
     let bytes: usize = transactions.iter().map(|tx| tx.encoded_len()).sum();
     if bytes > MAX_BLOCK_BYTES {
         return None;
@@ -26,7 +27,7 @@ pub(in crate::network) fn assemble(
     (root == header.merkle_root && !mutated).then_some(block)
 }
 
-/// The transactions at `places`; none if the block has not all of them.
+/// Returns the transactions at `indexes`, or an empty list if any index is out of range.
 pub(in crate::network) fn pick(block: &Block, places: &[u32]) -> Vec<Transaction> {
     let at = |place: &u32| {
         let place = usize::try_from(*place).ok()?;

@@ -1,4 +1,4 @@
-//! The state of each announcement that is being filled.
+//! The state machine that tracks each compact block under reconstruction.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -15,111 +15,106 @@ use crate::{
     wire::{BlockTransactionsRequest, CompactBlock, Protocol},
 };
 
-/// Announcements being filled at once; each may hold as much as the largest block. Others are fetched whole.
+/// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are
+/// downloaded in full.
 const MAX_FILLED: usize = 8;
-/// Announcements of one block being filled at once: whoever copies a fresh header and makes up the rest is often the first.
+/// Maximum concurrent reconstructions of one block. More than one is needed because a forged
+/// compact block with a copied header often arrives first.
 const MAX_FILLED_OF_BLOCK: usize = 3;
-/// Requests to one peer at once: half of the streams, since both directions share them.
+/// Maximum concurrent requests to one peer: half of the streams, which both directions share.
 pub(super) const MAX_ASKED_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
-/// The announcer has this many milliseconds to send what is missing. As long an announcement that failed may leave its block to
-/// others.
+/// Time for the announcing peer to send missing transactions. Also how long a failed reconstruction
+/// defers to other reconstructions of the same block.
 const PATIENCE: u64 = 2_000;
 
-/// One announcement: which block, and whose.
+/// Identifies a reconstruction by block and announcing peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(in crate::network) struct Fill {
-    /// The block.
     pub(in crate::network) block: BlockHash,
-    /// Who announced it.
     pub(in crate::network) peer: PeerKey,
 }
 
-/// Something to do.
+/// An action that the caller must perform.
 #[derive(Debug)]
 pub(in crate::network) enum Action {
-    /// Ask the mempool for these transactions.
+    /// Look up short IDs in the mempool.
     Match {
-        /// For which announcement.
         fill: Fill,
-        /// What the ids were made with.
+        /// The key from which the short IDs were derived.
         key: ShortIdKey,
-        /// All different.
+        /// Contains no duplicates.
         ids: Vec<ShortId>,
     },
-    /// Ask the announcer for transactions.
+    /// Request missing transactions from the announcing peer.
     Ask {
-        /// For which announcement.
         fill: Fill,
-        /// For which transactions.
         request: BlockTransactionsRequest,
     },
-    /// Put the block together.
+    /// Assemble the block and check its merkle root.
     Assemble {
-        /// For which announcement.
         fill: Fill,
-        /// Its header.
         header: BlockHeader,
-        /// What it seems to consist of.
+        /// Candidate transactions, in block order.
         transactions: Vec<Arc<Transaction>>,
     },
-    /// The block is whole: give it to the chain.
+    /// Submit the reconstructed block to the chain.
     Take {
-        /// Who announced it.
+        /// The announcing peer.
         peer: PeerKey,
-        /// It; its merkle root is right.
+        /// The block, with a verified merkle root.
         block: Arc<Block>,
-        /// What was relayed of it is another announcement, and may be a false one: others are to get a right one.
+        /// Whether to announce the block ourselves: the compact block that we relayed came from
+        /// another peer and may be forged.
         announce: bool,
     },
-    /// Fetch the block like any other whose header is known.
+    /// Submit the header, so that sync downloads the full block.
     FetchWhole {
-        /// Who announced it.
+        /// The announcing peer.
         peer: PeerKey,
-        /// Its header.
         header: BlockHeader,
     },
 }
 
-/// How far a block is.
+/// Progress of one reconstruction.
 #[derive(Debug)]
 enum State {
-    /// The mempool is asked.
+    /// Waiting for the mempool lookup.
     Matching(CompactBlock),
-    /// The announcer is asked for what is missing.
+    /// Waiting for the peer to send missing transactions.
     Asking {
         header: BlockHeader,
-        /// The block's transactions, as far as they are here.
+        /// The block's transactions in order; `None` where missing.
         found: Vec<Option<Arc<Transaction>>>,
-        /// How many are not.
+        /// Number of `None` entries in `found`.
         missing: usize,
         until: u64,
     },
-    /// It is put together.
+    /// Waiting for a background task to assemble the block.
     Assembling(BlockHeader),
-    /// The chain judges it; meanwhile others may be given parts of it.
+    /// The chain is validating the block. Its transactions can already be served to peers.
     Judged(Arc<Block>),
 }
 
 #[derive(Debug)]
 struct Filled {
     state: State,
-    /// Others were given this announcement.
+    /// Whether we relayed this peer's compact block.
     relayed: bool,
-    /// Since when the block is being filled, whoever's announcement came first.
+    /// When the earliest reconstruction of this block started.
     since: u64,
 }
 
-/// See the module's documentation.
+/// Tracks all compact blocks under reconstruction.
 #[derive(Debug, Default)]
 pub(in crate::network) struct Compact {
     fills: HashMap<Fill, Filled>,
-    /// How many announcements of each peer are being filled, or were lately. The mempool is looked through for each, and the peer
-    /// may have to be asked for the rest: 80 % of its quota for that at most.
+    /// Per-peer rate limit on reconstructions. Each one scans the mempool and may need a request,
+    /// so the limit is 80% of the peer's quota for such requests.
     begun: HashMap<PeerKey, Quota>,
 }
 
 impl Compact {
-    /// A peer announced a block whose header is right. `relayed` says whether others were given this announcement.
+    /// Handles a compact block with a valid header. `relayed` is whether we relayed this message.
     pub(in crate::network) fn announced(
         &mut self,
         now: u64,
@@ -149,7 +144,7 @@ impl Compact {
         Some(Action::Match { fill, key, ids })
     }
 
-    /// How many announcements of a block are being filled, and whether it is whole.
+    /// Returns the number of reconstructions of a block, and whether one has completed.
     fn fills_of(&self, block: &BlockHash) -> (usize, bool) {
         let fills = self.fills.iter().filter(|(fill, _)| fill.block == *block);
         fills.fold((0, false), |(count, is_whole), (_, filled)| {
@@ -163,7 +158,7 @@ impl Compact {
         fills.map(|(_, filled)| filled.since).min()
     }
 
-    /// The mempool has answered; an answer that is too short lacks the rest.
+    /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
     pub(in crate::network) fn matched(
         &mut self,
         now: u64,
@@ -213,7 +208,8 @@ impl Compact {
         self.fills.iter().filter(is_asked).count() < MAX_ASKED_PER_PEER
     }
 
-    /// The announcer has sent what was missing, or says by an empty list that it cannot.
+    /// Handles the peer's response. An empty list means that the peer cannot supply the
+    /// transactions.
     pub(in crate::network) fn answered(
         &mut self,
         now: u64,
@@ -239,7 +235,7 @@ impl Compact {
         self.assemble(fill, header, all)
     }
 
-    /// The announcer has not answered.
+    /// Handles a failed request for missing transactions.
     pub(in crate::network) fn unanswered(&mut self, now: u64, fill: Fill) -> Option<Action> {
         match &self.fills.get(&fill)?.state {
             State::Asking { header, .. } => {
@@ -264,7 +260,7 @@ impl Compact {
         })
     }
 
-    /// The block was put together, or is not what its header commits to.
+    /// Handles the assembly result; `None` means that the transactions do not match the header.
     pub(in crate::network) fn assembled(
         &mut self,
         now: u64,
@@ -289,8 +285,9 @@ impl Compact {
         })
     }
 
-    /// The block is to be fetched, unless another announcement of it is being filled. That counts for [`PATIENCE`] from the
-    /// first one on: forgers that take turns would keep the block away otherwise.
+    /// Abandons a reconstruction and falls back to a full download, unless another reconstruction
+    /// of the block is in progress. That exception ends [`RESPONSE_TIMEOUT`] after the first one
+    /// started, or alternating attackers could delay the block forever.
     fn give_up(&mut self, now: u64, fill: Fill, header: BlockHeader) -> Option<Action> {
         let since = self.fills.remove(&fill)?.since;
         let peer = fill.peer;
@@ -299,18 +296,18 @@ impl Compact {
         (others == 0 || is_late).then_some(Action::FetchWhole { peer, header })
     }
 
-    /// The chain has the block, or will not have it.
+    /// Drops all reconstructions of a block that the chain has accepted or rejected.
     pub(in crate::network) fn forget(&mut self, hash: &BlockHash) {
         self.fills.retain(|fill, _| fill.block != *hash);
     }
 
-    /// A peer is gone: what it was asked for has to come from others.
+    /// Abandons the reconstructions that are waiting for a disconnected peer.
     pub(in crate::network) fn gone(&mut self, now: u64, peer: PeerKey) -> Vec<Action> {
         self.begun.remove(&peer);
         self.give_up_asking(now, |fill, _| fill.peer == peer)
     }
 
-    /// Gives up on announcers that take too long.
+    /// Abandons the reconstructions whose request has timed out.
     pub(in crate::network) fn tick(&mut self, now: u64) -> Vec<Action> {
         self.give_up_asking(now, |_, until| until <= now)
     }
@@ -330,13 +327,13 @@ impl Compact {
         given_up.into_iter().filter_map(give_up).collect()
     }
 
-    /// Whether the block is not whole yet, but may be soon.
+    /// Whether reconstruction of the block is in progress and has not completed.
     pub(in crate::network) fn is_filling(&self, hash: &BlockHash) -> bool {
         let (count, is_whole) = self.fills_of(hash);
         count > 0 && !is_whole
     }
 
-    /// The block, while the chain judges it.
+    /// Returns the reconstructed block while the chain is validating it.
     pub(in crate::network) fn judged(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
         self.fills.iter().find_map(|(fill, filled)| {
             if let (State::Judged(block), true) = (&filled.state, fill.block == *hash) {

@@ -1,16 +1,22 @@
-//! Filling announced blocks: from a header, a coinbase and short ids to a block.
+//! Compact block reconstruction (as in BIP152) from a header, a coinbase and short IDs.
 //!
-//! [`Compact`] is a state machine without I/O, like `sync`: calls go in, [`Action`]s come out, the clock is an argument, and a
-//! peer is a key. For each announced block the mempool is asked for its transactions, the announcer for what is missing there,
-//! and the block is put together ([`assemble()`]); whatever goes wrong on the way ends in [`Action::FetchWhole`]. Up to three
-//! announcements of a block are filled side by side, since anybody can copy a header and make up the rest: one that fails
-//! leaves the block to the others, for 2 s from the first on. Nothing of it is held against anybody: two transactions may share
-//! a short id by chance, announcements are relayed before they are filled, and whoever relayed a false one could not know. So
-//! nothing here tells of a hash that it is invalid; the fetched block is judged.
+//! [`CompactBlocks`] is a state machine without I/O or a clock; its methods return [`Action`]s. It
+//! looks up the short IDs in the mempool, requests missing transactions from the announcing peer
+//! and assembles the block ([`assemble()`]). Any failure ends in [`Action::FetchFull`].
 //!
-//! What callers owe: each of [`Action::Match`], [`Action::Ask`] and [`Action::Assemble`] ends in one call of
-//! [`Compact::matched`], [`Compact::answered`] or [`Compact::unanswered`], and [`Compact::assembled`]; a block that was given to
-//! the chain ends in [`Compact::forget`]; [`Compact::tick`] is called a few times a second.
+//! An attacker can copy a header and forge the rest, so up to three announcements of a block are
+//! reconstructed in parallel. A failed one defers to the others for 2 s after the first started.
+//!
+//! A failure never penalizes a peer or marks a block invalid. Short IDs can collide, and compact
+//! blocks are relayed before reconstruction, so honest peers can relay a forged one.
+//!
+//! # Caller obligations
+//! - Follow [`Action::Match`] with [`CompactBlocks::matched`].
+//! - Follow [`Action::Request`] with [`CompactBlocks::on_response`] or
+//!   [`CompactBlocks::on_request_failed`].
+//! - Follow [`Action::Assemble`] with [`CompactBlocks::assembled`].
+//! - Call [`CompactBlocks::forget`] when the chain has processed a submitted block.
+//! - Call [`CompactBlocks::tick`] a few times per second.
 
 mod assemble;
 mod machine;

@@ -1,4 +1,4 @@
-//! Laws of filling blocks: any block is filled whatever part of it is known; whatever goes wrong ends in fetching it whole.
+//! Tests of compact block reconstruction and its fallback to a full download.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ fn transaction(number: u32) -> Transaction {
     }
 }
 
-/// A block of `count` transactions whose first has the number `first`; the coinbase alone makes it too large to go whole.
+/// A block of `count` transactions numbered from `first`. Its coinbase alone makes it too large to
+/// be gossiped in full.
 fn block(first: u32, count: u32) -> Block {
     let mut transactions: Vec<_> = (first..first + count).map(transaction).collect();
     transactions[0].inputs[0].script_sig = Script::from(vec![0x51; MAX_GOSSIP_BLOCK]);
@@ -58,13 +59,13 @@ fn announce(block: &Block) -> CompactBlock {
     }
 }
 
-/// The announcement of `block` by [`PEER`].
+/// The ID of the reconstruction of `block` as announced by [`PEER`].
 fn fill(block: &Block) -> Fill {
     let block = block.hash();
     Fill { block, peer: PEER }
 }
 
-/// What a mempool that knows the transactions for which `knows` holds would answer.
+/// The lookup result of a mempool that has the transactions whose index satisfies `knows`.
 fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<Arc<Transaction>>> {
     let others = block.transactions.iter().enumerate().skip(1);
     others
@@ -72,7 +73,7 @@ fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<Arc<Trans
         .collect()
 }
 
-/// Announces `block` and answers for the mempool.
+/// Announces `block` and supplies the mempool lookup result.
 fn begin(
     compact: &mut Compact,
     now: u64,
@@ -91,7 +92,7 @@ fn begin(
     }
 }
 
-/// Does what [`Action::Assemble`] asks for.
+/// Performs an [`Action::Assemble`].
 fn put_together(compact: &mut Compact, action: Option<Action>) -> Option<Action> {
     match action {
         Some(Action::Assemble {
@@ -112,7 +113,7 @@ fn is_fetched_whole(action: Option<Action>, block: &Block) -> bool {
 
 proptest! {
     #[test]
-    fn a_block_is_filled_whatever_part_of_it_is_known(known in prop::collection::vec(any::<bool>(), 0..40)) {
+    fn block_is_reconstructed_from_any_mempool_subset(known in prop::collection::vec(any::<bool>(), 0..40)) {
         let block = block(0, u32::try_from(known.len()).unwrap() + 1);
         let hash = block.hash();
         let mut compact = Compact::default();
@@ -138,7 +139,7 @@ proptest! {
 }
 
 #[test]
-fn an_announcer_that_cannot_or_does_not_answer_is_passed_over() {
+fn failed_transaction_request_falls_back_to_full_download() {
     let block = block(0, 5);
     let at = fill(&block);
     let mut compact = Compact::default();
@@ -164,9 +165,9 @@ fn an_announcer_that_cannot_or_does_not_answer_is_passed_over() {
     assert!(is_fetched_whole(compact.gone(40_000, PEER).pop(), &block));
 }
 
-/// A stopped or restarting mempool knows nothing; the announcer has it all.
+/// A stopped or restarting mempool returns no matches, so all transactions are requested.
 #[test]
-fn a_mempool_that_does_not_answer_lacks_everything() {
+fn empty_mempool_result_requests_all_transactions() {
     let block = block(0, 4);
     let mut compact = Compact::default();
     assert!(compact.announced(0, PEER, announce(&block), true).is_some());
@@ -174,9 +175,9 @@ fn a_mempool_that_does_not_answer_lacks_everything() {
     assert!(matches!(action, Some(Action::Ask { request, .. }) if request.places() == [1, 2, 3]));
 }
 
-/// Two transactions of the block share a short id, or one of ours has the id of one of the block's: nobody's fault.
+/// Covers a collision within the block and a collision with a mempool transaction.
 #[test]
-fn collisions_end_in_the_whole_block_and_are_forgotten() {
+fn short_id_collision_falls_back_to_full_download() {
     let block = block(0, 5);
     let mut compact = Compact::default();
     let mut twice = announce(&block);
@@ -197,9 +198,9 @@ fn collisions_end_in_the_whole_block_and_are_forgotten() {
     assert!(matches!(taken, Some(Action::Take { .. })));
 }
 
-/// P5: anybody can copy a fresh header and make up the rest, and be the first. Every large block had to be fetched for that once.
+/// P5: a forged compact block that arrives first must not force a full download.
 #[test]
-fn p05_a_false_announcement_does_not_keep_the_right_one_away() {
+fn p05_forged_compact_block_does_not_block_the_real_one() {
     let block = block(0, 5);
     let mut compact = Compact::default();
     let mut copied = announce(&block);
@@ -211,7 +212,7 @@ fn p05_a_false_announcement_does_not_keep_the_right_one_away() {
     };
     let asked = compact.matched(0, at, Vec::new());
     assert!(matches!(asked, Some(Action::Ask { fill, .. }) if fill == at));
-    // The forger's silence costs nothing, and its neighbours are told rightly.
+    // The unresponsive attacker causes no delay, and we announce the real block ourselves.
     let action = compact.announced(1, PEER, announce(&block), false);
     assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
     let action = compact.matched(1, fill(&block), matches(&block, |_| true));
@@ -223,7 +224,7 @@ fn p05_a_false_announcement_does_not_keep_the_right_one_away() {
     assert!(compact.unanswered(10_000, at).is_none());
     compact.forget(&block.hash());
 
-    // Where all are false, the block is fetched; more than three are not looked at.
+    // If all are forged, the full block is downloaded. Only three announcements are tried.
     let forgers = [6, 7, 8, 9].map(PeerKey);
     let taken = forgers.map(|forger| {
         let action = compact.announced(20_000, forger, copied.clone(), true);
@@ -243,10 +244,9 @@ fn p05_a_false_announcement_does_not_keep_the_right_one_away() {
     assert!(!compact.is_filling(&block.hash()));
 }
 
-/// P5: a failed announcement left its block to any other that was being filled. Two forgers that took turns were enough to keep
-/// the block away for as long as they liked.
+/// P5: two attackers whose reconstructions always overlap must not postpone the download forever.
 #[test]
-fn p05_forgers_that_take_turns_do_not_keep_a_block_away() {
+fn p05_alternating_attackers_cannot_delay_a_block() {
     let block = block(0, 5);
     let mut compact = Compact::default();
     let fetched_at = (0_u64..10).map(|turn| turn * 500).find(|now| {
@@ -255,7 +255,7 @@ fn p05_forgers_that_take_turns_do_not_keep_a_block_away() {
             block: block.hash(),
             peer,
         };
-        // Its last turn ends with an answer that is none, and the next begins at once.
+        // The attacker fails its previous request with an empty response and announces again.
         let given_up = compact.answered(*now, at, Vec::new());
         compact.announced(*now, peer, announce(&block), false);
         let asked = compact.matched(*now, at, Vec::new());
@@ -265,9 +265,9 @@ fn p05_forgers_that_take_turns_do_not_keep_a_block_away() {
     assert_eq!(fetched_at, Some(2_000));
 }
 
-/// A tail that repeats keeps the merkle root (CVE-2012-2459); such a body is not the block's.
+/// Duplicating trailing transactions preserves the merkle root (CVE-2012-2459).
 #[test]
-fn a_mutated_body_is_never_put_together() {
+fn mutated_block_is_not_assembled() {
     let block = block(0, 6);
     let mut transactions: Vec<_> = block.transactions.iter().cloned().map(Arc::new).collect();
     assert!(assemble(block.header, &transactions).is_some());
@@ -276,16 +276,15 @@ fn a_mutated_body_is_never_put_together() {
 }
 
 #[test]
-fn places_that_a_block_does_not_have_are_answered_by_nothing() {
+fn out_of_range_index_returns_no_transactions() {
     let block = block(0, 3);
     assert_eq!(pick(&block, &[1, 2]), block.transactions[1..]);
     assert!(pick(&block, &[1, 3]).is_empty());
 }
 
-/// Whoever withheld a block and announced it again and again, each time under another nonce, had the mempool looked through each
-/// time, and kept it busy.
+/// Re-announcing a withheld block with new nonces must not trigger unlimited mempool scans.
 #[test]
-fn p05_announcements_of_a_peer_are_filled_within_its_quota() {
+fn p05_reconstructions_are_rate_limited_per_peer() {
     let block = block(0, 3);
     let mut compact = Compact::default();
     let filled = (0..60).filter(|now| {
@@ -300,7 +299,7 @@ fn p05_announcements_of_a_peer_are_filled_within_its_quota() {
 }
 
 #[test]
-fn blocks_at_once_and_questions_at_once_are_bounded() {
+fn concurrent_reconstructions_and_requests_are_bounded() {
     let mut compact = Compact::default();
     let blocks: Vec<_> = (0..20).map(|number| block(number * 100, 3)).collect();
     let mut asked = 0;

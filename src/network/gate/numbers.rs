@@ -1,7 +1,7 @@
-//! How many connections there are, and whether there is a place for one more.
+//! Counts connections and enforces the limits on their number.
 //!
-//! libp2p's `connection_limits` does the same, and keeps an entry for every peer that was ever connected (as of 0.7.0): whoever
-//! comes with one new identity after the other would fill the memory.
+//! This replaces libp2p's `connection_limits`, which (as of 0.7.0) keeps an entry for every peer
+//! that ever connected, so that an attacker with many peer IDs could exhaust memory.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,20 +13,20 @@ use crate::network::{
     peers::Places,
 };
 
-/// Who called whom.
+/// The direction of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Direction {
     Inbound,
     Outbound,
 }
 
-/// See the module's documentation.
+/// Pending and established connections, with their limits.
 #[derive(Debug)]
 pub(super) struct Numbers {
     max_inbound: u32,
-    /// Peers that need no free place.
+    /// Manual peers, which are exempt from the limits.
     kept: HashSet<PeerId>,
-    /// Connections whose handshakes have not ended.
+    /// Connections whose transport handshake is in progress.
     pending: HashMap<ConnectionId, Direction>,
     established: HashMap<ConnectionId, (PeerId, Direction)>,
 }
@@ -45,12 +45,12 @@ impl Default for Numbers {
 }
 
 impl Numbers {
-    /// How many may come in from now on. Whoever is there stays.
+    /// Updates the inbound limit. Existing connections are not affected.
     pub(super) fn set_places(&mut self, places: Places) {
         self.max_inbound = places.inbound + NEWCOMERS;
     }
 
-    /// A peer needs a free place no more, or again.
+    /// Sets whether `peer` is exempt from the limits.
     pub(super) fn set_kept(&mut self, peer: &PeerId, is_kept: bool) {
         if is_kept {
             self.kept.insert(*peer);
@@ -63,7 +63,7 @@ impl Numbers {
         self.kept.contains(peer)
     }
 
-    /// A connection is being made.
+    /// Registers a pending connection, unless there are too many.
     pub(super) fn begin(&mut self, id: ConnectionId, way: Direction) -> Result<(), Refused> {
         let limit = match way {
             Direction::Inbound => MAX_PENDING_INBOUND,
@@ -76,7 +76,7 @@ impl Numbers {
         Ok(())
     }
 
-    /// Whether there is a place for a connection whose peer is known now.
+    /// Checks the limits for a connection whose peer ID is now known.
     pub(super) fn check(
         &mut self,
         id: ConnectionId,
@@ -101,12 +101,12 @@ impl Numbers {
         Ok(())
     }
 
-    /// A connection is there.
+    /// Registers an established connection.
     pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, way: Direction) {
         self.established.insert(id, (peer, way));
     }
 
-    /// A connection is gone, or never came to be.
+    /// Removes a closed or failed connection.
     pub(super) fn ended(&mut self, id: &ConnectionId) {
         self.pending.remove(id);
         self.established.remove(id);
@@ -125,9 +125,9 @@ mod tests {
         ConnectionId::new_unchecked(number)
     }
 
-    /// P8: as many come in as there are places, and whoever is kept comes in beyond.
+    /// P8: inbound connections are limited to the slots, except for manual peers.
     #[test]
-    fn p08_places_are_taken_and_given_back() {
+    fn p08_slots_are_acquired_and_released() {
         let mut numbers = Numbers::default();
         let mut connect = |at: usize, peer: PeerId, way| {
             let taken = numbers.begin(id(at), way);
@@ -155,9 +155,9 @@ mod tests {
         assert!(numbers.check(id(202), &twice, Direction::Outbound).is_err());
     }
 
-    /// P19: a million identities, one after the other.
+    /// P19: an attacker connects with one new peer ID after another.
     #[test]
-    fn p19_identities_that_are_gone_leave_nothing() {
+    fn p19_disconnected_peers_leave_no_state() {
         let mut numbers = Numbers::default();
         for at in 0..1_000 {
             let peer = PeerId::random();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn handshakes_that_do_not_end_are_limited_each_way() {
+    fn pending_connections_are_limited_per_direction() {
         let mut numbers = Numbers::default();
         for (way, limit) in [
             (Direction::Inbound, MAX_PENDING_INBOUND),

@@ -1,24 +1,22 @@
-//! Which peers deliver gossip, duplicates included.
+//! Records which peers deliver gossip, including duplicates.
 //!
-//! gossipsub reports a message once, for the peer that was first. Whether the others deliver
-//! too, which the liveness check must know, shows only in a callback for delivery times, and that
-//! is a plain function without state. It runs inside the swarm's `poll`, on whatever thread that
-//! is; so it notes the peer in a thread-local list, and the owner of the swarm takes the list
-//! right after each poll ([`drain_deliveries`]). Several swarms in one process do not mix.
+//! Gossipsub reports a message only for the first peer that sent it. The liveness check also needs
+//! duplicates, which appear only in the delivery-time callback, a stateless function pointer. The
+//! callback runs inside the swarm's `poll`, so it appends to a thread-local list that the swarm's
+//! owner drains after each poll ([`drain_deliveries`]). This keeps several swarms in one process
+//! separate.
 
 use std::cell::RefCell;
 
 use libp2p::{PeerId, gossipsub::TopicHash};
 
-/// Entries kept between two polls; one poll handles few messages.
+/// Maximum deliveries recorded per poll. One poll normally handles only a few messages.
 const MAX_NOTED: usize = 1_024;
 
-/// A peer delivered a message.
+/// The delivery of one message by a mesh peer.
 #[derive(Debug, Clone)]
 pub(in crate::network) struct Delivery {
-    /// The mesh peer.
     pub(in crate::network) peer: PeerId,
-    /// On this topic.
     pub(in crate::network) topic: TopicHash,
 }
 
@@ -38,7 +36,7 @@ pub(super) fn record_delivery(peer: &PeerId, topic: &TopicHash, _seconds: f64) {
     });
 }
 
-/// Takes what was noted during the poll that just ended on this thread.
+/// Returns the deliveries recorded during the poll that just ended on this thread.
 pub(in crate::network) fn drain_deliveries() -> Vec<Delivery> {
     NOTED.with_borrow_mut(std::mem::take)
 }

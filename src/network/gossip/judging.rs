@@ -1,23 +1,23 @@
-//! Whose gossiped messages are being judged: a share for everybody, so that nobody's flood keeps the news of others out.
-//! Shares are of a number of messages, or of their bytes.
+//! Per-peer shares of gossip validation capacity, so that one flooding peer cannot crowd out other
+//! peers' messages. Capacity is measured in messages or in bytes.
 
 use std::collections::HashMap;
 
 use libp2p::PeerId;
 
-/// See the module's documentation.
+/// Tracks the gossip under validation, per peer.
 #[derive(Debug)]
 pub(in crate::network) struct Judging {
     most: usize,
-    /// What a message counts at least.
+    /// Minimum cost of one message.
     least: usize,
     all: usize,
-    /// Under way for each peer; `None` are those whose sender is not known any more.
+    /// Cost in flight per peer; `None` stands for senders that have disconnected.
     of: HashMap<Option<PeerId>, usize>,
 }
 
 impl Judging {
-    /// For messages that count `most` together, and each `least` at least.
+    /// Creates a quota with total `capacity`, in which each message costs at least `min_cost`.
     pub(in crate::network) fn new(most: usize, least: usize) -> Self {
         Self {
             most,
@@ -27,21 +27,21 @@ impl Judging {
         }
     }
 
-    /// Whether a message of `peer` can be judged now. A peer may have as much under way as there is room left: half of all
-    /// if it is alone, and whoever floods leaves as much as he has.
+    /// Whether a message from `peer` may be validated now. A peer may use as much capacity as
+    /// remains free, so a lone peer gets half, and a flooding peer leaves as much as it uses.
     pub(in crate::network) fn has_place(&self, peer: PeerId, size: usize) -> bool {
         let own = self.of.get(&Some(peer)).copied().unwrap_or_default();
         own + size.max(self.least) <= self.most.saturating_sub(self.all)
     }
 
-    /// A call for a message of `peer` begins: [`Self::end`] must follow, with the same size.
+    /// Records the start of a validation. [`Self::end`] must follow, with the same size.
     pub(in crate::network) fn begin(&mut self, peer: Option<PeerId>, size: usize) {
         let size = size.max(self.least);
         self.all += size;
         *self.of.entry(peer).or_default() += size;
     }
 
-    /// The call has ended.
+    /// Records the end of a validation.
     pub(in crate::network) fn end(&mut self, peer: Option<PeerId>, size: usize) {
         let size = size.max(self.least);
         self.all = self.all.saturating_sub(size);
@@ -59,9 +59,9 @@ mod tests {
     use super::*;
     use crate::network::limits::{LEAST_BATCH, MAX_TRANSACTION_BYTES};
 
-    /// P11: one peer had all places, and what others brought meanwhile was lost.
+    /// P11: if one peer took all capacity, other peers' messages would be dropped.
     #[test]
-    fn p11_who_floods_leaves_places_for_others() {
+    fn p11_flooding_peer_leaves_capacity_for_others() {
         let mut judging = Judging::new(128, 1);
         let fill = |judging: &mut Judging| {
             let peer = PeerId::random();
@@ -88,13 +88,13 @@ mod tests {
         );
     }
 
-    /// Batches were counted, whatever was in them: while a mempool was busy for two seconds, as with a large block, there was no
-    /// place for what two neighbours sent at 2,000 payments a second.
+    /// Batches are counted in bytes. A count limit would drop traffic from two peers at 2,000
+    /// transactions per second while the mempool spends two seconds on a large block.
     #[test]
-    fn small_batches_have_many_places() {
+    fn many_small_batches_fit() {
         let mut judging = Judging::new(MAX_TRANSACTION_BYTES, LEAST_BATCH);
         let neighbours = [PeerId::random(), PeerId::random()];
-        // Forty payments each, twenty times a second from each neighbour.
+        // Each peer sends 20 batches of 40 transactions per second.
         for _ in 0..20 * 15 {
             for peer in neighbours {
                 assert!(judging.has_place(peer, 7_800));

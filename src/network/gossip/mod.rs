@@ -1,6 +1,13 @@
-//! Everything about gossip that does not need the swarm's task: topics and settings (`settings`), what waits to be published
-//! (`outbox`), what went lately (`recent`), whose messages are being judged (`judging`), and who still delivers (`deliveries`).
-//! `placeless` keeps addresses from gossipsub. What is done with a received message is in `service::gossip`.
+//! Gossipsub support that is independent of the event loop.
+//!
+//! - `settings`: topics, gossipsub configuration and peer scoring.
+//! - `outbox`: transaction batching and unpublished messages.
+//! - `recent`: recently gossiped blocks.
+//! - `validation_quota`: per-peer shares of validation capacity.
+//! - `deliveries`: which peers deliver messages, for the liveness check.
+//! - `no_ip_tracking`: hides peer IPs from gossipsub.
+//!
+//! Received messages are handled in `service::gossip`.
 
 mod deliveries;
 mod judging;

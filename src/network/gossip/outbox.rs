@@ -1,4 +1,4 @@
-//! What waits to be published: batches being filled, and messages that nobody could take.
+//! Outgoing gossip: batches transactions and holds messages that could not be published.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -14,33 +14,30 @@ use crate::{
     },
 };
 
-/// A batch is published this many milliseconds after its first transaction, or when it is full.
+/// A batch is published this long after its first transaction was added, or when it is full.
 const BATCH_DELAY: u64 = 100;
-/// While batches stay small each waits twice as long as the one before, up to this: few transactions do not each cost a message.
+/// The delay doubles after each small batch, up to this limit, to save messages at low volume.
 const QUIET_DELAY: u64 = 500;
-/// A batch of fewer transactions is small. Beyond, messages cost little for each transaction.
+/// A batch with fewer transactions is small. Larger batches have little overhead per transaction.
 const SMALL_BATCH: usize = 8;
-/// What a message has beside one transaction at most, in bytes.
+/// Maximum encoding overhead of a batch with one transaction, in bytes.
 const FRAME: usize = 64;
-/// Batches that nobody could take yet. When there are more the oldest is forgotten: its
-/// transactions are announced again while they stay in the mempool.
+/// Maximum unpublished batches held for a retry. The oldest is dropped first; its transactions are
+/// rebroadcast later while they remain in the mempool.
 const MAX_WAITING: usize = 64;
 
-/// A message for a topic.
+/// A message to publish on a gossip topic.
 #[derive(Debug, Clone)]
 pub(in crate::network) enum Publication {
-    /// Announces a block.
+    /// A block announcement.
     Block {
-        /// Its hash.
         hash: BlockHash,
-        /// How it is announced.
         form: Form,
         /// The encoded message.
         data: Vec<u8>,
     },
     /// A batch of transactions.
     Transactions {
-        /// What is in it.
         transactions: Vec<Arc<Transaction>>,
         /// The encoded message.
         data: Vec<u8>,
@@ -48,7 +45,8 @@ pub(in crate::network) enum Publication {
 }
 
 impl Publication {
-    /// Announces `block`, whose hash is `hash`; a large one by short ids where there is a nonce. Takes milliseconds for these.
+    /// Encodes the announcement of `block`. A large block becomes a compact block if `nonce` is
+    /// given, which takes milliseconds.
     pub(in crate::network) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
         let message = BlockGossip::announce(block, nonce);
         Self::Block {
@@ -59,24 +57,25 @@ impl Publication {
     }
 }
 
-/// See the module's documentation.
+/// Transaction batches and block announcements that have not been published yet.
 #[derive(Debug, Default)]
 pub(in crate::network) struct Outbox {
     batch: Vec<Arc<Transaction>>,
     batch_bytes: usize,
-    /// When the batch must go, if it is not empty.
+    /// When the current batch must be published; `None` if it is empty.
     due: Option<u64>,
-    /// Small batches in a row.
+    /// Number of consecutive small batches.
     quiet: u32,
     ready: VecDeque<Publication>,
     round: u32,
-    /// Only the newest block is worth repeating.
+    /// The latest unpublished block. Older blocks are not worth a retry.
     waiting_block: Option<Publication>,
     waiting: VecDeque<Vec<Arc<Transaction>>>,
 }
 
 impl Outbox {
-    /// Adds a transaction to the batch. One that no message can hold is left to blocks.
+    /// Adds a transaction to the current batch. A transaction too large for any message is skipped
+    /// and propagates only in blocks.
     pub(in crate::network) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
         let bytes = transaction.encoded_len();
         if bytes > MAX_TRANSACTION_MESSAGE - FRAME {
@@ -96,8 +95,8 @@ impl Outbox {
         }
     }
 
-    /// Announces transactions again, and those that wait: in other messages than before, since gossip
-    /// drops what it has seen.
+    /// Queues `transactions` and all unpublished batches again. A new round number changes the
+    /// message bytes, because gossipsub drops messages that it has already seen.
     pub(in crate::network) fn repeat<'a>(
         &mut self,
         now: u64,
@@ -114,7 +113,7 @@ impl Outbox {
         }
     }
 
-    /// Batches that are full or old enough.
+    /// Returns the batches that are full or due.
     pub(in crate::network) fn take_ready(&mut self, now: u64) -> VecDeque<Publication> {
         if self.due.is_some_and(|due| due <= now) {
             if self.batch.len() < SMALL_BATCH {
@@ -127,7 +126,7 @@ impl Outbox {
         std::mem::take(&mut self.ready)
     }
 
-    /// Keeps what nobody could take for the next subscription.
+    /// Holds a message that could not be published, to retry when a peer subscribes.
     pub(in crate::network) fn keep(&mut self, publication: Publication) {
         match publication {
             Publication::Block { .. } => self.waiting_block = Some(publication),
@@ -140,12 +139,12 @@ impl Outbox {
         }
     }
 
-    /// The block that waited for a subscriber.
+    /// Takes the block announcement held by [`Self::hold`].
     pub(in crate::network) fn take_waiting_block(&mut self) -> Option<Publication> {
         self.waiting_block.take()
     }
 
-    /// Whether transactions wait for [`Self::repeat`].
+    /// Whether unpublished transactions are waiting for [`Self::rebroadcast`].
     pub(in crate::network) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
@@ -202,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_waits_a_moment_and_no_longer() {
+    fn batch_is_published_after_its_delay() {
         let mut outbox = Outbox::default();
         outbox.add(1_000, transaction(0, 100));
         outbox.add(1_050, transaction(1, 100));
@@ -212,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_wait_longer_while_few_transactions_come() {
+    fn batch_delay_grows_at_low_volume() {
         let mut outbox = Outbox::default();
         let mut now = 0;
         for expected in [100, 200, 400, 500, 500] {
@@ -242,7 +241,7 @@ mod tests {
         }
         assert_eq!(sizes(&outbox.take_ready(200)), [2]);
         assert_eq!(sizes(&outbox.take_ready(300)), [2]);
-        // The largest that a mempool takes, and the largest that any message has.
+        // The largest transaction that the mempool accepts, and the largest that fits a message.
         for bytes in [100_000, MAX_TRANSACTION_MESSAGE - FRAME] {
             outbox.add(400, transaction(0, 10));
             let rest = transaction(0, 70_000).encoded_len() - 70_000;
@@ -252,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded_and_only_the_newest_block_is_kept() {
+    fn held_batches_are_bounded_and_only_the_latest_block_is_kept() {
         let mut outbox = Outbox::default();
         for i in 0..200 {
             outbox.keep(Publication::Transactions {
@@ -274,9 +273,10 @@ mod tests {
         assert_eq!(sizes(&outbox.take_ready(1_000)), [MAX_WAITING]);
     }
 
-    /// gossipsub takes a message for published that no queue had room for: the same bytes never go out again.
+    /// Gossipsub marks a message as seen even if all send queues were full, and never sends the
+    /// same bytes again.
     #[test]
-    fn what_was_not_taken_goes_in_other_bytes() {
+    fn retried_batch_has_different_bytes() {
         let mut outbox = Outbox::default();
         outbox.add(0, transaction(1, 10));
         let first = outbox.take_ready(1_000).remove(0).unwrap();

@@ -1,8 +1,8 @@
-//! gossipsub that is not told where its peers are.
+//! A gossipsub wrapper that hides peers' IP addresses.
 //!
-//! With scores on it keeps an entry for every IP that was ever connected (as of 0.50.1, `PeerScore::peer_ips`), some 400 bytes:
-//! whoever has a /64 of IPv6 and comes from one address after the other would fill the memory. It needs them for P6 alone, which
-//! is off.
+//! With scoring enabled, gossipsub keeps about 400 bytes for every IP that ever connected
+//! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
+//! IPs are used only for the colocation penalty (gossipsub's P6), which is disabled.
 
 use std::{
     ops::{Deref, DerefMut},
@@ -21,7 +21,7 @@ use libp2p::{
 
 use super::GossipBehaviour;
 
-/// See the module's documentation.
+/// Forwards everything to gossipsub, with remote addresses removed from connection events.
 pub(in crate::network) struct Placeless(pub(in crate::network) GossipBehaviour);
 
 impl Deref for Placeless {
@@ -81,7 +81,7 @@ impl NetworkBehaviour for Placeless {
                 };
                 self.0.on_swarm_event(FromSwarm::ConnectionEstablished(new));
             }
-            // It tells of nothing but another address.
+            // This event carries only a new remote address.
             FromSwarm::AddressChange(_) => {}
             other => self.0.on_swarm_event(other),
         }
@@ -115,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    /// With the library's own scores, which hold it against peers if more than ten have one IP.
+    /// Gossipsub with default scoring, which penalizes more than ten peers on one IP.
     fn minding_addresses() -> GossipBehaviour {
         let config = ConfigBuilder::default()
             .validation_mode(ValidationMode::Anonymous)
@@ -135,7 +135,7 @@ mod tests {
         gossip
     }
 
-    /// Twelve peers call from one IP; returns one of them.
+    /// Connects twelve peers from one IP and returns the first.
     fn crowd(gossip: &mut impl NetworkBehaviour) -> PeerId {
         let endpoint = ConnectedPoint::Listener {
             local_addr: Multiaddr::empty(),
@@ -154,9 +154,9 @@ mod tests {
         peers[0]
     }
 
-    /// Every IP that had ever called stayed in memory. Whether the library has an IP shows in its scores alone.
+    /// The colocation penalty is the only visible sign that gossipsub has recorded an IP.
     #[tokio::test]
-    async fn trap14_gossip_learns_no_addresses() {
+    async fn trap14_gossipsub_records_no_ip_addresses() {
         let mut bare = minding_addresses();
         let peer = crowd(&mut bare);
         assert!(

@@ -1,20 +1,20 @@
-//! Which blocks came or went by gossip lately.
+//! Blocks recently received or published by gossip.
 
 use std::collections::VecDeque;
 
 use crate::{primitives::BlockHash, wire::BlockGossip};
 
-/// Entries remembered: far more than the blocks of the two minutes for which gossipsub itself remembers messages.
+/// Cache size: far more than the blocks found during gossipsub's two-minute duplicate cache.
 const MAX_RECENT: usize = 512;
 
-/// How a block is announced. Each form of a block is relayed once.
+/// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::network) enum Form {
-    /// With its body.
+    /// The full block.
     Whole,
-    /// By short transaction ids. These depend on a nonce, so there may be many such messages of one block.
+    /// A compact block. Short IDs depend on a nonce, so one block can have many such messages.
     Compact,
-    /// By its header.
+    /// The header only.
     Header,
 }
 
@@ -29,12 +29,12 @@ impl Form {
     }
 }
 
-/// See the module's documentation.
+/// A bounded FIFO cache of block announcements.
 #[derive(Debug, Default)]
 pub(in crate::network) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
 
 impl RecentBlocks {
-    /// Notes that a block came or went in this form; returns whether it is the first time.
+    /// Records an announcement. Returns true if this form of the block is new.
     pub(in crate::network) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
         if self.0.contains(&(hash, form)) {
             return false;
@@ -46,7 +46,7 @@ impl RecentBlocks {
         true
     }
 
-    /// Whether a block came or went in any form.
+    /// Whether the block was announced in any form.
     pub(in crate::network) fn contains(&self, hash: &BlockHash) -> bool {
         self.0.iter().any(|(known, _)| known == hash)
     }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_form_of_a_block_is_new_once() {
+    fn each_announcement_form_is_new_once() {
         let mut recent = RecentBlocks::default();
         let hash = BlockHash::from_bytes([1; 32]);
         assert!(!recent.contains(&hash));

@@ -1,4 +1,4 @@
-//! Settings of gossipsub. Every value that is not the default says why.
+//! Gossipsub topics, configuration and peer scoring.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -15,23 +15,23 @@ use crate::{
     wire::limits::{MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK},
 };
 
-/// gossipsub as we use it: only our topics, and not many subscriptions at once.
+/// Gossipsub with a filter that allows only our topics and limits subscriptions per request.
 pub(in crate::network) type GossipBehaviour =
     Behaviour<IdentityTransform, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
-/// Bytes of a message id.
+/// Length of a message ID, in bytes.
 const ID_BYTES: usize = 20;
-/// The largest frame. A message within 8 KiB of its limit kills the link for good (the check
-/// looks at the read buffer, not at the frame), so what we publish stays far below: a block
-/// message is 448 KiB at most, a batch about 128 KiB.
+/// Maximum RPC frame size. A message within 8 KiB of the limit permanently breaks the stream,
+/// because gossipsub checks its read buffer instead of the frame. We stay far below: at most 448
+/// KiB for a block and about 128 KiB for a transaction batch.
 const MAX_FRAME: usize = 1 << 20;
 const MAX_BLOCKS_MESSAGE: usize = 512 << 10;
 const MAX_TXS_MESSAGE: usize = 128 << 10;
-/// Ids in one control message.
+/// Maximum message IDs in one control message.
 const MAX_CONTROL_IDS: usize = 600;
-/// Bytes of control data that a receiver takes.
+/// Maximum size of received control data, in bytes.
 const MAX_CONTROL_BYTES: usize = 64 << 10;
-/// Never send what would break a peer: its limits are these, too.
+/// Margin between what we send and the limits above, which peers enforce too.
 const HEADROOM: usize = 16 << 10;
 const _: () = assert!(MAX_CONTROL_IDS * (ID_BYTES + 2) + 64 < MAX_CONTROL_BYTES);
 const _: () = assert!(MAX_CONTROL_BYTES <= MAX_FRAME - HEADROOM);
@@ -39,36 +39,38 @@ const _: () = assert!(MAX_GOSSIP_BLOCK + HEADROOM < MAX_BLOCKS_MESSAGE);
 const _: () = assert!(MAX_COMPACT_BLOCK + HEADROOM < MAX_BLOCKS_MESSAGE);
 const _: () = assert!(MAX_TRANSACTION_MESSAGE + HEADROOM <= MAX_TXS_MESSAGE);
 
-/// A message waits so long for a link that stands still. Those that waited longer are dropped when it goes on, and nobody repeats
-/// them; that frees no memory, which the length of the queue bounds. Where a link stands still for longer, ping is about to end
-/// it. On a line that is too slow for all payments, blocks are announced so late at most.
+/// How long a message stays queued for a stalled connection. Older messages are dropped, and not
+/// resent, when the connection resumes. Memory is bounded by the queue length, not by this value.
+/// Ping closes a connection that stalls for longer. This also bounds the delay of block
+/// announcements on a link too slow for all transactions.
 const QUEUE_TIME: Duration = Duration::from_secs(20);
 
-/// Heartbeats for which a message is kept for those who ask for it. Verdicts must come as soon, or it is forgotten.
+/// Heartbeats for which a message stays in the cache that serves IWANT. Validation must finish
+/// within this time, or the message is not forwarded.
 const HISTORY: usize = 12;
 const HEARTBEAT: Duration = Duration::from_millis(700);
-/// A message that a peer has and was asked for comes within this time, or that is held against the peer, by the square of the
-/// number of such messages: with the library's 3 s, two dozen that were on their way when a radio link stood still for a moment
-/// made a node deaf to an honest neighbour for minutes. It is as long as anybody can answer.
+/// Time for a peer to respond to an IWANT. The penalty grows with the square of the number of late
+/// messages. With the default of 3 s, two dozen messages delayed by a brief wireless outage would
+/// graylist an honest peer for minutes. This value exceeds the message cache lifetime.
 const ASKED_TIME: Duration = Duration::from_secs(10);
 const _: () = assert!(ASKED_TIME.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
 
-/// The largest batch that is published: the target plus the transaction that went over it.
-/// Larger single transactions are left to blocks.
+/// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
+/// single transactions propagate only in blocks.
 pub(in crate::network) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
 
-/// The two topics of one network.
+/// The gossip topics of one chain.
 #[derive(Debug, Clone)]
 pub(in crate::network) struct Topics {
-    /// Blocks.
+    /// Block announcements.
     pub(in crate::network) blocks: IdentTopic,
     /// Batches of transactions.
     pub(in crate::network) transactions: IdentTopic,
 }
 
 impl Topics {
-    /// `/quarry/<net>/blocks/1` and `/quarry/<net>/txs/1`. Networks are kept apart here, since a
-    /// protocol id of its own would cost gossipsub its IDONTWANT messages.
+    /// `/quarry/<net>/blocks/1` and `/quarry/<net>/txs/1`. Chains are separated by topic, because a
+    /// custom protocol ID would disable gossipsub's IDONTWANT messages.
     pub(in crate::network) fn new(chain: &ChainId) -> Self {
         let net = chain.short();
         Self {
@@ -78,25 +80,25 @@ impl Topics {
     }
 }
 
-/// How many mesh neighbours to keep: target, low and high mark, outbound at least.
+/// Selects the mesh parameters (D, D_low, D_high and D_out).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::network) enum MeshSize {
-    /// Up to some 20 nodes: fewer copies of everything.
+    /// For up to about 20 nodes: a smaller mesh sends fewer duplicates.
     Small,
-    /// Beyond.
+    /// For larger networks.
     Large,
 }
 
 impl MeshSize {
-    /// gossipsub cannot change its mesh while it runs, so the size follows from the number of
-    /// peers that the address file knows at start.
+    /// Chooses by the number of peers in the address book at startup, because gossipsub cannot
+    /// change mesh parameters at run time.
     pub(in crate::network) fn for_known_peers(known: usize) -> Self {
         if known > 20 { Self::Large } else { Self::Small }
     }
 }
 
-/// Topic and all bytes, since a block hash as id would let an altered body with the same header
-/// keep the honest one away.
+/// Hashes the topic and the full content. With the block hash as ID, a mutated block with the same
+/// header would suppress the real block as a duplicate.
 fn message_id(message: &Message) -> MessageId {
     let topic = message.topic.as_str().as_bytes();
     let mut bytes = Vec::with_capacity(topic.len() + 1 + message.data.len());
@@ -121,7 +123,7 @@ pub(in crate::network) fn build(
     };
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
-        // Relay only what we have judged: one verdict for each message.
+        // Forward a message only after we report its validation result.
         .validate_messages()
         .message_id_fn(message_id)
         .max_transmit_size(MAX_FRAME)
@@ -180,7 +182,7 @@ fn score_thresholds() -> PeerScoreThresholds {
     }
 }
 
-/// Without scores a slow or lying peer would stay in the mesh for ever.
+/// Scoring removes slow or malicious peers from the mesh.
 fn score_params(topics: &Topics) -> PeerScoreParams {
     PeerScoreParams {
         topics: [
@@ -192,15 +194,15 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
         ]
         .into(),
         topic_score_cap: 0.0,
-        // P6, many peers on one IP, is off: its exceptions are single addresses, so private ranges
-        // cannot be excepted, and the gate refuses public ones long before.
+        // The IP colocation penalty (P6) is disabled. Its whitelist cannot express private ranges,
+        // and the connection gate already limits public IPs more strictly.
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -10.0,
         behaviour_penalty_threshold: 6.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(600)),
         decay_interval: Duration::from_secs(1),
-        // Of whoever left. With the usual hour, one new identity after the other would fill the memory; what peers did badly is
-        // remembered elsewhere.
+        // With the default of one hour, an attacker cycling through peer IDs would exhaust memory.
+        // Our own misbehavior scores outlive the connection instead.
         retain_score: Duration::from_secs(60),
         slow_peer_weight: -1.0,
         slow_peer_threshold: 20.0,
@@ -209,7 +211,7 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
     }
 }
 
-/// `first` and `first_cap` reward being first with a message; `invalid` punishes bad ones.
+/// `first` and `first_cap` reward first deliveries (P2); `invalid` weights invalid messages (P4).
 fn topic_score(first: f64, first_cap: f64, invalid: f64) -> TopicScoreParams {
     TopicScoreParams {
         topic_weight: 1.0,
@@ -220,7 +222,7 @@ fn topic_score(first: f64, first_cap: f64, invalid: f64) -> TopicScoreParams {
         first_message_deliveries_weight: first,
         first_message_deliveries_decay: score_parameter_decay(Duration::from_secs(3_600)),
         first_message_deliveries_cap: first_cap,
-        // P3 expects a steady stream: on a topic with a block a minute it scores everyone −200.
+        // P3 assumes steady traffic. At one block per minute it would score every peer -200.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
         invalid_message_deliveries_weight: invalid,
@@ -238,15 +240,15 @@ mod tests {
     }
 
     #[test]
-    fn the_settings_are_accepted_for_both_sizes() {
+    fn settings_are_valid_for_both_mesh_sizes() {
         for mesh in [MeshSize::Small, MeshSize::Large] {
             build(&topics(), mesh).unwrap();
         }
     }
 
-    /// P11: the id is of topic and content, whatever else a frame says.
+    /// P11: the message ID depends only on topic and content.
     #[test]
-    fn p11_ids_depend_on_topic_and_every_byte() {
+    fn p11_message_id_depends_on_topic_and_content() {
         let id = |topic: &IdentTopic, data: &[u8], sequence_number| {
             message_id(&Message {
                 source: None,

@@ -1,4 +1,4 @@
-//! gossipsub with our settings in real swarms on loopback.
+//! Tests of our gossipsub settings, using real swarms on loopback.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -8,11 +8,11 @@ use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, swarm::SwarmEvent, t
 use super::{GossipBehaviour, MeshSize, Topics, build};
 use crate::{network::testing::listen, primitives::ChainId};
 
-/// No wait takes longer; nothing is decided by it.
+/// Upper bound on every wait, to turn a hang into a failure.
 const LIMIT: Duration = Duration::from_secs(60);
-/// More neighbours than the mesh of a small network may have, so that some get lists of ids instead of messages.
+/// More peers than fit in the small mesh, so that some receive IHAVE instead of messages.
 const PEERS: usize = 10;
-/// More messages than ids fit into what a receiver takes by default (16 KiB of control data).
+/// Enough messages that their IDs exceed the default control message limit of 16 KiB.
 const MESSAGES: u32 = 3_000;
 
 fn topics() -> Topics {
@@ -33,10 +33,10 @@ fn swarm() -> Swarm<GossipBehaviour> {
         .build()
 }
 
-/// A receiver refuses control data above its limit and breaks the link, but a sender puts up to 5,000 ids into one message unless
-/// told otherwise. Whoever is not in the mesh must still hear what comes after a burst.
+/// A receiver closes the stream on oversized control data, but by default a sender puts up to 5,000
+/// IDs in one message. Peers outside the mesh must still receive messages after a burst.
 #[tokio::test]
-async fn trap03_a_burst_of_messages_breaks_no_link() {
+async fn trap03_message_burst_breaks_no_connection() {
     let topic = topics().transactions;
     let mut publisher = swarm();
     let address = listen(&mut publisher).await;
@@ -64,7 +64,7 @@ async fn trap03_a_burst_of_messages_breaks_no_link() {
     tokio::time::timeout(LIMIT, meet).await.expect("they meet");
 
     for number in 0..MESSAGES {
-        // Queues are shorter than the burst; what they do not take is told by its id.
+        // The burst overflows the send queues; dropped messages are announced by IHAVE.
         let _ = publisher
             .behaviour_mut()
             .publish(topic.hash(), number.to_be_bytes());
@@ -75,7 +75,7 @@ async fn trap03_a_burst_of_messages_breaks_no_link() {
     let all_hear = async {
         while heard.len() < PEERS {
             tokio::select! {
-                // Some heartbeats after the burst, and then each second, a message that all must hear.
+                // Starting a few heartbeats after the burst, publish one probe per second.
                 _ = heartbeats.tick() => {
                     last += 1;
                     if last > MESSAGES + 4 {
@@ -104,11 +104,11 @@ async fn trap03_a_burst_of_messages_breaks_no_link() {
     );
 }
 
-/// What had waited for some seconds was dropped as soon as the link went on, and nobody sent it again: payments were lost on
-/// every line that stood still for a moment.
+/// Messages queued during a stall of a few seconds must not be dropped, because they are never
+/// resent.
 #[tokio::test]
-async fn what_waits_for_a_link_that_stands_still_arrives() {
-    /// More than the buffers on the way hold, and fewer than may wait.
+async fn messages_queued_during_a_stall_are_delivered() {
+    /// More than the transport buffers hold, but fewer than the send queue's limit.
     const WAITING: u32 = 200;
     let topic = topics().transactions;
     let (mut publisher, mut peer) = (swarm(), swarm());
@@ -133,7 +133,7 @@ async fn what_waits_for_a_link_that_stands_still_arrives() {
         let published = publisher.behaviour_mut().publish(topic.hash(), data);
         published.expect("it can wait");
     }
-    // The peer takes nothing meanwhile.
+    // Stall the connection by not polling the peer.
     let mut end = std::pin::pin!(tokio::time::sleep(Duration::from_secs(6)));
     loop {
         tokio::select! {

@@ -1,4 +1,4 @@
-//! Peer addresses as people write them, and as the network shows them.
+//! Parsing of peer addresses, and helpers for multiaddrs.
 
 use std::{
     fmt::{self, Display},
@@ -9,49 +9,47 @@ use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 
 use crate::network::error::AddressError;
 
-/// The most bytes of an address as text: a host name has 253, an id 52.
+/// Maximum length of an address string. A host name has up to 253 bytes and a peer ID 52.
 const MAX_INPUT: usize = 512;
 
-/// How to reach a peer.
+/// The address of a peer to dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::network) enum Route {
-    /// By name, which is looked up again on every attempt.
+    /// A DNS name, resolved on every attempt.
     Name {
-        /// Host name.
         host: String,
         /// TCP port.
         port: u16,
-        /// The id it must have, if given.
+        /// The expected peer ID, if given.
         peer: Option<PeerId>,
     },
-    /// By addresses with an IP and a TCP or QUIC port, without `/p2p`.
+    /// IP multiaddrs for TCP or QUIC, without `/p2p`.
     Addresses {
-        /// Where.
         addresses: Vec<Multiaddr>,
-        /// The id it must have, if known.
+        /// The expected peer ID, if known.
         peer: Option<PeerId>,
     },
 }
 
 impl Route {
-    /// The id that the peer must have, if known.
+    /// The expected peer ID, if known.
     pub(in crate::network) fn peer(&self) -> Option<PeerId> {
         match self {
             Self::Name { peer, .. } | Self::Addresses { peer, .. } => *peer,
         }
     }
 
-    /// Reads `host:port`, `1.2.3.4:port`, `[::1]:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
-    /// `/dns4/…/tcp/…[/p2p/…]`.
+    /// Parses `host:port`, `1.2.3.4:port`, `[::1]:port`, `/ip4/…/tcp/…[/p2p/…]`,
+    /// `/ip4/…/udp/…/quic-v1[/p2p/…]` or `/dns4/…/tcp/…[/p2p/…]`.
     ///
     /// # Errors
-    /// [`AddressError`] names the input and what is wrong with it.
+    /// [`AddressError`] with the input and the reason.
     pub(in crate::network) fn parse(input: &str) -> Result<Self, AddressError> {
         let fail = |reason: String| AddressError {
             input: input.into(),
             reason,
         };
-        // Ids in Base58 take time in the square of their length, and errors repeat what was given.
+        // Base58 decoding takes quadratic time, and error messages repeat the input.
         if input.len() > MAX_INPUT {
             return Err(AddressError {
                 input: input.chars().take(80).collect(),
@@ -129,7 +127,7 @@ impl Route {
 }
 
 impl Display for Route {
-    /// In a form that [`Route::parse`] reads.
+    /// Formats the route so that [`Route::parse`] accepts it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Name {
@@ -156,32 +154,32 @@ impl Display for Route {
     }
 }
 
-/// `/ip4/…/tcp/…` or `/ip6/…/tcp/…`.
+/// Converts to `/ip4/…/tcp/…` or `/ip6/…/tcp/…`.
 pub(in crate::network) fn socket_address(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip().to_canonical()).with(Protocol::Tcp(address.port()))
 }
 
-/// `/ip4/…/udp/…/quic-v1` or `/ip6/…/udp/…/quic-v1`.
+/// Converts to `/ip4/…/udp/…/quic-v1` or `/ip6/…/udp/…/quic-v1`.
 pub(in crate::network) fn quic_address(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip().to_canonical())
         .with(Protocol::Udp(address.port()))
         .with(Protocol::QuicV1)
 }
 
-/// Whether an address is one of QUIC.
+/// Whether this is a QUIC address.
 pub(in crate::network) fn is_quic(address: &Multiaddr) -> bool {
     matches!(address.iter().nth(2), Some(Protocol::QuicV1))
 }
 
-/// Whether an address from the network can be dialled: an IP of one machine that means the same everywhere on its network, and a
-/// port of TCP or QUIC.
+/// Whether an address received from the network can be dialed: a unicast IP that needs no scope ID,
+/// followed by a nonzero TCP or QUIC port.
 pub(in crate::network) fn is_dialable(address: &Multiaddr) -> bool {
     let Some(ip) = ip_of(address) else {
         return false;
     };
     let is_one = match ip {
         IpAddr::V4(ip) => !ip.is_unspecified() && !ip.is_multicast() && !ip.is_broadcast(),
-        // A link-local address is of no use without the interface.
+        // A link-local IPv6 address is unusable without its interface.
         IpAddr::V6(ip) => !ip.is_unspecified() && !ip.is_multicast() && !ip.is_unicast_link_local(),
     };
     let (port, parts) = match address.iter().nth(1) {
@@ -192,7 +190,7 @@ pub(in crate::network) fn is_dialable(address: &Multiaddr) -> bool {
     is_one && port != 0 && address.iter().count() == parts
 }
 
-/// IP and port as `10.0.0.7:7667` or `[::1]:7667`.
+/// Formats IP and port as `10.0.0.7:7667` or `[::1]:7667`.
 pub(in crate::network) fn socket_text(address: &Multiaddr) -> Option<String> {
     let ip = ip_of(address)?;
     match address.iter().nth(1)? {
@@ -201,7 +199,7 @@ pub(in crate::network) fn socket_text(address: &Multiaddr) -> Option<String> {
     }
 }
 
-/// The IP of an address, IPv4 written as IPv4.
+/// The IP of an address. IPv4-mapped IPv6 addresses are converted to IPv4.
 pub(in crate::network) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(IpAddr::V4(ip)),
@@ -210,7 +208,7 @@ pub(in crate::network) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-/// The id at the end of an address.
+/// The trailing `/p2p` peer ID of an address.
 pub(in crate::network) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
     match address.iter().last()? {
         Protocol::P2p(peer) => Some(peer),
@@ -218,7 +216,7 @@ pub(in crate::network) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
     }
 }
 
-/// The address without ids.
+/// The address without `/p2p` components.
 pub(in crate::network) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
     address
         .iter()
@@ -226,7 +224,7 @@ pub(in crate::network) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
         .collect()
 }
 
-/// Loopback, private and link-local addresses: the operator's own machines, as a rule.
+/// Whether `ip` is loopback, private or link-local, and so probably the operator's own machine.
 pub(in crate::network) fn is_local(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
@@ -236,8 +234,8 @@ pub(in crate::network) fn is_local(ip: IpAddr) -> bool {
     }
 }
 
-/// The addresses that others can use to reach a peer that we see at `seen` and that says it listens on `listens`: of those with
-/// the IP that we see it at, the first of TCP and the first of QUIC.
+/// Selects from a peer's advertised `listens` the first TCP and the first QUIC address whose IP
+/// matches `seen`, the remote address of our connection to it.
 pub(in crate::network) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiaddr> {
     let Some(ip) = ip_of(seen) else {
         return Vec::new();
@@ -257,14 +255,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_longer_than_any_address_is_none() {
+    fn overlong_address_is_rejected() {
         let text = format!("/p2p/{}", "A".repeat(1 << 20));
         let error = Route::parse(&text).expect_err("none");
         assert!(error.input.len() <= 80, "{error}");
     }
 
     #[test]
-    fn every_written_form_is_read() {
+    fn all_address_formats_round_trip() {
         let peer = PeerId::random();
         let ip = |text: &str, peer| Route::Addresses {
             addresses: vec![text.parse().unwrap()],
@@ -304,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_named() {
+    fn parse_error_contains_the_input() {
         for text in [
             "",
             "host",
@@ -327,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn local_addresses_are_told_from_public_ones() {
+    fn local_and_public_addresses_are_distinguished() {
         for ip in [
             "127.0.0.1",
             "10.1.2.3",
@@ -347,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listening_address_counts_only_with_the_ip_we_see() {
+    fn listen_address_must_match_the_observed_ip() {
         let seen: Multiaddr = "/ip4/10.0.0.5/tcp/50123".parse().unwrap();
         let listens = [
             "/ip4/10.0.0.9/tcp/7667".parse().unwrap(),
@@ -364,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_dialled_is_one_machine_and_a_port() {
+    fn dialable_address_needs_unicast_ip_and_port() {
         let can = |text: &str| is_dialable(&text.parse().unwrap());
         for text in [
             "/ip4/10.0.0.5/tcp/7667",

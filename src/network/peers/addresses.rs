@@ -1,14 +1,15 @@
-//! The table of known addresses: a state machine without clock, file and randomness of its own.
+//! The address book, modelled on Bitcoin Core's addrman. The caller supplies time and randomness.
 //!
-//! A peer is *reached* once we dialled it with success, else it was only *heard* of: from another peer, or from itself. What was
-//! heard never displaces what was reached, and takes its share of the table by group (the /16 of an IPv4 address, the /32 of an
-//! IPv6 address), both of the address and of who told it. So whoever has few networks has few places, however much he sends,
-//! and of those that we dial or give on he gets the share of his groups, not of his addresses.
+//! A peer is *tried* once we have dialed it successfully, and *new* while it has only been
+//! advertised. New entries never displace tried entries. They are limited per netgroup (IPv4 /16,
+//! IPv6 /32) of both the address and its source. Dial candidates and shared addresses are also
+//! sampled per netgroup, so an attacker's share depends on its netgroups, not on its address count.
 //!
-//! Private addresses are one group of their own: only who has a private address himself can tell or be told them, and loopback
-//! addresses stay on the machine. So local networks fill by themselves, and nobody outside makes us knock at doors inside.
+//! Private addresses form one group and are exchanged only with peers that have a private address.
+//! Loopback addresses are exchanged only over loopback. LANs can therefore discover their nodes,
+//! but an outside peer cannot make us dial internal hosts.
 //!
-//! Times are Unix seconds. What a peer tells of them is capped.
+//! Times are Unix seconds. Timestamps from peers are capped.
 
 use std::{
     collections::{BTreeMap, HashMap, hash_map::DefaultHasher},
@@ -21,45 +22,46 @@ use serde::{Deserialize, Serialize};
 
 use super::address::{ip_of, is_dialable, is_local, is_quic};
 
-/// Addresses in all.
+/// Maximum addresses in total.
 const MAX_ADDRESSES: usize = 1_000;
-/// Peers that were reached; the one reached the longest ago makes room. The rest is for what is heard.
+/// Maximum tried peers; the least recently dialed is evicted. The remainder is for new entries.
 const MAX_REACHED: usize = 500;
-/// Reached peers of one public group.
+/// Maximum tried peers per public netgroup.
 const MAX_REACHED_PER_GROUP: usize = 16;
-/// Peers of one public group that were heard of.
+/// Maximum new peers per public netgroup.
 const MAX_PER_GROUP: usize = 32;
-/// Peers that one public group of sources has told of.
+/// Maximum new peers advertised by one public netgroup.
 const MAX_PER_SOURCE: usize = 128;
-/// Peers with private addresses that were heard of: a local network of the largest size this is made for.
+/// Maximum new peers with private addresses: the largest supported LAN.
 const MAX_LOCAL: usize = 500;
-/// Addresses of one peer; the oldest makes room.
+/// Maximum addresses per peer; the oldest is evicted.
 const MAX_PER_PEER: usize = 4;
-/// Failed dials after which what was only heard is forgotten.
+/// Failed dials after which a new peer is removed.
 const MAX_HEARD_FAILURES: u32 = 3;
-/// Failed dials after which a peer is forgotten that was not reached for [`UNREACHED`].
+/// Failed dials after which a tried peer is removed, if its last success is older than
+/// [`MIN_FAILURE_AGE`].
 const MAX_FAILURES: u32 = 10;
-/// A week.
+/// One week, in seconds.
 const UNREACHED: u64 = 7 * 86_400;
-/// What nobody saw for so long is forgotten.
+/// Entries not seen for this many seconds are removed.
 const OLD: u64 = 30 * 86_400;
-/// What is told counts as so much older: fresh news are what we see ourselves.
+/// Seconds subtracted from advertised timestamps, so that our own observations rank higher.
 const TOLD_AGE: u64 = 2 * 3_600;
-/// Clocks may differ by this much.
+/// Tolerated clock skew, in seconds.
 const CLOCKS_DIFFER: u64 = 600;
-/// How old a told time counts that cannot be right.
+/// Age in seconds assigned to an address whose timestamp is in the future.
 const WRONG_TIME_AGE: u64 = 5 * 86_400;
-/// What was only heard is dialled again after this time.
+/// Seconds before a new peer is redialed after a failure.
 const RETRY: u64 = 600;
 
-/// Addresses that one owner can be assumed to have many of.
+/// A range of addresses that one operator may control, as Bitcoin Core's netgroup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(in crate::network) enum Group {
-    /// Loopback, private and link-local.
+    /// All loopback, private and link-local addresses.
     Local,
-    /// The /16.
+    /// An IPv4 /16.
     V4(u16),
-    /// The /32.
+    /// An IPv6 /32.
     V6(u32),
 }
 
@@ -72,13 +74,13 @@ impl Group {
         }
     }
 
-    /// The group of an address with an IP.
+    /// The netgroup of a multiaddr, if it has an IP.
     pub(in crate::network) fn of_address(address: &Multiaddr) -> Option<Self> {
         ip_of(address).map(Self::of)
     }
 }
 
-/// From how far an address can be reached.
+/// The scope in which an IP is reachable, from narrowest to widest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::network) enum Reach {
     Machine,
@@ -96,27 +98,27 @@ impl Reach {
     }
 }
 
-/// Whether `address` may pass between us and a peer at `ip`, in either direction.
+/// Whether `address` may be sent to, or accepted from, a peer at `ip`.
 fn may_pass(ip: IpAddr, address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(|told| Reach::of(told) >= Reach::of(ip))
 }
 
-/// What is known of a peer.
+/// An address book entry.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Known {
-    /// The newest last.
+    /// Ordered from oldest to newest.
     addresses: Vec<Multiaddr>,
     last_seen: u64,
-    /// When we last dialled it with success; 0 for never.
+    /// Time of the last successful dial; 0 if none.
     #[serde(default)]
     reached: u64,
-    /// When we last dialled it in vain; 0 for never.
+    /// Time of the last failed dial; 0 if none.
     #[serde(default)]
     failed: u64,
-    /// How often in a row.
+    /// Consecutive failed dials.
     #[serde(default)]
     failures: u32,
-    /// Who told of it first.
+    /// Netgroup of the peer that first advertised this entry.
     #[serde(default = "local")]
     source: Group,
 }
@@ -140,8 +142,8 @@ impl Known {
         }
     }
 
-    /// How `peer`, of which this is known, is shown to others: at the newest address that they may see, one of TCP if there is
-    /// any, since by TCP everybody can reach it.
+    /// Picks the address to share for this peer: the newest that passes `may_see`, preferring TCP,
+    /// which all nodes support.
     fn shown(&self, peer: &PeerId, may_see: impl Fn(&Multiaddr) -> bool) -> Option<Shown> {
         let mut newest_first = self.addresses.iter().rev().filter(|one| may_see(one));
         let by_tcp = newest_first.clone().find(|one| !is_quic(one));
@@ -150,12 +152,13 @@ impl Known {
     }
 }
 
-/// A known peer and where it may be.
+/// A peer ID with all its known addresses.
 pub(in crate::network) type Located = (PeerId, Vec<Multiaddr>);
-/// A known peer, one address of it, and when it was last seen.
+/// A peer ID with one address and its last-seen time.
 pub(in crate::network) type Shown = (PeerId, Multiaddr, u64);
 
-/// Of our own addresses those that a peer at `ip` may be told, TCP first: whoever hears of a peer takes one address.
+/// Selects the addresses of ours that may be advertised to a peer at `ip`. TCP comes first, because
+/// the receiver stores only one address per peer.
 pub(in crate::network) fn told_of_ourselves<'a>(
     ip: IpAddr,
     own: impl Iterator<Item = &'a Multiaddr>,
@@ -165,14 +168,14 @@ pub(in crate::network) fn told_of_ourselves<'a>(
     told
 }
 
-/// See the module's documentation.
+/// Known peers and their addresses.
 #[derive(Debug, Default)]
 pub(in crate::network) struct AddressTable {
     peers: BTreeMap<PeerId, Known>,
 }
 
 impl AddressTable {
-    /// Peers in it.
+    /// Number of peers.
     pub(in crate::network) fn len(&self) -> usize {
         self.peers.len()
     }
@@ -181,7 +184,7 @@ impl AddressTable {
         self.peers.values().map(|known| known.addresses.len()).sum()
     }
 
-    /// We dialled `peer` at `address`, and it was there.
+    /// Records a successful dial of `peer` at `address`.
     pub(in crate::network) fn reached(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         if !is_dialable(address) {
             return;
@@ -206,7 +209,7 @@ impl AddressTable {
         while self.addresses() > MAX_ADDRESSES && self.drop_heard() {}
     }
 
-    /// The reached peer that was reached the longest ago goes, where there are too many: of the group, or of all.
+    /// Evicts the least recently dialed tried peer if `group`, or the tried table, is full.
     fn make_room_reached(&mut self, group: Group) {
         let reached = || self.peers.iter().filter(|(_, known)| known.reached > 0);
         let of_group = || reached().filter(|(_, known)| known.group() == group);
@@ -222,7 +225,8 @@ impl AddressTable {
         }
     }
 
-    /// A connected peer says that it listens at `address`, which has the IP that we see it at.
+    /// Records a listen address from identify. The caller has checked that its IP matches the
+    /// connection.
     pub(in crate::network) fn identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         let Some(ip) = ip_of(address) else { return };
         match self.peers.get_mut(&peer) {
@@ -238,7 +242,8 @@ impl AddressTable {
         }
     }
 
-    /// The peer at `source` tells of another one that it saw at `claimed`. Answers whether that is news.
+    /// Records an address advertised by the peer at `source`, with last-seen time `claimed`.
+    /// Returns whether an entry was added.
     pub(in crate::network) fn heard(
         &mut self,
         peer: PeerId,
@@ -259,7 +264,7 @@ impl AddressTable {
             return false;
         }
         if let Some(known) = self.peers.get_mut(&peer) {
-            // Others tell us when it was seen; where, only what we know already.
+            // Third parties may refresh the timestamp of a known peer, but not add addresses to it.
             if known.addresses.contains(address) {
                 known.last_seen = known.last_seen.max(seen);
             }
@@ -268,7 +273,7 @@ impl AddressTable {
         self.take(peer, address, seen, Group::of(source))
     }
 
-    /// Takes in what was heard, if there is a place for it.
+    /// Inserts a new entry if the limits allow it.
     fn take(&mut self, peer: PeerId, address: &Multiaddr, seen: u64, source: Group) -> bool {
         if !is_dialable(address) {
             return false;
@@ -304,7 +309,7 @@ impl AddressTable {
         true
     }
 
-    /// Of the group that has the most of what was heard, what was not seen for the longest goes.
+    /// Evicts the least recently seen new entry from the netgroup with the most new entries.
     fn drop_heard(&mut self) -> bool {
         let mut sizes: HashMap<Group, usize> = HashMap::new();
         let heard = || self.peers.iter().filter(|(_, known)| known.reached == 0);
@@ -321,7 +326,7 @@ impl AddressTable {
         oldest.is_some_and(|oldest| self.peers.remove(&oldest).is_some())
     }
 
-    /// A dial failed.
+    /// Records a failed dial.
     pub(in crate::network) fn failed(&mut self, peer: &PeerId, now: u64) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;
@@ -338,7 +343,7 @@ impl AddressTable {
         }
     }
 
-    /// Somebody else answers at this address of a peer.
+    /// Removes an address of `peer` at which a different peer ID was found.
     pub(in crate::network) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
         if let Some(known) = self.peers.get_mut(peer) {
             known.addresses.retain(|other| other != address);
@@ -348,13 +353,13 @@ impl AddressTable {
         }
     }
 
-    /// Forgets what nobody saw for a month.
+    /// Removes entries not seen for [`MAX_AGE`].
     pub(in crate::network) fn expire(&mut self, now: u64) {
         self.peers
             .retain(|_, known| known.last_seen.saturating_add(OLD) >= now);
     }
 
-    /// Peers that were reached, the last first.
+    /// All tried peers, most recently dialed first.
     pub(in crate::network) fn all_reached(&self) -> Vec<Located> {
         let mut reached: Vec<_> = self.peers.iter().filter(|(_, k)| k.reached > 0).collect();
         reached.sort_by_key(|(_, known)| std::cmp::Reverse(known.reached));
@@ -364,7 +369,7 @@ impl AddressTable {
             .collect()
     }
 
-    /// Up to `most` peers to dial that were only heard of, spread over groups; `salt` decides which.
+    /// Samples up to `max` new peers to dial, spread over netgroups and randomized by `salt`.
     pub(in crate::network) fn candidates(
         &self,
         now: u64,
@@ -384,8 +389,9 @@ impl AddressTable {
         located.collect()
     }
 
-    /// Up to `most` addresses for the peer `to` at `ip`, with the times they were seen, spread over groups; `salt` decides which:
-    /// the same for whoever asks from the same public group, or one who comes again under ever new ids would be told of all.
+    /// Samples up to `max` addresses to share with the peer `to` at `ip`, spread over netgroups and
+    /// randomized by `salt`. All peers in a public netgroup get the same sample, so that an
+    /// attacker cannot scrape the book by changing peer IDs.
     pub(in crate::network) fn give(
         &self,
         salt: u64,
@@ -411,7 +417,8 @@ impl AddressTable {
         given.collect()
     }
 
-    /// All peers, spread over groups, so that the first of them are a fair choice; `salt` decides which those are.
+    /// All peers, interleaved by netgroup and randomized by `salt`, so that any prefix is a fair
+    /// sample.
     pub(in crate::network) fn all(&self, salt: u64) -> Vec<Shown> {
         let all = spread(self.peers.iter().collect(), salt, usize::MAX);
         let shown = all
@@ -420,7 +427,7 @@ impl AddressTable {
         shown.collect()
     }
 
-    /// For the file.
+    /// Converts to the stored format.
     pub(super) fn to_file(&self) -> FilePeers {
         let peers = self.peers.iter();
         FilePeers(
@@ -430,7 +437,7 @@ impl AddressTable {
         )
     }
 
-    /// From the file: what breaks the limits is left out.
+    /// Converts from the stored format, dropping entries that are invalid or over the limits.
     pub(super) fn from_file(file: FilePeers) -> Self {
         let mut table = Self::default();
         for (id, mut known) in file.0 {
@@ -447,13 +454,13 @@ impl AddressTable {
     }
 }
 
-/// Peers as they stand in the file, by their ids.
+/// The stored format of the address book, keyed by peer ID.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct FilePeers(BTreeMap<String, Known>);
 
-/// Up to `most` of them: one of each group, then another of each, in an order that `salt` decides. The local group has no
-/// others beside it that compete, so where there are private addresses alone they are taken as they come.
+/// Selects up to `max` entries round-robin over netgroups, in an order determined by `salt`. If all
+/// addresses are private, there is one group and this is a plain random sample.
 fn spread<'a>(
     all: Vec<(&'a PeerId, &'a Known)>,
     salt: u64,

@@ -1,6 +1,7 @@
-//! Who is refused, and until when: peers by their ids, hosts by their addresses.
+//! The ban list, by peer ID or subnet.
 //!
-//! Bans are given for misbehaviour (1 h, 12 h, 24 h) or by hand. A state machine without clock and file; the book keeps it.
+//! Bans are manual or for misbehavior (1 h, 12 h, then 24 h). The caller supplies the time, and the
+//! peers file stores the list.
 
 use std::{
     collections::BTreeMap,
@@ -14,19 +15,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::network::error::AddressError;
 
-/// Bans; the one that ends first makes room.
+/// Maximum bans; the earliest to expire is evicted.
 pub(super) const MAX_BANS: usize = 1_000;
 
-/// Addresses with the same first bits.
+/// An IP subnet in CIDR notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Subnet {
-    /// The first address: all bits behind the prefix are zero.
+    /// The network address, with all host bits zero.
     ip: IpAddr,
     bits: u32,
 }
 
 impl Subnet {
-    /// One address; an IPv4 address in IPv6 form is the IPv4 address.
+    /// The subnet of a single address. IPv4-mapped IPv6 addresses are converted to IPv4.
     pub fn host(ip: IpAddr) -> Self {
         let ip = ip.to_canonical();
         Self {
@@ -35,7 +36,7 @@ impl Subnet {
         }
     }
 
-    /// What the owner of an address has at least: that one of IPv4, its /64 of IPv6.
+    /// The smallest range that one host controls: the IPv4 address itself, or its IPv6 /64.
     pub fn of_owner(ip: IpAddr) -> Self {
         match ip.to_canonical() {
             ip @ IpAddr::V4(_) => Self::host(ip),
@@ -46,7 +47,7 @@ impl Subnet {
         }
     }
 
-    /// Whether `ip` is one of its addresses.
+    /// Whether `ip` is in this subnet.
     pub fn contains(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         ip.is_ipv4() == self.ip.is_ipv4() && masked(ip, self.bits) == self.ip
@@ -57,7 +58,7 @@ fn width(ip: IpAddr) -> u32 {
     if ip.is_ipv4() { 32 } else { 128 }
 }
 
-/// The address with all bits behind the first `bits` cleared.
+/// Clears all but the first `bits` bits of `ip`.
 fn masked(ip: IpAddr, bits: u32) -> IpAddr {
     match ip {
         IpAddr::V4(ip) => {
@@ -71,7 +72,7 @@ fn masked(ip: IpAddr, bits: u32) -> IpAddr {
     }
 }
 
-/// How many bits a mask such as `255.0.0.0` keeps of `ip`, if these are the first.
+/// Converts an IPv4 netmask such as `255.0.0.0` to a prefix length, if it is contiguous.
 fn mask_bits(ip: IpAddr, mask: &str) -> Option<u32> {
     let (IpAddr::V4(_), Ok(IpAddr::V4(mask))) = (ip, mask.parse()) else {
         return None;
@@ -89,7 +90,7 @@ impl Display for Subnet {
 impl FromStr for Subnet {
     type Err = AddressError;
 
-    /// Reads `10.0.0.7`, `10.0.0.0/8`, `10.0.0.0/255.0.0.0`, or an IPv6 address or prefix.
+    /// Parses `10.0.0.7`, `10.0.0.0/8`, `10.0.0.0/255.0.0.0`, or an IPv6 address or prefix.
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let fail = || AddressError {
             input: text.chars().take(80).collect(),
@@ -117,12 +118,12 @@ impl FromStr for Subnet {
     }
 }
 
-/// Whom a ban is for.
+/// The peer or subnet to which a ban applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum BanTarget {
-    /// A peer, wherever it is.
+    /// A peer ID, at any address.
     Peer(PeerId),
-    /// Whoever has such an address.
+    /// Every peer in a subnet.
     Subnet(Subnet),
 }
 
@@ -135,14 +136,14 @@ impl Display for BanTarget {
     }
 }
 
-/// Longer than any id of a peer, in bytes.
+/// Upper bound on the length of a peer ID string, in bytes.
 const MAX_TEXT: usize = 128;
 
 impl FromStr for BanTarget {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        // Base58 takes time in the square of its length.
+        // Base58 decoding takes quadratic time.
         let peer = (text.len() <= MAX_TEXT).then(|| text.parse().ok());
         match peer.flatten() {
             Some(peer) => Ok(Self::Peer(peer)),
@@ -151,25 +152,25 @@ impl FromStr for BanTarget {
     }
 }
 
-/// A ban, in Unix seconds.
+/// A ban. Times are Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BanEntry {
-    /// When it was given; 0 where a file does not tell.
+    /// When the ban was created; 0 if the peers file does not record it.
     #[serde(default)]
     pub created: u64,
-    /// When it ends.
+    /// When the ban expires.
     pub until: u64,
-    /// How many times this peer was banned for misbehaviour.
+    /// How many times the peer has been banned for misbehavior.
     pub times: u32,
 }
 
-/// All bans, by the text of whom they are for: as they stand in the file.
+/// All bans, keyed by the string form of their target, as stored in the peers file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Bans(BTreeMap<String, BanEntry>);
 
 impl Bans {
-    /// Counts a ban of `peer` and returns it: 1 h, 12 h, then 24 h.
+    /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
     pub(super) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
         let ban = self.entry(&BanTarget::Peer(peer), unix);
         ban.times = ban.times.saturating_add(1);
@@ -182,7 +183,7 @@ impl Bans {
         *ban
     }
 
-    /// Bans until a time.
+    /// Bans `target` until the Unix time `until`.
     pub(super) fn set(&mut self, target: &BanTarget, unix: u64, until: u64) {
         self.entry(target, unix).until = until;
     }
@@ -206,25 +207,25 @@ impl Bans {
         ban
     }
 
-    /// Ends a ban. Answers whether there was one at `unix`.
+    /// Lifts a ban. Returns whether it was active at `unix`.
     pub(super) fn remove(&mut self, target: &BanTarget, unix: u64) -> bool {
         let removed = self.0.remove(&target.to_string());
         removed.is_some_and(|ban| ban.until > unix)
     }
 
-    /// Ends all bans.
+    /// Lifts all bans.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Bans that have not ended at `unix`.
+    /// The bans that are active at `unix`.
     pub(super) fn at(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
         let bans = self.0.iter().filter(|(_, ban)| ban.until > unix);
         bans.filter_map(|(target, ban)| Some((target.parse().ok()?, *ban)))
             .collect()
     }
 
-    /// Drops what a file has too many of.
+    /// Enforces [`MAX_BANS`] on a list loaded from disk.
     pub(super) fn truncate(&mut self) {
         while self.0.len() > MAX_BANS {
             self.0.pop_last();
@@ -237,25 +238,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bans_grow() {
+    fn ban_duration_grows_with_repeat_offences() {
         let mut bans = Bans::default();
         let peer = PeerId::random();
         let hours: Vec<_> = (0..4).map(|_| bans.punish(peer, 0).until / 3_600).collect();
         assert_eq!(hours, [1, 12, 24, 24]);
     }
 
-    /// Base58 of a megabyte takes minutes.
+    /// Decoding a megabyte of Base58 would take minutes.
     #[test]
-    fn what_is_longer_than_any_target_is_none() {
+    fn overlong_ban_target_is_rejected() {
         let error = "A".repeat(1 << 20).parse::<BanTarget>().expect_err("none");
         assert!(error.input.len() <= 80, "{error}");
         let peer = PeerId::random();
         assert_eq!(peer.to_string().parse(), Ok(BanTarget::Peer(peer)));
     }
 
-    /// P20: an IPv4 address written as IPv6 is the same address.
+    /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
     #[test]
-    fn p20_subnets_are_read_and_hold_what_they_say() {
+    fn p20_subnets_parse_and_match_their_addresses() {
         let subnet = |text: &str| text.parse::<Subnet>().expect(text);
         for (text, shown) in [
             ("10.1.2.3", "10.1.2.3/32"),
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn bans_by_hand_end_when_they_are_said_to() {
+    fn manual_bans_expire_at_the_given_time() {
         let mut bans = Bans::default();
         let target: BanTarget = "10.0.0.0/8".parse().expect("a subnet");
         bans.set(&target, 100, 200);

@@ -1,6 +1,7 @@
-//! The file of known peers, anchors and bans (`peers.json`).
+//! Persistence of the address book, anchors and bans in `peers.json`.
 //!
-//! It is a hint, not state: a damaged file is set aside with a warning. Everything in it is bounded.
+//! The file is not essential: if it is corrupt, it is renamed with a warning and the node starts
+//! with an empty one. All its lists are bounded.
 
 use std::{
     fs, io,
@@ -16,9 +17,9 @@ use super::{
     table::PeerTable,
 };
 
-/// Outbound peers dialled first after a restart, so that a restart is no chance to surround us.
+/// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
 const MAX_ANCHORS: usize = 2;
-/// A larger file is not ours.
+/// Maximum file size in bytes; we never write a larger file.
 const MAX_FILE: u64 = 4 << 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -31,7 +32,7 @@ struct File {
     bans: Bans,
 }
 
-/// The same, without copies.
+/// A borrowing version of [`File`], for serialization.
 #[derive(Debug, Serialize)]
 struct FileToWrite<'a> {
     version: u32,
@@ -40,7 +41,7 @@ struct FileToWrite<'a> {
     bans: &'a Bans,
 }
 
-/// See the module's documentation.
+/// The contents of the peers file, with a flag for unsaved changes.
 #[derive(Debug)]
 pub(in crate::network) struct AddressBook {
     path: PathBuf,
@@ -51,7 +52,7 @@ pub(in crate::network) struct AddressBook {
 }
 
 impl AddressBook {
-    /// Reads the file, or begins an empty book.
+    /// Loads the file, or starts empty if it is missing or corrupt.
     pub(in crate::network) fn load(path: &Path) -> Self {
         let file = match read(path) {
             Ok(Some(file)) => file,
@@ -71,27 +72,26 @@ impl AddressBook {
         }
     }
 
-    /// The known addresses, to look at.
     pub(in crate::network) fn table(&self) -> &AddressTable {
         &self.table
     }
 
-    /// The known addresses, to change.
+    /// Returns the address book and marks the store as changed.
     pub(in crate::network) fn table_mut(&mut self) -> &mut AddressTable {
         self.changed = true;
         &mut self.table
     }
 
-    /// Peers that were reached: anchors first, then the last reached.
+    /// All tried peers: anchors first, then by most recent successful dial.
     pub(in crate::network) fn reached(&self) -> Vec<Located> {
         let mut peers = self.table.all_reached();
-        // Stable: the others stay in their order.
+        // The sort is stable, so the other peers keep their order.
         peers.sort_by_key(|(peer, _)| !self.anchors.contains(&peer.to_string()));
         peers
     }
 
-    /// Those that we dialled and are still connected to count as reached at `unix`: a link may last longer than the book
-    /// remembers a dial.
+    /// Marks all current outbound peers as tried at `unix`. Otherwise the entry of a long-lived
+    /// connection would age as if the peer were unreachable.
     pub(in crate::network) fn renew(&mut self, connected: &PeerTable, unix: u64) {
         for (id, peer) in connected.iter() {
             for link in peer.connections.iter().filter(|link| !link.inbound) {
@@ -100,7 +100,7 @@ impl AddressBook {
         }
     }
 
-    /// Remembers the first of these outbound peers.
+    /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors, unless there are none.
     pub(in crate::network) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
         let anchors: Vec<_> = peers
             .take(MAX_ANCHORS)
@@ -112,36 +112,36 @@ impl AddressBook {
         }
     }
 
-    /// Bans that have not ended at `unix`.
+    /// The bans that are active at `unix`.
     pub(in crate::network) fn bans(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
         self.bans.at(unix)
     }
 
-    /// Counts a ban of `peer` for misbehaviour and returns it: 1 h, 12 h, then 24 h.
+    /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
     pub(in crate::network) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
         self.changed = true;
         self.bans.punish(peer, unix)
     }
 
-    /// Bans until a time, Unix seconds.
+    /// Bans `target` until the Unix time `until`.
     pub(in crate::network) fn ban(&mut self, target: &BanTarget, unix: u64, until: u64) {
         self.changed = true;
         self.bans.set(target, unix, until);
     }
 
-    /// Ends a ban. Answers whether there was one.
+    /// Lifts a ban. Returns whether it was active.
     pub(in crate::network) fn unban(&mut self, target: &BanTarget, unix: u64) -> bool {
         self.changed = true;
         self.bans.remove(target, unix)
     }
 
-    /// Ends all bans.
+    /// Lifts all bans.
     pub(in crate::network) fn clear_bans(&mut self) {
         self.changed = true;
         self.bans.clear();
     }
 
-    /// What to write, if anything changed since the last call: the path and the content.
+    /// Returns the path and content to write, if anything has changed since the last call.
     pub(in crate::network) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
         if !std::mem::take(&mut self.changed) {
             return None;
@@ -157,10 +157,10 @@ impl AddressBook {
     }
 }
 
-/// Whether a node could use the file of known peers at `path`, or would begin one. Changes nothing.
+/// Checks that the peers file at `path` is valid or absent, without modifying it.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the file cannot be read or parsed.
 pub fn check_peers_file(path: &Path) -> io::Result<()> {
     read(path).map(drop)
 }
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn p15_what_is_written_is_read_again_anchors_first() {
+    fn p15_peers_file_round_trips_with_anchors_first() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
@@ -218,9 +218,9 @@ mod tests {
         assert!(book.bans(4_600).is_empty(), "it has ended");
     }
 
-    /// P14: a full book is no larger than what is read again.
+    /// P14: a full address book and ban list stay below the file size limit.
     #[test]
-    fn p14_a_full_book_is_read_again_whole() {
+    fn p14_full_peers_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let mut book = AddressBook::load(&path);
@@ -244,10 +244,10 @@ mod tests {
         assert_eq!(again.reached(), book.reached());
     }
 
-    /// A peer that had been connected for eight days was "not reached for a week": two minutes without a line, in which it was
-    /// dialled ten times, took it out of the book.
+    /// A peer connected for eight days must not count as unreachable for a week. If it did, ten
+    /// failed dials during a two-minute outage would remove it from the address book.
     #[test]
-    fn who_stays_connected_stays_reached() {
+    fn connected_outbound_peer_stays_tried() {
         let dir = tempfile::tempdir().unwrap();
         let mut book = AddressBook::load(&dir.path().join("peers.json"));
         let mut connected = PeerTable::default();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_set_aside() {
+    fn corrupt_file_is_renamed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         fs::write(&path, b"{ broken").unwrap();

@@ -1,12 +1,12 @@
-//! Whom to dial, and when: a schedule without I/O.
+//! The dial schedule: decides which peers to dial and when, without I/O.
 //!
-//! Delays between attempts to one target are 1 s × 2^n up to 10 s for reserved peers, for peers
-//! found by mDNS, and for any peer lost less than 10 minutes ago, so that local networks and cut
-//! links heal within seconds; and 5 s × 2^n up to 5 min for bootnodes and known peers.
+//! Retries back off exponentially. The delay grows from 1 s to 10 s for manual peers, mDNS peers
+//! and peers lost in the last 10 minutes, so that LANs and outages recover within seconds. It grows
+//! from 5 s to 5 min for bootnodes and other known peers.
 //!
-//! Where all places are taken, one more target is dialled now and then, and of the surplus one
-//! goes by chance (see `places::spare`). Without that halves of a large network that were apart
-//! for long, and filled their places meanwhile, would never meet again.
+//! When all outbound slots are full, one extra target is dialed periodically and a random surplus
+//! connection is closed (see `slots::select_surplus`). Otherwise the two sides of a long partition
+//! would fill their slots and never reconnect.
 
 mod target;
 
@@ -23,38 +23,38 @@ use target::{FAST, LOST, Target};
 
 pub(in crate::network) use target::{End, Source};
 
-/// Targets in all; beyond, new ones are not learnt.
+/// Maximum dial targets.
 const MAX_TARGETS: usize = 1_100;
-/// Addresses of one target.
+/// Maximum addresses per target.
 const MAX_ADDRESSES: usize = 8;
-/// Peers that one name has led to (a name may stand for many nodes).
+/// Maximum peer IDs remembered per target, since one DNS name can resolve to many nodes.
 const MAX_PEERS: usize = 64;
-/// Of two nodes that find each other by mDNS the one with the smaller id dials at once, the other
-/// after this time, so that there is one connection instead of two.
+/// When two nodes discover each other by mDNS, the one with the larger peer ID waits this long
+/// before dialing, to avoid a duplicate connection.
 const POLITE: u64 = 3_000;
-/// How often one more target is dialled where all places are taken.
+/// Interval between extra dials while all outbound slots are full.
 const BEYOND: u64 = 120_000;
-/// A target that was given by hand and cannot be reached is told of once in this time.
+/// Minimum interval between warnings about one unreachable manual peer or bootnode.
 const QUIET: u64 = 600_000;
 
-/// A target's key.
+/// Identifies a dial target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::network) struct TargetId(u64);
 
-/// See the module's documentation.
+/// The dial targets and their retry state.
 #[derive(Debug, Default)]
 pub(in crate::network) struct Dialer {
     targets: BTreeMap<TargetId, Target>,
     next_id: u64,
-    /// Outbound connections beyond the usual number that are wanted.
+    /// Outbound connections wanted above [`OUTBOUND_TARGET`].
     extra: usize,
     stale: StaleTip,
-    /// Since when all places are taken, or since one more target was dialled.
+    /// When the outbound slots became full, or the last extra dial since then.
     full_since: Option<u64>,
 }
 
 impl Dialer {
-    /// Adds a target that is dialled at `when`. Returns `None` if there are too many.
+    /// Adds a target to dial at `when`. Returns `None` if there are too many targets.
     pub(in crate::network) fn add(
         &mut self,
         source: Source,
@@ -68,7 +68,7 @@ impl Dialer {
         let known = targets.find(|(_, target)| is_same(target));
         if let Some((id, target)) = known {
             if source == Source::Once {
-                // It stays what it is, and does not wait for a place.
+                // Keep the target's source, but let it bypass the slot limit.
                 target.lost_until = when + LOST;
                 target.failures = 0;
                 target.next = when;
@@ -103,7 +103,7 @@ impl Dialer {
         Some(id)
     }
 
-    /// Of the targets that nobody asked for, the one that failed most goes.
+    /// Evicts the idle, automatically discovered target with the most failures, if any has failed.
     fn drop_worst(&mut self) -> bool {
         let idle = self
             .targets
@@ -116,7 +116,7 @@ impl Dialer {
         worst.is_some_and(|id| self.targets.remove(&id).is_some())
     }
 
-    /// Wants as many outbound connections more than usual as `places` has, and others while the tip stands still.
+    /// Recomputes the extra outbound connections wanted for `slots` and for a stale tip.
     pub(in crate::network) fn look_at_tip(
         &mut self,
         now: u64,
@@ -128,28 +128,29 @@ impl Dialer {
         self.extra = places.extra_with(stale);
     }
 
-    /// How a target is reached, unless it was removed.
+    /// The route of a target, unless the target was removed.
     pub(in crate::network) fn route(&self, id: TargetId) -> Option<&Route> {
         self.targets.get(&id).map(|target| &target.route)
     }
 
-    /// Whether `peer` is a target.
+    /// Whether any target leads to `peer`.
     pub(in crate::network) fn knows(&self, peer: &PeerId) -> bool {
         self.targets.values().any(|target| target.leads_to(peer))
     }
 
-    /// Targets that may be dialled.
+    /// Number of targets that are not suspended.
     fn known(&self, now: u64) -> usize {
         let targets = self.targets.values();
         targets.filter(|t| t.barred_until <= now).count()
     }
 
-    /// How many outbound connections are enough; `None` where everybody is to be connected.
+    /// The desired number of outbound connections, or `None` to connect to all known peers.
     pub(in crate::network) fn enough(&self, now: u64) -> Option<usize> {
         (self.known(now) > CONNECT_TO_ALL).then_some(OUTBOUND_TARGET + self.extra)
     }
 
-    /// How many more targets are of use: places for outbound connections for which no dial is due or under way.
+    /// Number of additional targets needed: free outbound slots with no dial scheduled or in
+    /// flight.
     pub(in crate::network) fn wants(&self, now: u64, outbound: usize) -> usize {
         let at_hand = self
             .targets
@@ -164,7 +165,7 @@ impl Dialer {
         aim.saturating_sub(outbound + at_hand)
     }
 
-    /// Learns an address of a peer.
+    /// Adds an address for `peer`, creating a target if needed.
     pub(in crate::network) fn learn(
         &mut self,
         source: Source,
@@ -188,30 +189,33 @@ impl Dialer {
         if let Route::Addresses { addresses, .. } = &mut target.route
             && !addresses.contains(&address)
         {
-            // The newest address is tried first. What was given by hand, and so is first at the start, stays last.
+            // New addresses go first. The original, possibly configured, address stays last and is
+            // never evicted.
             if addresses.len() == MAX_ADDRESSES {
                 addresses.remove(MAX_ADDRESSES - 2);
             }
             addresses.insert(0, address);
             is_news = true;
         }
-        // mDNS tells of an address when it appears: a peer that was gone for long is back.
+        // mDNS reports an address only when it appears, so even a known address means that the peer
+        // is back.
         if is_news {
             target.failures = 0;
             target.next = target.next.min(when);
         }
     }
 
-    /// When to dial a peer that mDNS has found: at once, or a little later.
+    /// When to dial a peer found by mDNS: now if our peer ID is smaller, otherwise after a delay.
     pub(in crate::network) fn polite_start(now: u64, ours: &PeerId, theirs: &PeerId) -> u64 {
         if ours < theirs { now } else { now + POLITE }
     }
 
-    /// Targets to dial now. The caller dials all of them and reports what comes of it.
+    /// Returns the targets to dial now. The caller must dial each and report the outcome.
     ///
-    /// With more than a few nodes, of the targets that nobody asked for each group (see [`Group`]) gets its share of the
-    /// outbound places, counted with `groups`, those of the outbound connections there are: of eight groups or more each one
-    /// place, whatever was lost lately. Else who has many addresses in one place could be all that we are connected to.
+    /// Except in small networks, known and advertised targets share the outbound slots equally by
+    /// [`NetGroup`], counting the existing outbound connections in `groups`. With eight or more
+    /// netgroups, each gets one slot, even for recently lost peers. This prevents an eclipse attack
+    /// from one netgroup.
     pub(in crate::network) fn due(
         &mut self,
         now: u64,
@@ -255,7 +259,7 @@ impl Dialer {
             due.extend(self.begin(id));
         }
         for (source, not_lost, _, id) in order {
-            // Reserved and lately lost peers do not wait for a free place.
+            // Manual, one-shot and recently lost peers do not need a free slot.
             let waits = !matches!(source, Source::Reserved | Source::Once) && not_lost;
             if waits && free == 0 {
                 continue;
@@ -278,7 +282,8 @@ impl Dialer {
         due
     }
 
-    /// Where all places have been taken for long: the target that has waited longest, whatever it is.
+    /// Picks the longest-waiting target for an extra dial, once the slots have been full for
+    /// [`EXTRA_DIAL_INTERVAL`].
     fn one_beyond(
         &mut self,
         now: u64,
@@ -296,7 +301,7 @@ impl Dialer {
         Some(*id)
     }
 
-    /// An attempt begins, unless one is under way.
+    /// Starts an attempt, unless one is in flight.
     fn begin(&mut self, id: TargetId) -> Option<(TargetId, Route)> {
         let target = self
             .targets
@@ -306,14 +311,14 @@ impl Dialer {
         Some((id, target.route.clone()))
     }
 
-    /// A name was resolved to several addresses: so many attempts are under way.
+    /// Sets the number of attempts in flight, for a target that is dialed at several addresses.
     pub(in crate::network) fn set_attempts(&mut self, id: TargetId, attempts: usize) {
         if let Some(target) = self.targets.get_mut(&id) {
             target.busy = attempts;
         }
     }
 
-    /// An attempt ended without a connection.
+    /// Records a failed attempt.
     pub(in crate::network) fn failed(&mut self, now: u64, id: TargetId) {
         let Some(target) = self.targets.get_mut(&id) else {
             return;
@@ -322,7 +327,7 @@ impl Dialer {
         if target.busy == 0 && matches!(target.source, Source::Once | Source::Heard) {
             self.targets.remove(&id);
         } else if target.busy == 0 {
-            // Up to a quarter more, different for every target, so that nodes do not dial in step.
+            // Up to 25% jitter, different for each target, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
             let jitter = (id.0.wrapping_mul(0x9e37_79b9) >> 7) % (delay / 4 + 1);
             target.next = now + delay + jitter;
@@ -330,8 +335,9 @@ impl Dialer {
         }
     }
 
-    /// How a target is called whose failure is to be told now: the first one, and then one in [`QUIET`], of those that were given
-    /// by hand. A name that has just led to a peer has not failed, whatever its other addresses do.
+    /// Returns the address of a manual peer or bootnode whose failure should be logged now: the
+    /// first failure, then one per [`FAILURE_LOG_INTERVAL`]. A DNS name that has just connected is
+    /// not reported for its other addresses.
     pub(in crate::network) fn failure_to_tell(&mut self, now: u64, id: TargetId) -> Option<String> {
         let target = self.targets.get_mut(&id)?;
         let is_given = matches!(target.source, Source::Reserved | Source::Bootnode);
@@ -342,7 +348,7 @@ impl Dialer {
         Some(target.given.to_string())
     }
 
-    /// An attempt ended with a connection to `peer`.
+    /// Records that an attempt connected to `peer`.
     pub(in crate::network) fn connected(&mut self, now: u64, id: TargetId, peer: PeerId) {
         if let Some(target) = self.targets.get_mut(&id) {
             target.busy = target.busy.saturating_sub(1);
@@ -360,8 +366,9 @@ impl Dialer {
         }
     }
 
-    /// A connected peer has told where it listens. Of a stranger who `called` nobody is dialled whom we did not know: else whoever
-    /// calls from many networks would choose our outbound connections. He is in the book, from which we choose.
+    /// Records a listen address from identify. An `unsolicited` peer (public and inbound) does not
+    /// become a new target, or an attacker could choose our outbound peers by connecting from many
+    /// netgroups. It can still be picked from the address book.
     pub(in crate::network) fn identified(
         &mut self,
         peer: PeerId,
@@ -376,15 +383,15 @@ impl Dialer {
         }
     }
 
-    /// All connections to `peer` are gone.
+    /// Records that the last connection to `peer` has closed.
     pub(in crate::network) fn ended(&mut self, now: u64, peer: &PeerId, end: End) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.ended(now, end);
         }
     }
 
-    /// Leaves targets of `peer` alone for `time` milliseconds, unless they are reserved. Where no id was given somebody else may
-    /// answer the next time.
+    /// Suspends dialing `peer` for `time`. Manual targets are only delayed. Targets without a peer
+    /// ID are not suspended, because another node may be at that address next time.
     pub(in crate::network) fn bar(&mut self, now: u64, peer: &PeerId, time: u64) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.lost_until = 0;
@@ -396,14 +403,14 @@ impl Dialer {
         }
     }
 
-    /// Ends what [`Self::bar`] began.
+    /// Undoes [`Self::suspend`].
     pub(in crate::network) fn unbar(&mut self, peer: &PeerId) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.barred_until = 0;
         }
     }
 
-    /// The reserved targets, each with the peers that it leads to.
+    /// The manual targets, each with the peer IDs that it leads to.
     pub(in crate::network) fn reserved(&self) -> Vec<(Route, Vec<PeerId>)> {
         let targets = self.targets.values();
         targets
@@ -416,8 +423,8 @@ impl Dialer {
             .collect()
     }
 
-    /// Another peer, or we ourselves, answered at `address` of `peer`. Where it was given by hand it is tried on: whoever answers
-    /// there may be gone the next time.
+    /// Removes an address of `peer` at which a different peer ID, or our own, was found. A manually
+    /// configured address is kept, because the expected peer may return to it.
     pub(in crate::network) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
         self.targets.retain(|_, target| {
             let is_reserved = target.source == Source::Reserved;
@@ -438,13 +445,13 @@ impl Dialer {
         });
     }
 
-    /// Whether a reserved target was added with `route`.
+    /// Whether a manual target was added with `route`.
     pub(in crate::network) fn has_reserved(&self, route: &Route) -> bool {
         let mut targets = self.targets.values();
         targets.any(|target| target.source == Source::Reserved && target.given == *route)
     }
 
-    /// We ourselves answered at `address` of a target: it is not dialled there again, even if it was given by hand.
+    /// Removes a target's address at which we reached our own peer ID, even if manually configured.
     pub(in crate::network) fn forget_ourselves(&mut self, id: TargetId, address: &Multiaddr) {
         if let Some(target) = self.targets.get_mut(&id)
             && let Route::Addresses { addresses, .. } = &mut target.route
@@ -456,8 +463,8 @@ impl Dialer {
         }
     }
 
-    /// Removes targets that were added with `route`; returns the peers they lead to, of which there are none yet where nobody
-    /// was reached, or `None` where there is no such target.
+    /// Removes the manual targets added with `route`. Returns the peer IDs that they lead to,
+    /// possibly none, or `None` if there is no such target.
     pub(in crate::network) fn remove(&mut self, route: &Route) -> Option<Vec<PeerId>> {
         let mut peers = Vec::new();
         let mut found = false;
@@ -473,14 +480,14 @@ impl Dialer {
         found.then_some(peers)
     }
 
-    /// Whether `peer` is reached through a reserved target.
+    /// Whether a manual target leads to `peer`.
     pub(in crate::network) fn is_reserved(&self, peer: &PeerId) -> bool {
         self.targets
             .values()
             .any(|target| target.source == Source::Reserved && target.leads_to(peer))
     }
 
-    /// Whether an attempt for this target is reserved.
+    /// Whether the target is a manual peer.
     pub(in crate::network) fn is_reserved_target(&self, id: TargetId) -> bool {
         self.targets
             .get(&id)

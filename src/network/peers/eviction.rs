@@ -1,31 +1,33 @@
-//! Who has to go for a newcomer where all inbound places are taken, after `node/eviction.cpp` of Bitcoin Core.
+//! Inbound peer eviction, after Bitcoin Core's `node/eviction.cpp`.
 //!
-//! Connections cost an attacker nothing, so places that are only given to those who come first would be his for good. Those are
-//! kept that are hard to imitate: in networks that chance prefers, near, first with news, long there. Of the others one goes from
-//! the network with most connections, the youngest.
+//! Connections are cheap, so without eviction an attacker could hold all inbound slots forever.
+//! Peers are protected by properties that are hard to fake: a randomly favoured netgroup, low
+//! latency, first relay of transactions or blocks, and connection age. Of the rest, the youngest in
+//! the netgroup with the most connections is evicted.
 
 use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher};
 
 use super::addresses::Group;
 
-/// Kept for each virtue, where so many have it: four virtues leave a third of the fewest places.
+/// Peers protected per criterion. The four criteria leave a third of the minimum 24 slots.
 const KEPT: usize = 4;
 
-/// A peer that dialled us. Times are milliseconds since the start.
+/// An inbound peer that may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::network) struct Caller<P> {
     pub(in crate::network) peer: P,
     pub(in crate::network) group: Group,
     pub(in crate::network) since: u64,
-    /// Its shortest ping.
+    /// Minimum ping time.
     pub(in crate::network) latency: Option<u64>,
-    /// When it last was the first to tell of a block.
+    /// When the peer was last the first to relay a block.
     pub(in crate::network) block: Option<u64>,
-    /// When it last was the first to tell of payments.
+    /// When the peer was last the first to relay transactions.
     pub(in crate::network) payments: Option<u64>,
 }
 
-/// Chooses who goes; `chance` stays the same while the node runs, and nobody else knows it. `None` where all have a reason to stay.
+/// Selects the peer to evict, or `None` if all are protected. `salt` must be secret and constant
+/// while the node runs.
 pub(in crate::network) fn evict<P: Copy>(
     chance: &impl BuildHasher,
     callers: Vec<Caller<P>>,
@@ -49,7 +51,7 @@ pub(in crate::network) fn evict<P: Copy>(
     last.map(|caller| caller.peer)
 }
 
-/// Takes out the `count` first of those that have a rank.
+/// Removes from the candidates the `count` lowest-ranked peers that have a rank.
 fn keep<P, K: Ord>(
     left: &mut Vec<Caller<P>>,
     count: usize,
@@ -70,7 +72,7 @@ mod tests {
 
     use super::*;
 
-    /// A chance that is the same in every run.
+    /// A deterministic salt.
     type Fixed = BuildHasherDefault<DefaultHasher>;
 
     fn caller(peer: u16, group: u16, since: u64) -> Caller<u16> {
@@ -84,10 +86,10 @@ mod tests {
         }
     }
 
-    /// P8: well-behaved connections from four networks had all places for good. They are nearer than others and always bring
-    /// payments; honest peers bring blocks. Both knock in turn.
+    /// P8: attackers in four netgroups hold all slots, have the lowest latency and always relay
+    /// transactions. Honest peers relay blocks. Both kinds keep connecting alternately.
     #[test]
-    fn p08_newcomers_get_places_that_few_networks_had_taken() {
+    fn p08_honest_peers_regain_slots_from_few_netgroups() {
         let chance = Fixed::default();
         for places in [24, 40_u16] {
             let mut callers: Vec<_> = (0..places)
@@ -120,11 +122,11 @@ mod tests {
     }
 
     #[test]
-    fn each_virtue_keeps_a_few_and_the_youngest_of_the_largest_group_goes() {
+    fn each_criterion_protects_and_largest_netgroup_is_evicted() {
         let chance = Fixed::default();
         let alone = vec![caller(1, 1, 1)];
         assert_eq!(evict(&chance, alone), None);
-        // Ten old ones of a large group; then one of another group, and a last one of the large.
+        // Ten old peers in one netgroup, one peer in another, then one more in the first.
         let mut callers: Vec<_> = (0..10)
             .map(|peer| caller(peer, 1, u64::from(peer)))
             .collect();

@@ -1,4 +1,4 @@
-//! Our libp2p key, in a file of mode 0600.
+//! The node's libp2p identity key, stored in a file with mode 0600.
 
 use std::{fs, io, path::Path};
 
@@ -9,11 +9,11 @@ use crate::{
     os::files::{Readers, write_whole},
 };
 
-/// Reads the key from `path`, or makes one and writes it there.
+/// Loads the key from `path`, or generates and saves one if the file is missing.
 ///
 /// # Errors
-/// [`NetworkError::File`] when the file cannot be read or written, [`NetworkError::BadIdentity`]
-/// when it holds no Ed25519 key; it is then left as it is.
+/// [`NetworkError::File`] on I/O errors. [`NetworkError::BadIdentity`] if the file is not an
+/// Ed25519 key; the file is then left unchanged.
 pub(in crate::network) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
     if let Some(key) = load(path)? {
         restrict(path).map_err(|source| file_error(path, source))?;
@@ -27,15 +27,15 @@ pub(in crate::network) fn load_or_create(path: &Path) -> Result<Keypair, Network
     Ok(key)
 }
 
-/// Whether a node that has its key in `path` could start with it, or would make one. Changes nothing.
+/// Checks that the identity file at `path` is valid or absent, without modifying it.
 ///
 /// # Errors
-/// Those of a node's start: [`NetworkError::File`] and [`NetworkError::BadIdentity`].
+/// [`NetworkError::File`] or [`NetworkError::BadIdentity`], as at startup.
 pub fn check_identity(path: &Path) -> Result<(), NetworkError> {
     load(path).map(drop)
 }
 
-/// None where there is no file.
+/// Returns `None` if the file does not exist.
 fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
@@ -46,7 +46,7 @@ fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
         path: path.into(),
         reason,
     };
-    // What libp2p says of it is of kinds of keys that are no matter here.
+    // libp2p's error message is about unsupported key types and would confuse the user.
     let key = Keypair::from_protobuf_encoding(&bytes)
         .map_err(|_| damaged("it is not a node's key".into()))?;
     match key.key_type() {
@@ -62,7 +62,7 @@ fn file_error(path: &Path, source: io::Error) -> NetworkError {
     }
 }
 
-/// Takes the file away from everyone but its owner.
+/// Removes group and other permissions from the file.
 fn restrict(path: &Path) -> io::Result<()> {
     #[cfg(unix)]
     {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_is_made_once_and_stays() {
+    fn key_is_generated_once_and_reloaded() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.key");
         let first = load_or_create(&path).unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_key_is_named_and_left_alone() {
+    fn corrupt_key_is_reported_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.key");
         fs::write(&path, b"not a key").unwrap();
@@ -105,7 +105,8 @@ mod tests {
             load_or_create(&path),
             Err(NetworkError::BadIdentity { .. })
         ));
-        // Nor is a key of another kind, of which libp2p says which feature it lacks: this one begins as an RSA key does.
+        // The second input starts like an RSA key, for which libp2p reports a missing cargo
+        // feature.
         for content in [&b"not a key"[..], &[8, 0, 18, 1, 0][..]] {
             fs::write(&path, content).unwrap();
             let error = check_identity(&path).unwrap_err().to_string();

@@ -1,11 +1,11 @@
-//! Who we know, who we dial, who we trust.
+//! Peer management.
 //!
-//! `address` reads peer addresses; `addresses` is the table of known ones; `observed` finds out our own;
-//! `places` shares connections between the two directions, and `eviction` says who goes for a newcomer;
-//! `identity` keeps our key; `book` is the file of known peers and `bans`; `dialer` decides whom to dial and
-//! when, and `stale` watches the tip for it; `score` weighs misbehaviour; `table` holds what we
-//! know of connected peers. All take the clock as an argument (milliseconds since start, or Unix seconds
-//! in what is kept), except for the two that touch files.
+//! - `table`: state of connected peers.
+//! - `dialer`, `stale_tip`: which peers to dial, and when.
+//! - `slots`, `eviction`: how many connections to keep, and which to close.
+//! - `connection_gate`, `connection_counts`: enforcement of bans and connection limits.
+//! - `score`, `bans`: misbehavior scores and the ban list.
+//! - `identity`: our libp2p key.
 
 mod address;
 mod addresses;

@@ -1,4 +1,4 @@
-//! Where others see us: a public address that peers of several groups name is ours.
+//! Discovers our public address from the addresses that peers observe via identify.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,35 +12,37 @@ use super::{
     addresses::Group,
 };
 
-/// So many groups of peers must name an address. One liar is not believed, nor are several in one place.
+/// Distinct netgroups that must report an address, so that one attacker cannot set it.
 const WITNESSES: usize = 3;
-/// Addresses that wait to be named again; the one named least makes room.
+/// Maximum unconfirmed addresses; the one with the fewest reports is evicted.
 const MAX_WAITING: usize = 16;
-/// Addresses that are believed at once: a machine has few. Whoever has peers in enough groups could name ever new ones.
+/// Maximum confirmed addresses. A host has few, but an attacker in enough netgroups could confirm
+/// any number.
 const MAX_BELIEVED: usize = 4;
 
-/// An address is believed from now on.
+/// Signals that an address has just been confirmed.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::network) struct Believed {
-    /// The one that made room for it.
+    /// The previously confirmed address that was evicted for it.
     pub(in crate::network) instead_of: Option<Multiaddr>,
 }
 
-/// See the module's documentation.
+/// Our addresses as reported by peers.
 #[derive(Debug, Default)]
 pub(in crate::network) struct Observed {
     waiting: BTreeMap<Multiaddr, BTreeSet<Group>>,
-    /// The one named last is the last.
+    /// Ordered from least to most recently reported.
     believed: Vec<Multiaddr>,
 }
 
 impl Observed {
-    /// The addresses that are believed, the one named last first.
+    /// The confirmed addresses, most recently reported first.
     pub(in crate::network) fn believed(&self) -> impl Iterator<Item = &Multiaddr> {
         self.believed.iter().rev()
     }
 
-    /// A peer at `witness` sees us at `address`. Answers if that is believed from now on; the one named the longest ago makes room.
+    /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms the
+    /// address, which may evict the least recently reported one.
     pub(in crate::network) fn note(
         &mut self,
         address: &Multiaddr,
@@ -78,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn several_groups_must_agree() {
+    fn several_netgroups_must_agree() {
         let mut observed = Observed::default();
         let ours: Multiaddr = "/ip4/40.1.1.1/tcp/7667".parse().unwrap();
         let mut note = |witness: &str| observed.note(&ours, witness.parse().unwrap()).is_some();
@@ -93,9 +95,9 @@ mod tests {
         assert!(observed.believed().eq([&ours]));
     }
 
-    /// Peers in three groups that name ever new addresses filled memory and log, and ours was one of many.
+    /// Attackers in three netgroups must not be able to fill memory with confirmed addresses.
     #[test]
-    fn few_addresses_are_believed_at_once() {
+    fn confirmed_addresses_are_bounded() {
         let mut observed = Observed::default();
         let address = |last: u8| -> Multiaddr {
             let text = format!("/ip4/40.1.1.{last}/tcp/7667");
@@ -111,7 +113,7 @@ mod tests {
             let news = name(last, &[20, 21, 22]);
             assert_eq!(news, Some(Believed { instead_of: None }));
         }
-        // One that is named again stays, and one that made room can come back.
+        // An address that is reported again stays, and an evicted address can return.
         assert_eq!(name(0, &[23]), None);
         for (last, oldest) in [(4, 1), (1, 2), (5, 3)] {
             let instead_of = Some(address(oldest));
@@ -122,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn false_addresses_take_little_room() {
+    fn unconfirmed_addresses_are_bounded() {
         let mut observed = Observed::default();
         for i in 0..1_000_u16 {
             let [a, b] = i.to_be_bytes();

@@ -1,5 +1,5 @@
-//! How many connections there may be each way. Those that we chose ourselves are what an attacker cannot: a quarter of all, at
-//! least.
+//! Inbound and outbound connection slots. An attacker cannot choose our outbound peers, so they
+//! make up at least a quarter of all connections.
 
 use std::{
     collections::HashMap,
@@ -9,20 +9,20 @@ use std::{
 use super::addresses::Group;
 use crate::network::limits::{MAX_INBOUND, MAX_OUTBOUND, OUTBOUND_TARGET};
 
-/// Inbound connections for each outbound one, at most.
+/// Maximum inbound connections per outbound connection.
 const SHARE: usize = 3;
-/// Outbound connections beyond the usual number, whatever they are wanted for.
+/// Maximum outbound connections above [`OUTBOUND_TARGET`], for any reason.
 const MOST_EXTRA: usize = MAX_OUTBOUND as usize - OUTBOUND_TARGET;
-/// Outbound places that are left for lost peers when more are wanted than usual so that more can come in.
+/// Outbound slots kept free for redialing lost peers.
 const SPARE: usize = 2;
 
-/// See the module's documentation.
+/// The connection limits that follow from the current peer counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::network) struct Places {
-    /// Inbound connections that there may be now. A node that is yet to find others takes as many as if it had found the usual
-    /// number: the first node of a network has none, and must be joined.
+    /// Current inbound limit. It assumes at least [`OUTBOUND_TARGET`] outbound peers, because the
+    /// first node of a network has none and must still accept connections.
     pub(in crate::network) inbound: u32,
-    /// Outbound connections beyond the usual number that are wanted, so that more can come in.
+    /// Extra outbound connections wanted in order to raise the inbound limit.
     pub(in crate::network) extra: usize,
 }
 
@@ -38,19 +38,19 @@ impl Places {
         }
     }
 
-    /// All outbound connections beyond the usual number that are wanted: those of [`Self::extra`], and so many more because the tip
-    /// is stale. One of the two alone would be no other peer where the places are taken for the other reason.
+    /// Total extra outbound connections: [`Self::extra`] plus `stale` for a stale tip. They add up
+    /// so that a stale tip brings a new peer even when extra slots are already in use.
     pub(in crate::network) fn extra_with(self, stale: usize) -> usize {
         (self.extra + stale).min(MOST_EXTRA)
     }
 }
 
-/// Of outbound connections the one that can be spared, where there are more than `enough` and a few that come back.
+/// Selects an outbound connection to close when there are more than `enough` plus [`SPARE`].
 ///
-/// Peers that were lost are dialled whether or not there is a place, or halves of a network might never meet again. So whoever
-/// hung up again and again would have all places in the end, and the surplus goes: from the group that has most, and there whom
-/// chance chooses, since the oldest may all be in one half and the youngest in the other. Neighbours stay, as long as there is room
-/// to dial somebody else.
+/// Lost peers are redialed without a free slot so that partitions heal, which would let an attacker
+/// that keeps disconnecting collect all slots. The surplus is taken from the largest netgroup, at
+/// random, because connection age may correlate with the sides of a partition. LAN peers are kept
+/// while there are free slots to dial others.
 pub(in crate::network) fn spare<P: Copy + Hash>(
     enough: usize,
     chance: &impl BuildHasher,
@@ -77,9 +77,9 @@ mod tests {
 
     use super::*;
 
-    /// P15: from an empty node on, with inbound connections taken as long as there are places and outbound ones made as wanted.
+    /// P15: starting from no inbound peers, fill inbound slots and add outbound peers as requested.
     #[test]
-    fn p15_outbound_connections_are_a_quarter_at_least() {
+    fn p15_at_least_a_quarter_of_connections_are_outbound() {
         let (mut inbound, mut outbound) = (0, OUTBOUND_TARGET);
         for _ in 0..100 {
             let places = Places::new(inbound, outbound);
@@ -91,7 +91,7 @@ mod tests {
         }
         assert_eq!(inbound, MAX_INBOUND as usize, "all places are used");
         assert!(outbound < MAX_OUTBOUND as usize);
-        // Who finds nobody to dial stays at what eight are good for.
+        // A node with few outbound peers gets the inbound limit for eight.
         assert_eq!(Places::new(24, 3).inbound, 24);
         assert_eq!(
             Places::new(24, 8),
@@ -103,9 +103,9 @@ mod tests {
         assert_eq!(Places::new(2, 2).extra, 0);
     }
 
-    /// P15: nothing ended the connections that were made beyond the usual number.
+    /// P15: outbound connections above the target must eventually be closed.
     #[test]
-    fn p15_surplus_outbound_connections_go_from_the_largest_group_first() {
+    fn p15_surplus_outbound_peers_are_evicted_from_the_largest_netgroup() {
         let chance = RandomState::new();
         let groups = [1, 2, 3, 3, 4, 5, 6, 7, 8, 3, 9, 10];
         let mut outbound: Vec<_> = (0..).zip(groups.map(Group::V4)).collect();
@@ -119,9 +119,9 @@ mod tests {
         assert_eq!(spare(OUTBOUND_TARGET, &chance, &outbound), None);
     }
 
-    /// P18: neighbours once had all places for good, so that those of another half could not be dialled.
+    /// P18: if LAN peers held all slots, the other side of a partition could not be dialed.
     #[test]
-    fn p18_neighbours_leave_room_to_dial_others() {
+    fn p18_lan_peers_leave_outbound_slots_free() {
         let chance = RandomState::new();
         let room = MAX_OUTBOUND as usize - SPARE;
         let mut outbound: Vec<_> = (0..MAX_OUTBOUND).map(|peer| (peer, Group::Local)).collect();
@@ -133,9 +133,9 @@ mod tests {
         assert_eq!(spare(OUTBOUND_TARGET, &chance, &outbound), None);
     }
 
-    /// P15: a node whose inbound places are taken had all its extra connections already, so that a stale tip brought none.
+    /// P15: a stale tip must add a connection even when full inbound slots already require extras.
     #[test]
-    fn p15_a_stale_tip_adds_to_what_else_is_wanted() {
+    fn p15_stale_tip_adds_to_extra_outbound_slots() {
         assert_eq!(Places::new(2, 8).extra_with(0), 0);
         assert_eq!(Places::new(2, 8).extra_with(1), 1);
         assert_eq!(Places::new(24, 8).extra_with(1), 2);

@@ -1,4 +1,4 @@
-//! Misbehaviour: what weighs how much, and when it is enough. Public, so that whole networks can be simulated with it.
+//! Misbehavior scores. Public so that whole networks can be simulated with them.
 
 use std::collections::HashMap;
 
@@ -6,34 +6,34 @@ use libp2p::PeerId;
 
 use crate::network::sync::SyncFault;
 
-/// At this score a peer is banned.
+/// The score at which a peer is banned.
 const BAN_AT: f64 = 100.0;
-/// The score halves in this many milliseconds.
+/// Scores decay exponentially with this half-life.
 const HALF_LIFE: f64 = 600_000.0;
-/// Peers whose score is remembered; the lowest makes room. Scores outlive connections, so that
-/// reconnecting does not clear them.
+/// Maximum scores stored; the lowest is evicted. Scores outlive connections, so that a peer cannot
+/// clear its score by reconnecting.
 const MAX_SCORES: usize = 1_000;
 
-/// What a peer did wrong.
+/// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// Found by sync.
+    /// A violation detected by chain sync.
     Sync(SyncFault),
-    /// A gossiped message that does not decode, or a body that is not its header's.
+    /// A gossip message that is malformed, or a block that does not match its header.
     BadGossip,
-    /// A gossiped header that breaks a rule.
+    /// A gossiped header that violates a consensus rule.
     InvalidHeader,
-    /// A batch with a transaction that no chain state could make valid.
+    /// A transaction that is invalid regardless of the chain state.
     InvalidTransaction,
-    /// A request that does not decode.
+    /// A malformed request or response.
     BadRequest,
-    /// More requests than allowed, again and again.
+    /// Repeated requests over the rate limit.
     Flood,
 }
 
 impl Fault {
-    /// Four levels: slips that happen to honest peers (1), what honest software should not do (10),
-    /// what it cannot do without a bug (35), and what only an attacker does (100).
+    /// The score penalty: 1 for what happens to honest peers, 10 for what honest software should
+    /// not do, 35 for what needs a bug, and 100 for what only an attacker does.
     fn weight(self) -> f64 {
         match self {
             Self::Sync(SyncFault::Silent) => 1.0,
@@ -41,7 +41,7 @@ impl Fault {
             | Self::Sync(
                 SyncFault::FalseClaim | SyncFault::UnconnectedHeaders | SyncFault::UnsolicitedBlock,
             ) => 10.0,
-            // Honest nodes relay headers and serve blocks before they have judged the bodies.
+            // Honest nodes relay headers and serve blocks before fully validating them.
             Self::Sync(SyncFault::InvalidBlock) => 10.0,
             Self::BadRequest
             | Self::InvalidTransaction
@@ -53,12 +53,12 @@ impl Fault {
     }
 }
 
-/// What follows from a fault.
+/// The action to take after recording misbehavior.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing yet.
+    /// The score is below the ban threshold.
     Tolerate,
-    /// Enough: ban it (or warn about it, if it is reserved or local).
+    /// Ban the peer, or only log a warning if it is a manual or local peer.
     Ban,
 }
 
@@ -70,20 +70,20 @@ struct Score {
 
 impl Score {
     fn at(self, now: u64) -> f64 {
-        // Milliseconds of one process fit exactly into a float.
         let elapsed = now.saturating_sub(self.updated) as f64;
         self.value * 0.5_f64.powf(elapsed / HALF_LIFE)
     }
 }
 
-/// The scores of all peers, connected or not.
+/// Misbehavior scores of connected and recently connected peers.
 #[derive(Debug, Default)]
 pub struct Scores {
     scores: HashMap<PeerId, Score>,
 }
 
 impl Scores {
-    /// Holds `fault` against `peer`. After a ban the score begins at zero.
+    /// Adds the penalty for `misbehavior` to the score of `peer`. A ban resets the score to zero.
+    /// `now` is in milliseconds since any fixed instant.
     pub fn punish(&mut self, now: u64, peer: PeerId, fault: Fault) -> Verdict {
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
             let scores = self.scores.iter();
@@ -105,7 +105,7 @@ impl Scores {
         Verdict::Tolerate
     }
 
-    /// The score of `peer`: 0 is spotless, 100 is banned.
+    /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.
     pub fn get(&self, now: u64, peer: &PeerId) -> f64 {
         self.scores.get(peer).map_or(0.0, |score| score.at(now))
     }
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_add_up_and_fade() {
+    fn penalties_accumulate_and_decay() {
         let mut scores = Scores::default();
         let peer = PeerId::random();
         let fault = Fault::BadRequest;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_of_honest_peers_never_ban() {
+    fn occasional_timeouts_never_ban() {
         let mut scores = Scores::default();
         let peer = PeerId::random();
         for minute in 0..600 {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn remembered_peers_are_bounded_and_the_worst_are_kept() {
+    fn scores_are_bounded_and_the_highest_are_kept() {
         let mut scores = Scores::default();
         let bad = PeerId::random();
         scores.punish(0, bad, Fault::BadRequest);

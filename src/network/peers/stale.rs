@@ -1,15 +1,17 @@
-//! A tip that stands still: perhaps nobody finds blocks, perhaps those around us keep them. Then another peer is asked.
+//! Stale tip detection. If no block arrives for a long time, our peers may be withholding blocks,
+//! so we open extra outbound connections.
 
 use crate::primitives::BlockHash;
 
-/// Block times without a block after which a tip is stale: chance alone makes one wait so long once in 10^13 blocks.
+/// Target spacings without a block after which the tip is stale. With steady mining this happens
+/// once in 10^13 blocks.
 const BLOCKS: u64 = 30;
-/// And at least this long, milliseconds.
+/// Minimum time before the tip is stale.
 const LEAST: u64 = 300_000;
-/// Outbound connections that it adds.
+/// Maximum extra outbound connections for a stale tip.
 const MAX_EXTRA: usize = 4;
 
-/// Watches the tip.
+/// Tracks how long the tip has been unchanged.
 #[derive(Debug, Default)]
 pub(in crate::network) struct StaleTip {
     tip: BlockHash,
@@ -17,8 +19,7 @@ pub(in crate::network) struct StaleTip {
 }
 
 impl StaleTip {
-    /// How many more outbound connections are wanted at `now` (milliseconds): one when the tip is stale, and another one each time
-    /// as long again.
+    /// Returns the extra outbound connections wanted: one per stale period since the tip changed.
     pub(in crate::network) fn extra(&mut self, now: u64, tip: BlockHash, spacing: u32) -> usize {
         if tip != self.tip {
             self.tip = tip;
@@ -35,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p15_a_stale_tip_wants_one_peer_more_and_a_new_one_none() {
+    fn p15_stale_tip_adds_outbound_peers_until_it_changes() {
         let mut stale = StaleTip::default();
         let tip = |byte| BlockHash::from_bytes([byte; 32]);
         assert_eq!(stale.extra(0, tip(1), 60), 0);

@@ -1,4 +1,4 @@
-//! What we know of connected peers.
+//! The state of connected peers.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -22,105 +22,102 @@ use crate::{
     wire::Status,
 };
 
-/// A public peer that hangs up on us within this time had no place for us, or needed it for somebody else. Milliseconds.
+/// If a public outbound peer disconnects within this time, we assume that it had no free slot.
 const SHORT: u64 = 60_000;
 
-/// So many that have left are remembered: what they sent may still be judged.
+/// Disconnected peers to remember, because their messages may still be under validation.
 const MOST_LEFT: usize = 1_000;
 
-/// Whom a fault is held against, also after it has left.
+/// The data needed to ban a peer, retained after it disconnects.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::network) struct Culprit {
     id: PeerId,
     key: PeerKey,
-    /// Where it is.
     pub(in crate::network) ip: Option<IpAddr>,
-    /// It was given by hand, or is on the local network: it is not banned.
+    /// Manual and local peers are never banned for misbehavior.
     pub(in crate::network) is_spared: bool,
 }
 
-/// One connection.
+/// One connection to a peer.
 #[derive(Debug, Clone)]
 pub(in crate::network) struct Connection {
-    /// libp2p's id of it.
     pub(in crate::network) id: ConnectionId,
-    /// The other end.
+    /// The remote address.
     pub(in crate::network) address: Multiaddr,
-    /// Whether the other side dialled.
     pub(in crate::network) inbound: bool,
-    /// When it was made.
+    /// When the connection was established.
     pub(in crate::network) since: u64,
-    /// The peer made it although it had been connected for long: it was restarted, if it keeps this.
+    /// An inbound connection from a peer that was already connected for a long time. If it stays
+    /// open, the peer has restarted.
     pub(in crate::network) again: bool,
 }
 
 /// A connected peer.
 #[derive(Debug)]
 pub(in crate::network) struct Peer {
-    /// Its name in the sync machine.
+    /// Identifies the peer to the state machines that do not use libp2p types.
     pub(in crate::network) key: PeerKey,
-    /// At least one.
+    /// Never empty.
     pub(in crate::network) connections: Vec<Connection>,
-    /// Its last status; `None` until the handshake has ended.
+    /// The latest status; `None` until the handshake completes.
     pub(in crate::network) status: Option<Status>,
-    /// When the handshake must have ended.
+    /// Deadline for the status handshake.
     pub(in crate::network) handshake_until: u64,
-    /// When to ask for its status again.
+    /// When to request the peer's status next.
     pub(in crate::network) next_poll: u64,
-    /// When it may be asked for addresses again.
+    /// When to request addresses next.
     pub(in crate::network) next_addresses: u64,
-    /// A status request is in flight.
+    /// Whether a status request is in flight.
     pub(in crate::network) polling: bool,
-    /// From its status.
+    /// User agent from the latest status.
     pub(in crate::network) agent: String,
-    /// Last ping, milliseconds.
+    /// Latest ping time.
     pub(in crate::network) latency: Option<u64>,
-    /// Shortest ping, milliseconds.
+    /// Minimum ping time.
     pub(in crate::network) least_latency: Option<u64>,
-    /// Its misbehaviour was told, for it is not banned.
+    /// Whether we have logged that this ban-exempt peer misbehaves.
     pub(in crate::network) warned: bool,
-    /// Where it listens, as far as it can be reached from here.
+    /// The advertised listen address that matches the connection's IP.
     pub(in crate::network) listens: Option<Multiaddr>,
-    /// It speaks Kademlia.
+    /// Whether the peer supports our Kademlia protocol.
     pub(in crate::network) kademlia: bool,
-    /// Its connections bypass limits and bans.
+    /// Manual peers are exempt from connection limits and bans.
     pub(in crate::network) reserved: bool,
-    /// It has a loopback or private address.
+    /// Whether the peer has a loopback or private address.
     pub(in crate::network) local: bool,
-    /// We hang up because there are enough others.
+    /// Whether we are disconnecting the peer to free a slot.
     pub(in crate::network) spared: bool,
-    /// Gossip and answers received.
+    /// Gossip messages, requests and responses received.
     pub(in crate::network) received: u64,
-    /// Requests and answers sent.
+    /// Requests and responses sent.
     pub(in crate::network) sent: u64,
-    /// Requests of it being served.
+    /// Inbound requests being served.
     pub(in crate::network) serving: usize,
-    /// Requests refused in a row.
+    /// Consecutive requests rejected by rate limits.
     pub(in crate::network) refused: u32,
-    /// What it may cost us.
     pub(in crate::network) quotas: Quotas,
-    /// When it last was the first to tell of a block.
+    /// When the peer was last the first to relay a block.
     pub(in crate::network) block_at: Option<u64>,
-    /// When it last was the first to tell of payments.
+    /// When the peer was last the first to relay transactions.
     pub(in crate::network) payments_at: Option<u64>,
-    /// When it last delivered gossip about blocks, duplicates included.
+    /// When the peer last delivered block gossip, including duplicates.
     pub(in crate::network) delivered_at: u64,
-    /// When it told us of a tip that gossip has not brought, and which.
+    /// A tip that the peer reported by status but that gossip has not delivered, with the time.
     pub(in crate::network) untold: Option<(u64, BlockHash)>,
-    /// How many such tips in a row.
+    /// Consecutive tips reported by status without any block gossip from the peer.
     pub(in crate::network) missed: u32,
 }
 
-/// What a peer may cost us.
+/// The rate limits that we enforce on one peer.
 #[derive(Debug)]
 pub(in crate::network) struct Quotas {
     pub(in crate::network) status: Quota,
-    /// Headers and blocks.
+    /// Bytes of headers and blocks served.
     pub(in crate::network) chain: Quota,
     pub(in crate::network) block_transactions: Quota,
     pub(in crate::network) mempool: Quota,
     pub(in crate::network) addresses: Quota,
-    /// Not asked for, but sent: gossip that is ignored.
+    /// Gossip messages from the peer that we ignore.
     pub(in crate::network) ignored: Quota,
 }
 
@@ -164,14 +161,14 @@ impl Peer {
         }
     }
 
-    /// The address of its first connection.
+    /// The remote address of the first connection.
     pub(in crate::network) fn address(&self) -> Option<&Multiaddr> {
         self.connections
             .first()
             .map(|connection| &connection.address)
     }
 
-    /// Whether its first connection was made by it.
+    /// Whether the first connection is inbound.
     pub(in crate::network) fn inbound(&self) -> bool {
         self.connections
             .first()
@@ -187,12 +184,12 @@ impl Peer {
         }
     }
 
-    /// Whether it is connected by our choice, or a neighbour: a stranger who calls has chosen us.
+    /// Whether the peer is outbound or on the LAN, as opposed to a public peer that chose us.
     pub(in crate::network) fn is_chosen(&self) -> bool {
         self.local || !self.inbound()
     }
 
-    /// What its end at `now` means for whether it is dialled again.
+    /// Classifies a disconnect at `now` for the dialer.
     pub(in crate::network) fn end(&self, now: u64) -> End {
         let since = self.connections.first().map_or(now, |first| first.since);
         let is_short = self.status.is_none() || !self.local && now < since + SHORT;
@@ -214,12 +211,12 @@ pub(in crate::network) struct PeerTable {
     peers: HashMap<PeerId, Peer>,
     by_key: HashMap<PeerKey, PeerId>,
     next_key: u64,
-    /// The last ones that left.
+    /// Recently disconnected peers, newest first.
     left: VecDeque<Culprit>,
 }
 
 impl PeerTable {
-    /// Notes a connection; returns whether it is the first to this peer.
+    /// Adds a connection. Returns whether it is the first to this peer.
     pub(in crate::network) fn connect(
         &mut self,
         id: PeerId,
@@ -240,7 +237,7 @@ impl PeerTable {
         true
     }
 
-    /// Notes the end of a connection; returns the peer, with that connection, if it was its last.
+    /// Removes a connection. If it was the last, returns the peer, which still lists it.
     pub(in crate::network) fn disconnect(
         &mut self,
         id: &PeerId,
@@ -258,13 +255,13 @@ impl PeerTable {
         Some(peer)
     }
 
-    /// What holding a fault against a peer needs, unless it left long ago.
+    /// The data needed to ban a connected or recently disconnected peer.
     pub(in crate::network) fn culprit(&self, id: &PeerId) -> Option<Culprit> {
         let there = self.peers.get(id).map(|peer| peer.culprit(*id));
         there.or_else(|| self.left.iter().find(|left| left.id == *id).copied())
     }
 
-    /// The peer that sync calls `key`, or called so before it left.
+    /// The ID of the connected or recently disconnected peer with this key.
     pub(in crate::network) fn blamed(&self, key: PeerKey) -> Option<PeerId> {
         let left = || self.left.iter().find(|left| left.key == key);
         self.by_key(key).or_else(|| left().map(|left| left.id))
@@ -282,7 +279,7 @@ impl PeerTable {
         self.peers.contains_key(id)
     }
 
-    /// The peer that sync calls `key`, if it is still connected.
+    /// The ID of the connected peer with this key.
     pub(in crate::network) fn by_key(&self, key: PeerKey) -> Option<PeerId> {
         self.by_key.get(&key).copied()
     }
@@ -295,20 +292,20 @@ impl PeerTable {
         self.peers.iter_mut()
     }
 
-    /// The public groups of outbound connections.
+    /// The public netgroups of outbound peers.
     pub(in crate::network) fn outbound_groups(&self) -> Vec<Group> {
         let outbound = self.peers.values().filter(|peer| !peer.inbound());
         let groups = outbound.filter_map(|peer| Group::of_address(peer.address()?));
         groups.filter(|group| *group != Group::Local).collect()
     }
 
-    /// Peers that dialled us, without those that are being disconnected for others.
+    /// Number of inbound peers, excluding those being evicted.
     pub(in crate::network) fn inbound(&self) -> usize {
         let inbound = |peer: &&Peer| peer.inbound() && !peer.spared;
         self.peers.values().filter(inbound).count()
     }
 
-    /// Of those whom a newcomer may take the place of: strangers who dialled us.
+    /// The inbound peers that may be evicted: those that are neither manual nor local.
     pub(in crate::network) fn callers(&self) -> Vec<Caller<PeerId>> {
         let strangers = self
             .peers
@@ -329,12 +326,12 @@ impl PeerTable {
             .collect()
     }
 
-    /// Peers with an outbound connection.
+    /// Number of outbound peers.
     pub(in crate::network) fn outbound(&self) -> usize {
         self.peers.values().filter(|peer| !peer.inbound()).count()
     }
 
-    /// Peers whose handshake has ended, and how many of them dialled us.
+    /// Number of peers that have completed the handshake, and how many of those are inbound.
     pub(in crate::network) fn counts(&self) -> (usize, usize) {
         let ready = self.peers.values().filter(|peer| peer.status.is_some());
         let (mut all, mut inbound) = (0, 0);
@@ -350,9 +347,9 @@ impl PeerTable {
 mod tests {
     use super::*;
 
-    /// Whoever hung up at once after a bad block was never banned.
+    /// A peer must not escape a ban by disconnecting right after sending an invalid block.
     #[test]
-    fn who_has_left_is_blamed_all_the_same() {
+    fn disconnected_peer_can_still_be_banned() {
         let mut table = PeerTable::default();
         let (id, link) = (PeerId::random(), ConnectionId::new_unchecked(1));
         let connection = Connection {

@@ -13,15 +13,15 @@ use crate::{
     wire::{PeerAddress, Request, limits::MAX_ADDRESSES},
 };
 
-/// Who has all the connections it wants asks this often, milliseconds.
+/// Interval between address requests to a peer when we have enough outbound connections.
 const CONTENT: u64 = 1_800_000;
-/// More than the quota's period, since the other's clock began a moment later than ours.
+/// Added to the quota period, because the peer's period starts slightly later than ours.
 const MARGIN: u64 = 30_000;
-/// Own addresses that are given.
+/// Maximum addresses of our own in a response.
 const MAX_OWN: usize = 4;
 
 impl Service {
-    /// Asks those that we chose for addresses: as soon as they have greeted, and again after a while.
+    /// Requests addresses from outbound peers, after the handshake and then periodically.
     pub(super) fn ask_for_addresses(&mut self, now: u64) {
         if !self.config.ask_addresses {
             return;
@@ -44,7 +44,8 @@ impl Service {
         }
     }
 
-    /// What a peer may know: what its place allows of our own addresses and of the book.
+    /// Builds an addresses response from our own addresses and the address book, limited to the
+    /// scope of the peer's IP.
     pub(super) fn addresses_for(&self, id: PeerId, most: u32) -> Vec<PeerAddress> {
         let ip = self.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
         let Some(ip) = ip else { return Vec::new() };
@@ -64,7 +65,7 @@ impl Service {
             .collect()
     }
 
-    /// A peer that we asked has told of others.
+    /// Adds the addresses from a peer's response to the address book.
     pub(super) fn on_addresses(&mut self, id: PeerId, list: &[PeerAddress]) {
         let source = self.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
         let Some(source) = source else { return };
@@ -73,7 +74,7 @@ impl Service {
         for one in list {
             let peer = PeerId::from_bytes(&one.peer).ok();
             let address = Multiaddr::try_from(one.address.clone()).ok();
-            // What does not read may be of a later version.
+            // Skip entries that do not parse; they may use a newer format.
             let (Some(peer), Some(address)) = (peer, address) else {
                 continue;
             };
@@ -86,7 +87,7 @@ impl Service {
         tracing::debug!(peer = %id, told = list.len(), news, "addresses");
     }
 
-    /// Hands the dialler what it lacks from what was heard.
+    /// Tops up the dialer with new addresses from the address book.
     pub(super) fn find_candidates(&mut self, now: u64, places: Places) {
         let tip = self.chain.reader().tip().hash;
         let spacing = self.chain.reader().spec().target_spacing;
@@ -99,7 +100,7 @@ impl Service {
         let skip = |peer: &PeerId| {
             self.peers.contains(peer) || self.dialer.knows(peer) || gate.refuses(peer)
         };
-        // The choice changes with time, or what was refused once would be in the way.
+        // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.chance.addresses.wrapping_add(now);
         let table = self.book.table();
         let candidates = table.candidates(unix_now(), salt, wants, skip);
@@ -110,7 +111,7 @@ impl Service {
         }
     }
 
-    /// A peer has told where it listens, and where it sees us.
+    /// Records a peer's listen addresses, and the address at which it observes us.
     pub(super) fn learn_from_identify(&mut self, id: PeerId, info: &identify::Info) {
         let now = self.now();
         let Some(peer) = self.peers.get_mut(&id) else {

@@ -1,4 +1,4 @@
-//! Requests of peers that are not answered, or whose answers are not read yet.
+//! Tracks inbound requests from their arrival until the peer has read the response.
 
 use std::collections::HashMap;
 
@@ -20,17 +20,17 @@ use crate::{
     },
 };
 
-/// Bytes of a header.
+/// Size of a serialized block header.
 pub(super) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 
-/// What a peer wants of chain and mempool.
+/// A request that needs data from the chain or the mempool.
 #[derive(Debug)]
 pub(super) enum Wanted {
     Headers(HeadersRequest),
     Blocks(Vec<BlockHash>),
-    /// Transactions of a block that is whole, or not to be had.
+    /// Transactions of a block that is not under reconstruction.
     Parts(BlockTransactionsRequest),
-    /// What waits in the mempool, from here on.
+    /// The mempool page that follows this cursor.
     Waiting(Option<Bookmark>),
 }
 
@@ -44,8 +44,8 @@ impl Wanted {
         }
     }
 
-    /// How large the answer can be, where a block has `block` bytes at most, and `judged` is the one that parts are wanted of,
-    /// if it is in memory.
+    /// Size bounds of the response. `block` is the maximum block size, and `in_memory` is the block
+    /// whose transactions are requested, if it is in memory.
     pub(super) fn size(&self, block: usize, judged: Option<&Block>) -> Size {
         match self {
             Self::Headers(_) => Size::whole(MAX_HEADERS * HEADER_BYTES),
@@ -53,7 +53,7 @@ impl Wanted {
                 least: block,
                 most: (hashes.len().max(1) * block).min(BLOCKS_SOFT_LIMIT + block),
             },
-            // Few bytes as a rule: they must not wait for the room of a whole block.
+            // These responses are usually small and should not wait for a whole block's budget.
             Self::Parts(request) => {
                 let bytes = judged.map(|judged| bytes_of_parts(judged, request));
                 Size::whole(bytes.unwrap_or(block))
@@ -63,7 +63,7 @@ impl Wanted {
     }
 }
 
-/// Bytes of the transactions of `block` that are asked for.
+/// Total size of the requested transactions of `block`.
 fn bytes_of_parts(block: &Block, request: &BlockTransactionsRequest) -> usize {
     let places = request.places().iter();
     let places = places.filter_map(|place| usize::try_from(*place).ok());
@@ -71,15 +71,15 @@ fn bytes_of_parts(block: &Block, request: &BlockTransactionsRequest) -> usize {
     parts.map(Encode::encoded_len).sum()
 }
 
-/// A request that waits for room.
+/// A request waiting for the response budget.
 pub(super) struct Parked {
     pub(super) peer: PeerId,
     pub(super) wanted: Wanted,
     pub(super) channel: ResponseChannel<Response>,
 }
 
-/// A request for transactions of a block that is not whole here yet: announcements are relayed before they are filled, so
-/// whoever got one from us asks us while we ask the one before us.
+/// A request for transactions of a block that we are still reconstructing. Compact blocks are
+/// relayed before reconstruction, so a peer can query us while we query our own source.
 pub(super) struct Waiting {
     pub(super) peer: PeerId,
     pub(super) id: InboundRequestId,
@@ -90,13 +90,13 @@ pub(super) struct Waiting {
 #[derive(Debug, Clone, Copy)]
 struct Open {
     peer: PeerId,
-    /// Another one if the peer has connected anew since.
+    /// Distinguishes this connection from a later one with the same peer ID.
     key: PeerKey,
-    /// Its answer, or its turn to get one; none while it waits for a block that is not whole.
+    /// The budget reservation; `None` while the request is deferred.
     ticket: Option<Ticket>,
 }
 
-/// See the module's documentation.
+/// The inbound requests in progress, and the memory budget for their responses.
 #[derive(Default)]
 pub(super) struct Answering {
     open: HashMap<(Protocol, InboundRequestId), Open>,
@@ -106,7 +106,7 @@ pub(super) struct Answering {
 }
 
 impl Answering {
-    /// A peer has asked. [`Self::park`] or [`Self::wait`] follows.
+    /// Registers a request. [`Self::enqueue`] or [`Self::defer`] must follow.
     pub(super) fn begin(
         &mut self,
         protocol: Protocol,
@@ -118,23 +118,23 @@ impl Answering {
         self.open.insert((protocol, id), Open { peer, key, ticket });
     }
 
-    /// Lets a request wait for its block to be whole.
+    /// Holds a request until its block is reconstructed.
     pub(super) fn wait(&mut self, waiting: Waiting) {
         self.waiting.push(waiting);
     }
 
-    /// The requests that wait for this block.
+    /// Takes the deferred requests for a block.
     pub(super) fn take_waiting(&mut self, hash: &BlockHash) -> Vec<Waiting> {
         let is_of_it = |waiting: &mut Waiting| waiting.request.block() == *hash;
         self.waiting.extract_if(.., is_of_it).collect()
     }
 
-    /// Forgets what a peer waits for until blocks are whole.
+    /// Drops a peer's deferred requests.
     pub(super) fn forget_waiting(&mut self, peer: PeerId) {
         self.waiting.retain(|waiting| waiting.peer != peer);
     }
 
-    /// Lets a request wait for room. False if it has ended while its block was not whole.
+    /// Queues a request for the response budget. Returns false if it ended while deferred.
     pub(super) fn park(
         &mut self,
         id: InboundRequestId,
@@ -151,12 +151,13 @@ impl Answering {
         true
     }
 
-    /// See [`AnswerRoom::next`].
+    /// See [`ResponseBudget::next`].
     pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<Step> {
         self.room.next(now, peers)
     }
 
-    /// The request whose answer is to be made, if somebody still waits for it: then [`Self::made`] must follow.
+    /// Takes the request for a granted reservation, unless it was cancelled. If one is returned,
+    /// [`Self::built`] must follow.
     pub(super) fn unpark(&mut self, now: u64, ticket: Ticket) -> Option<Parked> {
         let parked = self.parked.remove(&ticket);
         if parked.is_none() {
@@ -166,12 +167,13 @@ impl Answering {
         parked
     }
 
-    /// See [`AnswerRoom::made`].
+    /// See [`ResponseBudget::built`].
     pub(super) fn made(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
         self.room.made(now, ticket, bytes)
     }
 
-    /// A request has ended: its answer was `read`, or not. Tells whose it was, unless it was answered at once or forgotten.
+    /// Ends a request; `read` is whether the peer read the response. Returns the requesting peer if
+    /// the request was being tracked.
     pub(super) fn end(
         &mut self,
         protocol: Protocol,
@@ -189,7 +191,7 @@ impl Answering {
         Some((open.peer, open.key))
     }
 
-    /// A peer is gone, or has to go: nothing is made for it any more.
+    /// Cancels all requests of a peer that has disconnected or is being disconnected.
     pub(super) fn forget(&mut self, peer: PeerId, key: PeerKey) {
         self.room.gone(key);
         self.parked.retain(|_, parked| parked.peer != peer);
@@ -203,7 +205,7 @@ mod tests {
     use crate::{chain::testing::TestChain, wire::limits::MAX_BLOCK_BYTES};
 
     #[test]
-    fn sizes_are_bounded_by_what_the_wire_takes() {
+    fn response_sizes_fit_the_wire_limits() {
         let hash = BlockHash::default();
         let block = MAX_BLOCK_BYTES;
         for count in [1, 2, 16] {
@@ -216,9 +218,10 @@ mod tests {
         assert!(size.most <= Protocol::BlockTransactions.max_response());
     }
 
-    /// Filling a block waited for the room of a whole one, of which five silent peers had taken all there is.
+    /// A few transactions must not wait for a whole block's budget, which five non-reading peers
+    /// can exhaust.
     #[test]
-    fn parts_of_a_block_in_memory_need_their_own_room_only() {
+    fn transactions_of_a_block_in_memory_reserve_their_exact_size() {
         let chain = TestChain::new();
         let block = chain.extend(1).remove(0);
         let parts = |places| {
@@ -228,7 +231,7 @@ mod tests {
         let coinbase = block.transactions[0].encoded_len();
         let size = |places| parts(places).size(MAX_BLOCK_BYTES, Some(&block));
         assert_eq!(size(vec![0]), Size::whole(coinbase));
-        // The second is not there: the answer has none at all.
+        // Index 1 does not exist, so the response will be empty.
         assert_eq!(size(vec![0, 1]), Size::whole(coinbase));
     }
 }

@@ -1,7 +1,7 @@
-//! Calls of chain and mempool: what runs in helper tasks, and how their errors are read.
+//! Background tasks that validate headers and blocks.
 //!
-//! This (and `transactions`, for the mempool) is the only place that maps errors of other modules to
-//! verdicts on peers; each mapping is one exhaustive match.
+//! This file and `tx_validation` are the only places that map chain and mempool errors to peer
+//! misbehavior. Each mapping is one exhaustive match.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::{
     },
 };
 
-/// [`FactsSource::read`] off the executor.
+/// Runs [`SnapshotSource::read`] on a blocking thread.
 async fn read_facts(chain: &ChainHandle, facts: Arc<FactsSource>) -> Result<Facts, String> {
     let reader = chain.reader().clone();
     tokio::task::spawn_blocking(move || facts.read(&reader))
@@ -36,14 +36,14 @@ async fn read_facts(chain: &ChainHandle, facts: Arc<FactsSource>) -> Result<Fact
         .map_err(|error| error.to_string())
 }
 
-/// Reads the chain, as a task.
+/// Takes a new chain snapshot.
 pub(super) async fn refresh(chain: ChainHandle, facts: Arc<FactsSource>) -> Done {
     read_facts(&chain, facts)
         .await
         .map_or_else(Done::ChainGone, Done::Facts)
 }
 
-/// Hands headers to the chain, as far as they show enough work.
+/// Submits to the chain those headers that have proven enough work.
 pub(super) async fn judge_headers(
     chain: ChainHandle,
     facts: Arc<FactsSource>,
@@ -89,7 +89,7 @@ pub(super) async fn judge_headers(
     }
 }
 
-/// Stores headers; an error tells that the chain is gone.
+/// Stores headers. An error means that the chain has stopped.
 async fn store_headers(
     chain: &ChainHandle,
     headers: Vec<BlockHeader>,
@@ -112,18 +112,19 @@ fn weighing_verdict(error: WeighingError) -> HeadersVerdict {
     }
 }
 
-/// Keeps calls of [`judge_blocks`] in order, although each waits for answers while the next one sends.
+/// Orders calls to [`validate_blocks`], while letting one call submit its blocks as the previous
+/// call awaits its results.
 #[derive(Debug)]
 pub(super) struct Turn {
-    /// The call before has sent its blocks, or is gone.
+    /// Resolves when the previous call has submitted its blocks or ended.
     pub(super) before: Option<oneshot::Receiver<()>>,
-    /// Tells the next call so; when it is dropped, too.
+    /// Dropped to release the next call.
     pub(super) sent: oneshot::Sender<()>,
 }
 
-/// Hands blocks to the chain, in order and all at once, so that it can write them together, and with those of the next call if
-/// there are `more`; tells of them up to the first that fails. Those behind it fail with it, or wait on their branch as if they
-/// had come before it.
+/// Submits blocks in order without awaiting each result, so that the chain can batch their writes,
+/// also with the next call's if `more` is set. Reports results up to the first failure. Later
+/// blocks fail with it, or stay stored on their branch.
 pub(super) async fn judge_blocks(
     chain: ChainHandle,
     facts: Arc<FactsSource>,
@@ -132,7 +133,7 @@ pub(super) async fn judge_blocks(
     turn: Turn,
 ) -> Done {
     if let Some(before) = turn.before {
-        // An error says that the call before has ended.
+        // The sender is dropped as the signal, so an error is the normal outcome.
         let _ = before.await;
     }
     let mut verdicts = Vec::with_capacity(blocks.len());
@@ -169,20 +170,20 @@ fn verdict_of(answer: Result<BlockAccepted, SubmitError>) -> Result<BlockVerdict
     }
 }
 
-/// `None`: the chain is gone.
+/// Returns `None` if the chain has stopped.
 fn headers_verdict(error: &SubmitError) -> Option<HeadersVerdict> {
     Some(match error {
         SubmitError::Invalid(_) => HeadersVerdict::Invalid,
         SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => HeadersVerdict::OnInvalid,
         SubmitError::UnknownParent(_) => HeadersVerdict::Unconnected,
         SubmitError::Future { .. } => HeadersVerdict::Future,
-        // Headers have no bodies to be mutated, and these calls name no block.
+        // Neither error can result from submitting headers.
         SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => HeadersVerdict::OurFault,
         SubmitError::Stopped | SubmitError::Storage(_) => return None,
     })
 }
 
-/// `None`: the chain is gone.
+/// Returns `None` if the chain has stopped.
 fn block_verdict(error: &SubmitError) -> Option<BlockVerdict> {
     Some(match error {
         SubmitError::Invalid(_) | SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => {
@@ -196,8 +197,8 @@ fn block_verdict(error: &SubmitError) -> Option<BlockVerdict> {
     })
 }
 
-/// Judges a message of the topic `blocks` as far as is needed to relay it: encoding, header rules,
-/// and that a whole body belongs to its header.
+/// Performs the checks needed before relaying a block announcement: its encoding, the header rules
+/// and, for a full block, the merkle root.
 pub(super) async fn judge_gossip_block(
     chain: ChainHandle,
     facts: Arc<FactsSource>,
@@ -243,7 +244,7 @@ fn judge_block_message(
         return Ok(GossipJudgement::Stale);
     }
     let hash = header.hash();
-    // The header may be known without its body.
+    // The header may be known without the block.
     let have = reader
         .header_info(&hash)
         .is_some_and(|info| info.tx_count.is_some());
@@ -254,11 +255,11 @@ fn judge_block_message(
     })
 }
 
-/// `None`: the chain is gone.
+/// Returns `None` if the chain has stopped.
 fn error_judgement(error: &SubmitError) -> Option<GossipJudgement> {
     Some(match error {
         SubmitError::Invalid(_) => GossipJudgement::Bad(Fault::InvalidHeader),
-        // Its header was fine, so whoever relayed it may be honest.
+        // The header itself is valid, so the relaying peer may be honest.
         SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => GossipJudgement::Stale,
         SubmitError::UnknownParent(_) => GossipJudgement::UnknownParent,
         SubmitError::Future { .. } => GossipJudgement::Future,
@@ -267,7 +268,7 @@ fn error_judgement(error: &SubmitError) -> Option<GossipJudgement> {
     })
 }
 
-/// Gives a gossiped block to the chain.
+/// Submits a gossiped block to the chain.
 pub(super) async fn take_gossip_block(
     chain: ChainHandle,
     facts: Arc<FactsSource>,
@@ -295,7 +296,7 @@ pub(super) async fn take_gossip_block(
     }
 }
 
-/// Takes in the header of a block that was announced by header only.
+/// Submits the header of an announced block to the chain.
 pub(super) async fn take_gossip_header(
     chain: ChainHandle,
     facts: Arc<FactsSource>,
@@ -317,13 +318,13 @@ pub(super) async fn take_gossip_header(
     }
 }
 
-/// Answers a headers request. Blocking.
+/// Builds a headers response. Blocking.
 pub(super) fn serve_headers(reader: &ChainReader, request: &HeadersRequest) -> Response {
     Response::Headers(reader.headers_after(&request.locator, &request.stop, MAX_HEADERS))
 }
 
-/// Answers a blocks request, with `room` bytes at most or one block. Blocks that are invalid are kept, and not sent: whoever asked
-/// would hold them against us. Blocking.
+/// Builds a blocks response of at most `budget` bytes, but with at least one block if any is found.
+/// Stored invalid blocks are skipped, because the peer would penalize us for them. Blocking.
 pub(super) fn serve_blocks(
     reader: &ChainReader,
     hashes: &[BlockHash],

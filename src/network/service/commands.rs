@@ -78,14 +78,14 @@ impl Service {
         }
     }
 
-    /// Adds what was given by hand: a ban does not hold against it.
+    /// Adds a manual or one-shot target, overriding any ban on its peer ID.
     fn add_target(&mut self, source: Source, route: Route) {
         let now = self.now();
         if let Some(peer) = route.peer() {
             let behaviour = self.swarm.behaviour_mut();
             if source == Source::Reserved {
                 behaviour.gate.keep(&peer);
-                // It may be connected already.
+                // The peer may already be connected.
                 if let Some(peer) = self.peers.get_mut(&peer) {
                     peer.reserved = true;
                 }
@@ -131,7 +131,7 @@ impl Service {
     }
 
     fn known_peers(&self) -> Vec<KnownPeer> {
-        // Another order each time.
+        // Use a different order on each call.
         let salt = self.chance.addresses.wrapping_add(self.now());
         let all = self.book.table().all(salt).into_iter();
         all.map(|(peer, address, last_seen)| KnownPeer {
@@ -142,7 +142,7 @@ impl Service {
         .collect()
     }
 
-    /// The connected peers that a person means.
+    /// The connected peers that match an operator's selector.
     fn choose(&self, choice: &PeerChoice) -> Vec<PeerId> {
         let is_meant = |id: &PeerId, peer: &Peer| match choice {
             PeerChoice::Number(number) => peer.key.0 == *number,
@@ -160,7 +160,7 @@ impl Service {
             .collect()
     }
 
-    /// Bans by hand. Peers that are kept are left out: whoever wants them gone removes them first.
+    /// Applies a manual ban. Manual peers are exempt and must be removed before they can be banned.
     fn ban(&mut self, target: BanTarget, until: u64) -> bool {
         if let BanTarget::Peer(peer) = &target
             && self.dialer.is_reserved(peer)
@@ -248,7 +248,7 @@ impl Service {
     }
 }
 
-/// How the bytes of a connection travel: the last word of its address that names a protocol.
+/// The transport name of a connection: the last protocol in its multiaddr, other than `/p2p`.
 fn transport(address: &Multiaddr) -> String {
     let parts = address
         .iter()

@@ -73,13 +73,14 @@ impl Service {
                 if let Some(source) = self.peers.by_key(peer) {
                     self.take_gossip_header(source, header);
                 }
-                // Whoever has it, or has it before the announcer, tells so in its status.
+                // Exchange statuses to learn which peers have the block, possibly before the
+                // announcer.
                 self.clock.tell_twice();
             }
         }
     }
 
-    /// The request to the announcer has failed.
+    /// Handles a failed request for missing transactions.
     pub(super) fn compact_unanswered(&mut self, fill: Fill) {
         let action = self.compact.unanswered(self.now(), fill);
         self.compact_action(action);
@@ -105,7 +106,7 @@ impl Service {
         self.serve_waiting(hash);
     }
 
-    /// Answers a request for transactions of a block, in its turn or when the block is whole.
+    /// Queues a request for a block's transactions, or defers it while the block is reconstructed.
     pub(super) fn serve_block_transactions(
         &mut self,
         peer: PeerId,
@@ -114,7 +115,7 @@ impl Service {
         channel: ResponseChannel<Response>,
     ) {
         if self.compact.is_filling(&request.block()) {
-            // `MAX_SERVING_PER_PEER` for each peer at most.
+            // Bounded by `MAX_SERVING_PER_PEER`.
             self.answering.wait(Waiting {
                 peer,
                 id,
@@ -126,7 +127,7 @@ impl Service {
         self.park(peer, id, Wanted::Parts(request), channel);
     }
 
-    /// A block is whole, or will not be: whoever waits for parts of it gets an answer.
+    /// Resumes the deferred requests for a block whose reconstruction has succeeded or failed.
     pub(super) fn serve_waiting(&mut self, hash: &BlockHash) {
         for waiting in self.answering.take_waiting(hash) {
             let Waiting {
@@ -139,20 +140,21 @@ impl Service {
         }
     }
 
-    /// Announces a block of ours. The short ids of a large one are made by a helper.
+    /// Announces a block. For a large block, a background task computes the short IDs.
     pub(super) fn publish_block(&mut self, hash: BlockHash, block: Arc<Block>) {
         if block.encoded_len() <= MAX_GOSSIP_BLOCK {
             self.publish(Publication::block(hash, &block, None));
             return;
         }
-        // Without randomness the block goes by its header.
+        // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| self.config.compact_blocks);
         self.tasks
             .spawn_blocking(move || Done::Announcement(Publication::block(hash, &block, nonce)));
     }
 }
 
-/// The transactions asked for, from the block that is being judged or from the disk; none if one is not there. Blocking.
+/// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested
+/// transaction is missing. Blocking.
 pub(super) fn block_transactions(
     reader: &ChainReader,
     judged: Option<&Block>,

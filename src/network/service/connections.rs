@@ -24,17 +24,18 @@ use crate::{
     wire::{Protocol, Status},
 };
 
-/// So many banned peers of one IP (one /64 of IPv6) get the IP refused.
+/// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;
 
-/// Whoever has dialled a peer that he is connected with hangs up within this time, milliseconds.
+/// A peer that accidentally opened a second connection closes it within this time.
 const SECOND_THOUGHTS: u64 = 3_000;
 
-/// After this time, milliseconds, subscriptions and statuses have passed a new connection.
+/// Time after which a new connection has carried its initial subscriptions and status messages.
 const SETTLED: u64 = 30_000;
 
 impl Service {
-    /// In a closed network a connection that ends before the handshake is, as a rule, of a node without the key.
+    /// In a private network, a failed inbound handshake usually means that the remote node lacks
+    /// the key. Logs a hint about that.
     pub(super) fn hint_at_network_key(&mut self, error: &ListenError) {
         let now = self.now();
         let is_closed = self.config.network_key_file.is_some();
@@ -97,13 +98,13 @@ impl Service {
         if first {
             self.send_status(id);
         } else if is_old && !inbound {
-            // We did not know who was there.
+            // We dialed an address without knowing that it belongs to a connected peer.
             self.swarm.close_connection(connection);
         }
     }
 
-    /// Who has to go since `newcomer` came, if there are more inbound connections than places: itself, where the others are
-    /// neighbours.
+    /// Selects the peer to evict if `new_peer` exceeds the inbound limit. This is `new_peer` itself
+    /// if all others are protected.
     fn crowded_out(&self, newcomer: PeerId) -> Option<PeerId> {
         let places = Places::new(0, self.peers.outbound()).inbound;
         if self.peers.inbound() <= usize::try_from(places).unwrap_or(usize::MAX) {
@@ -114,7 +115,7 @@ impl Service {
         Some(evict(&self.chance.peers, callers).unwrap_or(newcomer))
     }
 
-    /// Hangs up on a peer because there are enough others.
+    /// Disconnects a peer to free its slot.
     pub(super) fn let_go(&mut self, id: PeerId) {
         tracing::debug!(peer = %id, "let go: there are enough others");
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -123,9 +124,12 @@ impl Service {
         self.disconnect(id);
     }
 
-    /// Looks for peers that have been connected since long and connected again. One that dialled an address without knowing who
-    /// was there hangs up at once. Else it was restarted before we noticed: gossip sends subscriptions on the first connection
-    /// only, which leads to its former life, so it would stay mute. All connections go, and it dials again.
+    /// Disconnects peers that have restarted without our noticing.
+    ///
+    /// A second connection from a long-connected peer indicates a restart, unless the peer closes
+    /// it promptly as an accidental duplicate. Gossipsub sends subscriptions only on the first
+    /// connection, which is dead, so the peer would get no gossip. Closing all connections makes it
+    /// reconnect cleanly.
     pub(super) fn check_returned(&mut self, now: u64) {
         let is_kept = |link: &Connection| link.again && now >= link.since + SECOND_THOUGHTS;
         let returned = |peer: &Peer| peer.connections.iter().any(is_kept);
@@ -137,8 +141,8 @@ impl Service {
         }
     }
 
-    /// Two of our dials can lead to one peer: by an address without its id, and by its id. The later connection takes a place there
-    /// that others need, so it goes once what was sent on either of them at first has arrived.
+    /// Closes duplicate outbound connections, which arise from dialing a peer both by address and
+    /// by ID and waste one of its slots. Waits until the initial messages have been delivered.
     pub(super) fn close_doubles(&mut self, now: u64) {
         let is_settled = |link: &&Connection| now >= link.since + SETTLED;
         let doubles: Vec<_> = self
@@ -168,7 +172,7 @@ impl Service {
                 Some(cause) => cause.to_string(),
                 None => "closed by us".into(),
             };
-            // The node's own log tells of this event.
+            // The node's event logger logs this event.
             self.chain
                 .events()
                 .publish(NodeEvent::Peer(PeerEvent::Disconnected {
@@ -186,13 +190,13 @@ impl Service {
         self.publish_status();
     }
 
-    /// Closes all connections to a peer; the rest follows from the events of their ends.
+    /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.
     pub(super) fn disconnect(&mut self, id: PeerId) {
-        // An error says that there is no connection, which is what is wanted.
+        // An error only means that the peer is already disconnected.
         let _ = self.swarm.disconnect_peer_id(id);
     }
 
-    /// A peer has told its status: the handshake, a poll, or its own poll.
+    /// Handles a peer's status, from the handshake or from a poll by either side.
     pub(super) fn on_status(&mut self, id: PeerId, status: Status) {
         if !self.network.is_of(&status) {
             self.drop_stranger(id, "it is on another network");
@@ -202,7 +206,7 @@ impl Service {
         let tip = self.chain.reader().tip();
         let ahead = status.total_work > tip.chainwork && status.best_hash != tip.hash;
         let at_tip = self.syncing.machine.blocks_behind() <= 1;
-        // Who judges blocks slowly hears of them by gossip long before they are its tip, and others need not send them, too.
+        // With slow validation, a gossiped block becomes our tip late; peers need not resend it.
         let is_gossiped = self.gossip.recent_blocks.contains(&status.best_hash);
         let poll = self.poll_interval();
         let claim = PeerStatus {
@@ -214,7 +218,7 @@ impl Service {
             return;
         };
         if peer.status.is_none() {
-            // The node's own log tells that it is connected.
+            // The node's event logger logs the connection at a higher level.
             tracing::debug!(peer = %id, agent = %status.agent, height = status.best_height, "greeted");
             self.chain
                 .events()
@@ -224,7 +228,7 @@ impl Service {
                     inbound: peer.inbound(),
                 }));
         } else if ahead && at_tip && !is_gossiped && peer.untold.is_none() {
-            // Gossip should have told us of this block, or will within a moment.
+            // Gossip should have delivered this block, or should do so shortly.
             peer.untold = Some((now, status.best_hash));
         }
         let was_behind = peer
@@ -236,7 +240,7 @@ impl Service {
         peer.next_poll = now + poll;
         peer.status = Some(status);
         let key = peer.key;
-        // A header that we know needs no proof.
+        // A tip whose header we already have needs no further proof.
         if let Some(status) = chain_up_to(self.chain.reader(), &claim.best_hash) {
             self.sync_event(Event::PeerHas { peer: key, status });
         }
@@ -245,14 +249,14 @@ impl Service {
             status: claim,
         });
         if caught_up {
-            // It can judge the transactions that it may have missed.
+            // The peer can now validate transactions that it may have missed during sync.
             self.clock.repeat_soon(now);
         }
         self.publish_status();
     }
 
-    /// Disconnects from a peer of another network, or of another program on the same LAN, and
-    /// leaves it alone for an hour.
+    /// Disconnects a peer that is on another chain or is not a Quarry node, and avoids it for an
+    /// hour unless it is a manual peer.
     pub(super) fn drop_stranger(&mut self, id: PeerId, reason: &str) {
         let now = self.now();
         let reserved = self.peers.get(&id).is_some_and(|peer| peer.reserved);
@@ -295,7 +299,8 @@ impl Service {
         self.learn_from_identify(peer_id, &info);
     }
 
-    /// libp2p reports every second failure in a row, and never closes anything itself.
+    /// Records latency, or closes the connection on a ping failure. libp2p reports only the second
+    /// consecutive failure and never closes the connection itself.
     pub(super) fn on_ping(&mut self, event: ping::Event) {
         match event.result {
             Ok(time) => {
@@ -312,10 +317,11 @@ impl Service {
         }
     }
 
-    /// Holds a fault against a peer. Reserved and local peers are warned about, not banned: they
-    /// are the operator's own machines, which can be mended but not replaced. Who has hung up meanwhile is banned all the same.
+    /// Adds to a peer's misbehavior score and bans it at the threshold, even if it has
+    /// disconnected. Manual and local peers are only logged, since they are the operator's own
+    /// machines.
     pub(super) fn punish(&mut self, id: PeerId, fault: Fault) {
-        // What a peer had sent before its ban is judged late, and is no further reason for one.
+        // Messages sent before a ban may finish validation later and must not extend the ban.
         if self.swarm.behaviour().gate.refuses(&id) {
             return;
         }

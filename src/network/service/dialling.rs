@@ -19,28 +19,29 @@ use crate::{
     primitives::unix_now,
 };
 
-/// Addresses of one name that are dialled.
+/// Maximum addresses dialed per DNS name.
 const MAX_RESOLVED: usize = 16;
 
-/// An outbound connection beyond those that are wanted lasts so long at least, milliseconds: what was cut off tells its chain
-/// meanwhile.
+/// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
+/// partition has time to share its chain.
 const SPARE_AGE: u64 = 60_000;
 
-/// A dial under way.
+/// A dial in flight.
 #[derive(Debug)]
 pub(super) struct Dial {
     pub(super) target: TargetId,
-    /// What to try next if nobody answers.
+    /// The TCP fallback to dial if this attempt fails at the transport level.
     then: Option<DialOpts>,
 }
 
 impl Service {
-    /// Dials what is due. While nobody may be connected that is nothing, so that no peer is given up for it.
+    /// Dials all due targets. Does nothing while networking is disabled, so that no peer
+    /// accumulates failures.
     pub(super) fn dial_due(&mut self) {
         if self.swarm.behaviour().gate.is_closed() {
             return;
         }
-        // The dialler's clock stands still while the computer sleeps.
+        // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
         for peer in self.swarm.behaviour_mut().gate.take_ended(unix_now()) {
             self.dialer.unbar(&peer);
         }
@@ -70,7 +71,7 @@ impl Service {
         }
     }
 
-    /// Hangs up on a peer that we dialled, if there are too many: not on those that are kept, nor at once.
+    /// Closes one surplus outbound connection, sparing manual peers and young connections.
     fn spare_outbound(&mut self, now: u64) {
         let Some(enough) = self.dialer.enough(now) else {
             return;
@@ -90,7 +91,8 @@ impl Service {
         }
     }
 
-    /// Dials a known peer at all its addresses, by QUIC first, or each address for itself.
+    /// Dials a target. With a known peer ID, tries its QUIC addresses and then its TCP addresses;
+    /// otherwise dials each address separately.
     fn dial(&mut self, target: TargetId, mut addresses: Vec<Multiaddr>, peer: Option<PeerId>) {
         if !self.dialer.is_reserved_target(target) {
             let gate = &self.swarm.behaviour().gate;
@@ -130,8 +132,8 @@ impl Service {
         }
     }
 
-    /// A dial has ended without a connection. The book is told of it, if the peer cannot be reached: it would propose the same
-    /// one again at the next look.
+    /// Records a failed dial. If `peer` is given, the address book records it too, so that the same
+    /// peer is not proposed again immediately.
     fn dial_failed(&mut self, target: TargetId, peer: Option<PeerId>) {
         let now = self.now();
         self.dialer.failed(now, target);
@@ -140,7 +142,7 @@ impl Service {
         }
     }
 
-    /// Tells why a target cannot be reached, if somebody gave it by hand and has not been told lately.
+    /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
     fn tell_failure(&mut self, target: TargetId, reason: &str) {
         let now = self.now();
         if let Some(name) = self.dialer.failure_to_tell(now, target) {
@@ -149,7 +151,8 @@ impl Service {
     }
 
     pub(super) fn on_resolved(&mut self, target: TargetId, result: io::Result<Vec<SocketAddr>>) {
-        // One that was removed meanwhile is not dialled; an id that stands behind the name holds for all its addresses.
+        // Skip a target removed during the lookup. An expected peer ID applies to all its
+        // addresses.
         let Some(peer) = self.dialer.route(target).map(Route::peer) else {
             return;
         };
@@ -164,7 +167,7 @@ impl Service {
         };
         addresses.sort();
         addresses.dedup();
-        // Where there is no other address, a balancer may stand that leads elsewhere the next time.
+        // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
         let is_own = |address: &Multiaddr| self.own_addresses.answers_at(address);
         if !addresses.iter().all(is_own) {
             addresses.retain(|address| !is_own(address));
@@ -197,7 +200,8 @@ impl Service {
             if let Some(reason) = why_unreachable(&error) {
                 self.tell_failure(target, &reason);
             }
-            // Who answers where a peer was given by hand is known only now: no ban holds against it.
+            // A manual target's peer ID may only be known now. Exempt it from bans for the next
+            // dial.
             let is_kept = self.dialer.is_reserved_target(target);
             if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
                 self.swarm.behaviour_mut().gate.keep(&peer);
@@ -221,7 +225,7 @@ impl Service {
                     self.dialer.forget(&expected, &address);
                 }
                 let is_listener = self.swarm.listeners().any(|own| *own == address);
-                // Names that lead here are looked up again and again; once is enough to be told.
+                // Warn only once per address, since DNS names that resolve to it are redialed.
                 if self.own_addresses.note_answer(&address) && !is_listener {
                     let key = self.config.identity_file.display();
                     tracing::warn!(
@@ -237,12 +241,12 @@ impl Service {
         }
     }
 
-    /// Our own id was announced on the local network, by this node or by one with a copy of its identity. Whoever answers where
-    /// we do not listen tells, and [`Self::on_dial_error`] says so.
+    /// Dials the foreign addresses at which mDNS saw our peer ID. If a node with our identity is
+    /// there, [`Self::on_dial_error`] logs a warning.
     pub(super) fn on_own_id_announced(&mut self, addresses: &[Multiaddr]) {
         let now = self.now();
         for address in addresses.iter().map(strip_peer_id) {
-            // All nodes speak TCP, and once is enough to be told.
+            // Every node listens on TCP, and one warning per address is enough.
             let is_ours = self.swarm.listeners().any(|own| *own == address);
             if is_ours || is_quic(&address) || self.own_addresses.answers_at(&address) {
                 continue;
@@ -273,12 +277,13 @@ impl Service {
                     self.dialer.learn(Source::Local, peer, address, when);
                 }
             }
-            // Connections end for reasons of their own; addresses are kept and tried ever less.
+            // Expiry affects neither connections nor targets; failing targets back off on their
+            // own.
             mdns::Event::Expired(_) => {}
         }
     }
 
-    /// Ends the search on the local network where somebody floods it: libp2p keeps whatever it hears of, and looks through all of it.
+    /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
     pub(super) fn check_neighbours(&mut self) {
         let mdns = &mut self.swarm.behaviour_mut().mdns;
         let known = mdns
@@ -294,21 +299,21 @@ impl Service {
     }
 }
 
-/// Whether a failed dial says something of who was dialled, and not only of what we do ourselves.
+/// Whether a dial error is attributable to the remote peer.
 fn is_theirs(error: &DialError) -> bool {
     match error {
         DialError::Transport(_)
         | DialError::NoAddresses
         | DialError::WrongPeerId { .. }
         | DialError::LocalPeerId { .. } => true,
-        // It is connected or being dialled, there is no place for it, or we hung up.
+        // Local causes: already connected or dialing, denied by the gate, or aborted.
         DialError::DialPeerConditionFalse(_) | DialError::Denied { .. } | DialError::Aborted => {
             false
         }
     }
 }
 
-/// Why nobody can be reached there, in few words, where a person may have mistaken the address or the network.
+/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
 fn why_unreachable(error: &DialError) -> Option<String> {
     match error {
         DialError::Transport(ways) => {
@@ -318,7 +323,7 @@ fn why_unreachable(error: &DialError) -> Option<String> {
             let text = text.split(" (os error").next().unwrap_or_default();
             let reason: String = text.chars().take(200).collect();
             Some(match kind {
-                // Whoever does not even accept a connection says nothing of its network.
+                // If no TCP connection was made, the network key cannot be the cause.
                 Some(
                     io::ErrorKind::ConnectionRefused
                     | io::ErrorKind::HostUnreachable
@@ -339,7 +344,7 @@ fn why_unreachable(error: &DialError) -> Option<String> {
     }
 }
 
-/// What an error was caused by in the end, and of which kind the innermost error of the system is.
+/// Returns an error's root cause, and the kind of the innermost I/O error in its chain.
 fn innermost<'a>(
     error: &'a (dyn Error + 'static),
 ) -> (&'a (dyn Error + 'static), Option<io::ErrorKind>) {
@@ -368,9 +373,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn why_nobody_is_reached_is_told_in_few_words() {
+    fn dial_errors_are_summarized() {
         let reason = |error: io::Error| {
-            // Transports wrap what they are told.
+            // Transports wrap the underlying error.
             let error = TransportError::Other(io::Error::other(error));
             let address = socket_address(([127, 0, 0, 1], 1).into());
             why_unreachable(&DialError::Transport(vec![(address, error)])).expect("a reason")
@@ -383,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_we_do_not_dial_has_not_failed() {
+    fn local_dial_errors_are_not_attributed_to_the_peer() {
         let cause = ConnectionDenied::new(io::Error::other("no place"));
         let condition = PeerCondition::DisconnectedAndNotDialing;
         assert!(!is_theirs(&DialError::Denied { cause }));

@@ -1,4 +1,4 @@
-//! What helper tasks bring back to the network task.
+//! The results that background tasks return to the event loop.
 
 use std::{io, net::SocketAddr, sync::Arc};
 
@@ -20,106 +20,106 @@ use crate::{
     wire::{BlockGossip, Bookmark, Protocol, Response},
 };
 
-/// The result of a helper task.
+/// The result of a background task.
 #[derive(Debug)]
 pub(super) enum Done {
-    /// The chain was read.
+    /// A new chain snapshot.
     Facts(Facts),
-    /// For sync.
+    /// Headers downloaded by sync were validated.
     HeadersJudged {
         peer: PeerKey,
         verdict: HeadersVerdict,
         weighing: Option<Box<Weighing>>,
-        /// The chain that the headers show the peer to have.
+        /// The chain that the headers prove the peer to have.
         has: Option<PeerStatus>,
         facts: Facts,
     },
-    /// For sync.
+    /// Blocks downloaded by sync were validated.
     BlocksJudged {
         verdicts: Vec<(BlockHash, BlockVerdict)>,
         facts: Facts,
     },
-    /// The answer to a request was made.
+    /// The response to an inbound request was built.
     Served {
         peer: PeerId,
         protocol: Protocol,
         ticket: Ticket,
-        /// How large it is.
+        /// Size of the response.
         bytes: usize,
         channel: ResponseChannel<Response>,
         response: Response,
     },
-    /// The header of a gossiped block was judged: it can be relayed, or not.
+    /// A block announcement passed or failed the checks for relay.
     GossipHeader {
         source: PeerId,
         id: MessageId,
         judgement: GossipJudgement,
     },
-    /// The body of a gossiped block was judged, too late for the relay verdict.
+    /// A gossiped block was fully validated, after the relay decision.
     GossipBody {
-        /// Who sent it, unless it was gone before the block was whole.
+        /// The sender, unless it disconnected before the block was reconstructed.
         source: Option<PeerId>,
         hash: BlockHash,
         verdict: BlockVerdict,
-        /// The chain that the block shows the sender to have.
+        /// The chain that the block proves the sender to have.
         has: Option<PeerStatus>,
         facts: Facts,
     },
-    /// The header of a block that is too large for gossip is in the tree, or is not.
+    /// The header of an announced block was submitted to the chain.
     GossipAnnounced {
         source: PeerId,
-        /// The chain that the header shows the sender to have.
+        /// The chain that the header proves the sender to have, if it was accepted.
         has: Option<PeerStatus>,
         facts: Facts,
     },
-    /// The mempool has looked for the transactions of an announced block.
+    /// The short IDs of a compact block were looked up in the mempool.
     CompactMatched {
         fill: Fill,
         matches: Vec<Option<Arc<Transaction>>>,
     },
-    /// An announced block was put together, or is not what its header commits to.
+    /// A compact block was assembled; `block` is `None` if it does not match its header.
     CompactAssembled {
         fill: Fill,
         block: Option<Arc<Block>>,
     },
-    /// The announcement of a large block of ours is ready.
+    /// The announcement of a large block was encoded.
     Announcement(Publication),
-    /// A batch of transactions was judged.
+    /// A gossiped transaction batch was validated.
     GossipTransactions {
         source: PeerId,
         id: MessageId,
-        /// How large the message was.
+        /// Size of the gossip message.
         bytes: usize,
         verdict: BatchVerdict,
     },
-    /// What a peer told of its mempool was judged.
+    /// A page of a peer's mempool was validated.
     Missed {
         source: PeerId,
         fault: Option<Fault>,
         new: Vec<Arc<Transaction>>,
         next: Option<Bookmark>,
     },
-    /// Our own transactions that wait in the mempool, to be announced again.
+    /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
-    /// A name was looked up.
+    /// A DNS lookup finished.
     Resolved {
         target: TargetId,
         addresses: io::Result<Vec<SocketAddr>>,
     },
-    /// Peers were written to disk.
+    /// The peers file was written.
     BookSaved(io::Result<()>),
     /// The chain has stopped or failed.
     ChainGone(String),
 }
 
-/// The one verdict that gossipsub gets for a message.
+/// The validation result reported to gossipsub, once per message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Relay {
-    /// Pass it on.
+    /// Forward the message.
     Accept,
-    /// Drop it; nobody's fault.
+    /// Drop the message without a penalty.
     Ignore,
-    /// Drop it and hold it against the sender.
+    /// Drop the message and penalize the sender.
     Reject,
 }
 
@@ -133,27 +133,27 @@ impl From<Relay> for MessageAcceptance {
     }
 }
 
-/// What is to be done with a gossiped block.
+/// The result of the relay checks on a block announcement.
 #[derive(Debug)]
 pub(super) enum GossipJudgement {
-    /// Relay it, and take it in.
+    /// A block that we lack: relay and process it.
     News(BlockGossip),
-    /// Relay it; we have it.
+    /// A block that we already have: relay it.
     Known(BlockHash, Form),
-    /// Drop it, and ask the sender for headers: we lack its parent.
+    /// The parent is unknown: drop the message and request headers from the sender.
     UnknownParent,
-    /// Drop it.
+    /// The block has too little work or is on an invalid chain: drop the message.
     Stale,
-    /// Drop it: it may be fine later.
+    /// The timestamp is too far in the future: drop the message.
     Future,
-    /// Drop it and punish the sender.
+    /// The message is invalid: drop it and penalize the sender.
     Bad(Fault),
-    /// Our own trouble.
+    /// Validation failed for a local reason.
     OurFault,
 }
 
 impl GossipJudgement {
-    /// The verdict for gossipsub.
+    /// The result to report to gossipsub.
     pub(super) fn relay(&self) -> Relay {
         match self {
             Self::News(_) | Self::Known(..) => Relay::Accept,
@@ -163,17 +163,17 @@ impl GossipJudgement {
     }
 }
 
-/// What is to be done with a batch of transactions.
+/// The result of validating a transaction batch.
 #[derive(Debug)]
 pub(super) struct BatchVerdict {
     pub(super) relay: Relay,
     pub(super) fault: Option<Fault>,
-    /// What was new to us.
+    /// The transactions that were added to the mempool.
     pub(super) new: Vec<Arc<Transaction>>,
 }
 
 impl BatchVerdict {
-    /// What is to be announced in a batch of our own: others hear of what was new here by the batch itself, if that `is_relayed`.
+    /// The new transactions that we must announce ourselves: none if the batch was relayed.
     pub(super) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
         if is_relayed { Vec::new() } else { self.new }
     }

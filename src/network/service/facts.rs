@@ -1,4 +1,4 @@
-//! What sync wants to know of the chain, read by helper tasks.
+//! Chain queries for sync and gossip: snapshots, the sync target and minimum-work checks.
 
 use std::cmp::Reverse;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,28 +13,29 @@ use crate::{
     wire::limits::MAX_LOCATOR,
 };
 
-/// The smallest work there is.
+/// The smallest unit of work.
 const ONE_HASH: Work = {
     let mut bytes = [0; 32];
     bytes[31] = 1;
     Work::from_be_bytes(bytes)
 };
 
-/// Shared by the network task and its helpers.
+/// Produces [`ChainSnapshot`]s. Shared between the event loop and its background tasks.
 #[derive(Debug)]
 pub(super) struct FactsSource {
-    /// Chains with less work are never stored.
+    /// Minimum chain work; chains with less are never stored.
     minimum: Work,
-    /// What makes the marks of weighed headers unforeseeable.
+    /// Secret salt for presync commitments.
     salt: [u8; 32],
-    /// The stamp of the last reading. Held while the chain is read, so that a greater stamp always means a later reading.
+    /// Stamp of the latest snapshot. Locked during a read, so that stamps follow the order of
+    /// reads.
     stamp: Mutex<u64>,
-    /// The chains that connected peers have.
+    /// The tips that connected peers have.
     ends: Mutex<Ends>,
 }
 
 impl FactsSource {
-    /// Nothing is known of peers yet. `minimum` is the least work of a chain that is stored, `salt` is random.
+    /// Creates a source with no candidate tips. `salt` must be random.
     pub(super) fn new(minimum: Work, salt: [u8; 32]) -> Self {
         Self {
             minimum,
@@ -44,7 +45,7 @@ impl FactsSource {
         }
     }
 
-    /// Tells of which chains bodies can be had. Returns whether that is news.
+    /// Replaces the candidate tips. Returns whether they changed.
     pub(super) fn set_ends(&self, ends: Ends) -> bool {
         let mut known = lock(&self.ends);
         let changed = *known != ends;
@@ -52,7 +53,8 @@ impl FactsSource {
         changed
     }
 
-    /// A peer has just shown to have the chain up to `end`; the task hears of that only after the next reading.
+    /// Adds a tip that a peer has just proven, so that the next snapshot includes it before sync
+    /// has processed the result.
     pub(super) fn add_end(&self, end: BlockHash) {
         let mut known = lock(&self.ends);
         if let Err(place) = known.had.binary_search(&end) {
@@ -60,13 +62,13 @@ impl FactsSource {
         }
     }
 
-    /// Reads the chain. Blocking.
+    /// Takes a snapshot of the chain. Blocking.
     pub(super) fn read(&self, reader: &ChainReader) -> Facts {
         let mut stamp = lock(&self.stamp);
         *stamp += 1;
         let ends = lock(&self.ends).clone();
         let (best, tip) = (reader.best_header(), reader.tip());
-        // The best header first: headers that we have are then not sent again.
+        // Start the locator at the best header, so that peers do not resend known headers.
         let mut locator = reader.locator();
         if locator.first() != Some(&best.hash) {
             locator.insert(0, best.hash);
@@ -103,8 +105,8 @@ impl FactsSource {
         }
     }
 
-    /// Which of the headers that a peer has sent may be stored: those of a chain with more work than `least`, and with the
-    /// configured work at least. Blocking.
+    /// Selects the headers that may be stored: their chain must exceed `min_work` and reach the
+    /// configured minimum chain work. Blocking.
     pub(super) fn weigh(
         &self,
         reader: &ChainReader,
@@ -124,7 +126,8 @@ impl FactsSource {
         let parent = headers.get(known).map(|header| header.prev_block);
         let is_invalid = |hash| info(&hash).is_some_and(|info| info.is_invalid);
         let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
-            // All are known, or follow an invalid block: nothing will be stored, and the chain says what they are.
+            // The headers are all known or follow an invalid block. The chain will store none of
+            // them, and reports which case applies.
             return Ok(Weighed {
                 store: headers,
                 weighing: None,
@@ -137,8 +140,8 @@ impl FactsSource {
         weigh(reader.spec(), self.salt, least, start, new, now)
     }
 
-    /// Whether the block of a valid header belongs to a chain that is worth having: not far behind ours, and not below the
-    /// configured work.
+    /// Whether a valid header's block should be relayed: its parent is not far behind our tip and
+    /// has the minimum chain work.
     pub(super) fn is_news(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
         let work_of = |hash: &BlockHash| reader.header_info(hash).map(|info| info.chainwork);
         let oldest = reader.hash_at(oldest_news(reader.tip().height));
@@ -147,7 +150,7 @@ impl FactsSource {
     }
 }
 
-/// Whether the block of a valid header leads to more work than the active chain has.
+/// Whether a valid header's chain has more work than the active chain.
 pub(super) fn leads_on(reader: &ChainReader, header: &BlockHeader) -> bool {
     let parent = reader.header_info(&header.prev_block);
     let own = header.bits.to_target().ok().map(|target| target.work());
@@ -156,7 +159,7 @@ pub(super) fn leads_on(reader: &ChainReader, header: &BlockHeader) -> bool {
     whole > Some(reader.tip().chainwork)
 }
 
-/// What a peer that sent or named this valid header has: the chain up to it.
+/// The chain that ends at `hash`, if that header is known and not marked invalid.
 pub(super) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
     let is_valid = |info: &HeaderInfo| !info.is_invalid;
     let info = reader.header_info(hash).filter(is_valid)?;
@@ -167,7 +170,7 @@ pub(super) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<Peer
     })
 }
 
-/// Nothing that is locked here can be left half changed by a panic.
+/// Ignores poisoning, because a panic cannot leave the guarded values inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -193,7 +196,7 @@ mod tests {
     ///             └── b2 ── b3
     /// ```
     #[test]
-    fn a_block_leads_on_if_its_chain_has_more_work() {
+    fn block_exceeds_tip_work_only_on_a_better_chain() {
         let chain = TestChain::new();
         let a = chain.extend(2);
         let b2 = chain.block_on(a[0].hash(), Vec::new(), 1);
@@ -211,7 +214,7 @@ mod tests {
     ///        └── c1 … c3       (headers only; nobody has them)
     /// ```
     #[test]
-    fn the_goal_is_the_best_chain_that_somebody_has() {
+    fn sync_target_is_the_best_available_chain() {
         let chain = TestChain::new();
         let genesis = chain.reader().tip().hash;
         let branch = |tag, length| {
@@ -246,17 +249,17 @@ mod tests {
 
         source.add_end(c[2].hash());
         assert_eq!(source.read(chain.reader()).missing.len(), 3);
-        // Nobody sends the third chain's first block: the second is the best one that may come.
+        // No peer delivers c1, so chain b is the best available.
         let had = vec![b[1].hash(), c[2].hash()];
         let stuck = vec![c[0].hash()];
         assert!(source.set_ends(Ends { had, stuck }));
         assert_eq!(source.read(chain.reader()).goal, b[1].hash());
-        // What is named but not known, or has less work, is no goal.
+        // Unknown tips and tips with less work are not chosen.
         assert!(source.set_ends(ends(&[genesis, BlockHash::from_bytes([9; 32])])));
         assert_eq!(source.read(chain.reader()).goal, a[0].hash());
     }
 
-    /// A chain of `length` blocks on the first one, made elsewhere.
+    /// The headers of a separately mined chain of `length` blocks from the genesis block.
     fn made_elsewhere(tag: u32, length: u32) -> Vec<BlockHeader> {
         let chain = TestChain::new();
         let blocks = (0..length).map(|_| {
@@ -275,7 +278,7 @@ mod tests {
     ///        └── c1 … c21    (more: stored)
     /// ```
     #[test]
-    fn h05_headers_of_a_chain_with_less_work_are_not_stored() {
+    fn h05_headers_without_more_work_are_not_stored() {
         let chain = TestChain::new();
         chain.extend(20);
         let source = Arc::new(FactsSource::new(Work::ZERO, [1; 32]));
@@ -302,7 +305,7 @@ mod tests {
         assert_eq!((verdict, is_weighed), (accepted, false));
         assert_eq!(has.unwrap().best_height, 21);
         assert_eq!(chain.reader().header_count(), 42);
-        // The last of an answer cannot lend the others a work that nobody did.
+        // A last header with false difficulty bits must not get the earlier headers stored.
         let mut headers = made_elsewhere(4, 5);
         headers[4].bits = crate::primitives::CompactTarget(0x1000_ffff);
         let verdict = judge(headers).0;
@@ -310,9 +313,10 @@ mod tests {
         assert_eq!(chain.reader().header_count(), 42);
     }
 
-    /// H5: the other way in. Blocks on old ones are neither relayed nor taken, nor is anything below the configured work.
+    /// H5 via gossip: blocks on old parents or below the minimum chain work are not relayed or
+    /// stored.
     #[test]
-    fn h05_gossip_of_little_work_is_no_news() {
+    fn h05_low_work_blocks_are_not_relayed() {
         let chain = TestChain::new();
         let blocks = chain.extend(20);
         let at = |height: usize| {

@@ -26,7 +26,7 @@ use crate::{
     wire::BlockGossip,
 };
 
-/// Own transactions that are announced again at once. Where more wait, the others have their turn the next time.
+/// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
 const MAX_REPEATED: usize = 1_000;
 
 /// What came by gossip and is being judged, and what is to be published.
@@ -63,8 +63,8 @@ impl Gossip {
         }
     }
 
-    /// What becomes of a batch of transactions that was judged. Beyond the quota none is relayed, and what is new goes on in
-    /// batches of our own, which are larger.
+    /// Applies the relay rate limit to a validated batch. Over the limit, the batch is not
+    /// forwarded, and its new transactions go out in our own, larger batches.
     pub(super) fn within_quota(&mut self, now: u64, relay: Relay) -> Relay {
         match relay {
             Relay::Accept if !self.relayed.take(now, 1) => Relay::Ignore,
@@ -72,7 +72,7 @@ impl Gossip {
         }
     }
 
-    /// Announces again what was made here and waits for a block: `own`, parents before children.
+    /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
     pub(super) fn repeat_own(&mut self, now: u64, own: &[Arc<Transaction>]) {
         let begin = if own.len() > MAX_REPEATED {
             self.next_repeated % own.len()
@@ -85,7 +85,7 @@ impl Gossip {
         self.outbox.repeat(now, chosen);
     }
 
-    /// Where a publication goes, and its bytes. A block counts as gone.
+    /// Returns a publication's topic and bytes, and records a block as recently gossiped.
     fn address(&mut self, publication: &Publication) -> (TopicHash, Vec<u8>) {
         match publication {
             Publication::Block { hash, form, data } => {
@@ -123,14 +123,14 @@ impl Service {
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
                 tracing::debug!(peer = %peer_id, "a peer is too slow for gossip");
-                // Blocks may have been among what it did not get.
+                // The peer may have missed a block announcement.
                 self.poll_soon(peer_id);
             }
         }
     }
 
-    /// Starts judging a message. Each gets exactly one verdict: here when we are too busy, else
-    /// when its call is done. That we have no place for one is not its sender's fault.
+    /// Starts validating a message. Each message gets exactly one result: here if we are
+    /// overloaded, which is not penalized, and otherwise when its task finishes.
     fn on_message(&mut self, source: PeerId, id: MessageId, message: gossipsub::Message) {
         if let Some(peer) = self.peers.get_mut(&source) {
             peer.received += 1;
@@ -163,36 +163,40 @@ impl Service {
         }
     }
 
-    /// Gives gossipsub its verdict. Returns whether others are given the message: one whose verdict takes more than eight seconds
-    /// is forgotten.
+    /// Reports a validation result to gossipsub. Returns whether the message is forwarded;
+    /// gossipsub forgets a message whose validation takes more than eight seconds.
     ///
     /// # Security
-    /// [`Relay::Reject`] is held against all who send the message, so it is for what no honest peer passes on.
+    /// [`Relay::Reject`] penalizes every peer that sent the message, so use it only for messages
+    /// that no honest peer forwards.
     pub(super) fn report(&mut self, id: &MessageId, source: PeerId, relay: Relay) -> bool {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         gossip.report_message_validation_result(id, &source, relay.into()) && relay == Relay::Accept
     }
 
-    /// A message of this peer was of no use. gossipsub remembers each for two minutes, so we hang up on whoever sends too many.
-    /// It is no fault: whoever gives a payment to many nodes at once, to each in another message or with a rival that spends the
-    /// same coin, makes all of them send their neighbours what these cannot use, and once made them ban one another.
+    /// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub
+    /// caches each message ID for two minutes.
+    ///
+    /// This is not misbehavior. By sending duplicate or conflicting transactions to many nodes at
+    /// once, an attacker could otherwise make honest nodes ban each other.
     ///
     /// # Security
-    /// gossipsub's list of peers that are not heard is of no use here: it tells all others not to send a message that it then
-    /// drops, and so whoever is on it and the first with a block or a payment keeps these from us.
+    /// Gossipsub's blacklist cannot be used instead. It sends IDONTWANT to other peers for a
+    /// message that it then drops, so a blacklisted peer could censor any message that it delivers
+    /// first.
     pub(super) fn count_ignored(&mut self, source: PeerId) {
         let now = self.now();
         if let Some(peer) = self.peers.get_mut(&source)
             && !peer.quotas.ignored.take(now, 1)
         {
             tracing::debug!(peer = %source, "too much of its gossip is of no use: connecting anew");
-            // Once is enough; the end takes a moment.
+            // Reset the quota, so that this does not repeat while the connection closes.
             peer.quotas.ignored = ignored_quota();
             self.disconnect(source);
         }
     }
 
-    /// The header of a gossiped block is judged: relay first, then take it in.
+    /// Handles the relay checks on a block announcement: relays it first, then processes it.
     pub(super) fn on_gossip_judged(
         &mut self,
         source: PeerId,
@@ -208,7 +212,7 @@ impl Service {
             | GossipJudgement::Bad(_)
             | GossipJudgement::OurFault => None,
         };
-        // Each form of a block is relayed once.
+        // Each form of announcement is relayed once per block.
         let is_first = brought.is_none_or(|(hash, form)| {
             self.end_untold(hash);
             self.gossip.recent_blocks.note(hash, form)
@@ -226,7 +230,7 @@ impl Service {
             let now = self.now();
             match self.peers.get_mut(&source) {
                 Some(peer) => peer.block_at = Some(now),
-                // It has gone, and what others announce of this block is dropped as known.
+                // The sender has disconnected, and other peers' copies are dropped as duplicates.
                 None => self.clock.tell_twice(),
             }
         }
@@ -241,7 +245,7 @@ impl Service {
                     self.compact_action(action);
                 }
             }
-            // The body is fetched like any other that the header chain lacks.
+            // Sync downloads the block once its header is stored.
             GossipJudgement::News(BlockGossip::Header(header)) => {
                 self.take_gossip_header(source, header);
             }
@@ -254,14 +258,16 @@ impl Service {
         }
     }
 
-    /// Gossip has brought a block. Others who told of it by status a moment before need not send it any more.
+    /// Records that gossip delivered `block`, so that peers that reported it by status are not
+    /// suspected of broken gossip.
     fn end_untold(&mut self, block: BlockHash) {
         for (_, peer) in self.peers.iter_mut() {
             peer.untold.take_if(|(_, untold)| *untold == block);
         }
     }
 
-    /// A block of this peer could not be taken in, and gossip brings nothing twice: the peer is asked for the headers that we lack.
+    /// Requests headers from a peer whose block we could not process, since gossip will not resend
+    /// it.
     fn ask_for_chain(&mut self, source: PeerId) {
         if let Some(peer) = self.peers.get(&source) {
             let peer = peer.key;
@@ -269,8 +275,8 @@ impl Service {
         }
     }
 
-    /// Gives a gossiped block to the chain. Of too many that are no better than the tip only the header: sync fetches the body once
-    /// others follow.
+    /// Submits a gossiped block to the chain. Once the quota for side-chain blocks is used up,
+    /// submits only the header; sync downloads the block if its branch later gains more work.
     pub(super) fn take_gossip_block(&mut self, source: Option<PeerId>, block: Arc<Block>) {
         let now = self.now();
         let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
@@ -289,7 +295,7 @@ impl Service {
         self.tasks.spawn(call);
     }
 
-    /// Gives the header of an announced block to the chain; sync then fetches what it lacks.
+    /// Submits the header of an announced block, so that sync downloads the block.
     pub(super) fn take_gossip_header(&mut self, source: PeerId, header: BlockHeader) {
         self.gossip.block_calls.begin(Some(source), 1);
         let (chain, facts) = (self.chain.clone(), self.syncing.facts());
@@ -297,14 +303,14 @@ impl Service {
         self.tasks.spawn(call);
     }
 
-    /// The chain has judged a gossiped body. An invalid one is not held against the sender, who
-    /// relayed it after the header checks, as we did; its header cost real work.
+    /// Handles the validation result of a gossiped block. An invalid block is not penalized: the
+    /// sender relayed it after the same header checks as we did, and the header cost real work.
     pub(super) fn on_gossip_body(&mut self, source: Option<PeerId>, verdict: BlockVerdict) {
         let Some(source) = source else { return };
         match verdict {
             BlockVerdict::Accepted | BlockVerdict::Future | BlockVerdict::OurFault => {}
-            // The node's own log tells of the block, within limits. Its merkle root was right: what may be mutated all the same has
-            // a coinbase of 64 bytes, and was relayed like any other.
+            // The node's event logger reports the rejection. The merkle root was checked, so
+            // `Mutated` here means a 64-byte coinbase, which honest peers relay.
             BlockVerdict::Invalid | BlockVerdict::Mutated => {
                 tracing::debug!(peer = %source, "a gossiped block is invalid");
             }
@@ -312,8 +318,8 @@ impl Service {
         }
     }
 
-    /// A gossiped block, or the header of a large one, was given to the chain. Whoever sent it has the chain below it: bodies
-    /// that are still missing there can be asked of that peer, whatever its last status said.
+    /// Notifies sync that a gossiped block or header was processed. The sender has its ancestors,
+    /// whatever its latest status says, so they can be requested from it.
     pub(super) fn on_gossip_taken(
         &mut self,
         source: Option<PeerId>,
@@ -328,14 +334,14 @@ impl Service {
         self.sync_event(Event::Facts(facts));
     }
 
-    /// Publishes, or keeps what nobody can take for the next subscription.
+    /// Publishes a message, or holds it for a retry if that fails.
     pub(super) fn publish(&mut self, publication: Publication) {
         let (topic, data) = self.gossip.address(&publication);
         match self.swarm.behaviour_mut().gossip.publish(topic, data) {
             Ok(_) => {}
-            // To have no subscribers is normal for a node that is alone.
+            // Normal for a node without peers.
             Err(PublishError::NoPeersSubscribedToTopic) => self.gossip.outbox.keep(publication),
-            // gossipsub holds these bytes published and will never send them again.
+            // Gossipsub has marked these bytes as seen and will never send them.
             Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
                 Publication::Block { .. } => self.tell_status(),
                 Publication::Transactions { .. } => {
@@ -352,7 +358,8 @@ impl Service {
         self.clock.tell();
     }
 
-    /// Mesh peers that delivered block gossip, duplicates included: their links are alive.
+    /// Records which mesh peers delivered block gossip, including duplicates, for the liveness
+    /// check.
     pub(super) fn on_deliveries(&mut self, deliveries: &[Delivery]) {
         if deliveries.is_empty() {
             return;
@@ -374,9 +381,10 @@ mod tests {
 
     use super::*;
 
-    /// Somebody who gave each payment to many nodes, to each in a message of its own, made them hang up on one another.
+    /// An attacker that sends each transaction to many nodes in different batches must not make
+    /// honest nodes exceed each other's quota for ignored messages.
     #[test]
-    fn p11_what_is_relayed_ends_no_honest_connection() {
+    fn p11_relay_rate_stays_within_the_peers_ignore_quota() {
         let mut gossip = Gossip::new(&ChainId::from_bytes([7; 32]));
         let mut neighbour = ignored_quota();
         let mut relayed = 0;
@@ -390,9 +398,9 @@ mod tests {
         assert_eq!(gossip.within_quota(0, Relay::Reject), Relay::Reject);
     }
 
-    /// Those beyond the first thousand were never announced again.
+    /// Transactions beyond the first 1,000 must be rebroadcast too.
     #[test]
-    fn all_own_transactions_have_their_turn() {
+    fn rebroadcast_rotates_through_all_own_transactions() {
         let own: Vec<_> = (0..2_500)
             .map(|lock_time| {
                 Arc::new(Transaction {

@@ -14,13 +14,14 @@ use crate::{
     primitives::unix_now,
 };
 
-/// Who lacks connections asks this often, milliseconds.
+/// Interval between Kademlia random walks while we need more outbound peers.
 const SEEKING: u64 = 15_000;
-/// Who has all it wants asks this often.
+/// Interval between Kademlia random walks otherwise.
 const CONTENT: u64 = 600_000;
 
 impl Service {
-    /// Keeps the table to those who are connected, and asks them when it is time.
+    /// Syncs the Kademlia routing table with the connected peers, and starts a random walk when
+    /// due.
     pub(super) fn kademlia_tick(&mut self, now: u64) {
         let members = self.kademlia_members();
         let is_seeking = self.peers.outbound() < OUTBOUND_TARGET;
@@ -35,8 +36,8 @@ impl Service {
         }
     }
 
-    /// Those who speak it, with the address at which others reach them. In a public network private addresses are nobody's
-    /// business.
+    /// The connected peers that support Kademlia, with their listen addresses. Only the widest
+    /// scope is included, so that private addresses do not leak to a public network.
     fn kademlia_members(&self) -> HashMap<PeerId, Multiaddr> {
         let reach = self.widest().map(Reach::of);
         let members = self.peers.iter().filter_map(|(id, peer)| {
@@ -46,15 +47,15 @@ impl Service {
         members.collect()
     }
 
-    /// Of the IPs of our peers one that can be reached from the furthest: what is told counts as told by it, since which of those
-    /// who were asked told of it is not known.
+    /// The peer IP with the widest scope. It stands in as the source of Kademlia results, whose
+    /// real source is unknown.
     fn widest(&self) -> Option<IpAddr> {
         let ip = |peer: &Peer| ip_of(peer.address()?);
         let all = self.peers.iter().filter_map(|(_, peer)| ip(peer));
         all.max_by_key(|ip| (Reach::of(*ip), *ip))
     }
 
-    /// Takes in what was told, within the limits of the book; the dialler finds it there.
+    /// Adds a peer discovered by Kademlia to the address book, from which the dialer may pick it.
     pub(super) fn on_told(&mut self, told: Told) {
         let local = *self.swarm.local_peer_id();
         let Some(source) = self.widest() else { return };

@@ -12,12 +12,12 @@ use crate::{
     wire::{Bookmark, Request, Response, WaitingTransactions, limits::MAX_WAITING_BYTES},
 };
 
-/// New transactions of one portion that are announced: between halves of a network there are some that no other node has asked
-/// for. A newcomer finds everything new, and need not tell all of it back.
+/// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
+/// but a freshly started node should not echo a whole mempool.
 const ANNOUNCED: usize = 1_000;
 
 impl Service {
-    /// Asks peers that have our tip what waits with them.
+    /// Requests mempool pages from peers that have our tip.
     pub(super) fn ask_mempools(&mut self, now: u64) {
         if self.syncing.is_catching_up() {
             return;
@@ -35,7 +35,8 @@ impl Service {
         }
     }
 
-    /// There was no place for payments that a peer has gossiped, or it could not tell what waits with it.
+    /// Schedules a download of the mempool of a peer whose transactions we dropped or could not
+    /// get.
     pub(super) fn lost_payments(&mut self, id: PeerId) {
         let now = self.now();
         if let Some(peer) = self.peers.get(&id) {
@@ -43,14 +44,14 @@ impl Service {
         }
     }
 
-    /// A peer has told what waits with it.
+    /// Starts validating a page of a peer's mempool.
     pub(super) fn on_mempool_told(&mut self, id: PeerId, told: WaitingTransactions) {
         let mempool = self.mempool.clone();
         self.tasks
             .spawn(transactions::judge_waiting(mempool, id, told));
     }
 
-    /// The mempool has judged it.
+    /// Handles the validation result of a mempool page.
     pub(super) fn on_missed(
         &mut self,
         id: PeerId,
@@ -73,7 +74,7 @@ impl Service {
     }
 }
 
-/// Answers what waits after a bookmark of ours, with `room` bytes at most. Blocking.
+/// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
 pub(super) fn serve(mempool: &MempoolHandle, after: Option<Bookmark>, room: usize) -> Response {
     let most = u64::try_from(room.min(MAX_WAITING_BYTES)).unwrap_or(u64::MAX);
     let portion = mempool.portion_blocking(after.map(Cursor::from_bytes), most);

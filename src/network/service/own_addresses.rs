@@ -1,4 +1,4 @@
-//! Our own addresses, as far as they are known.
+//! Our own addresses: configured, observed by peers, or found by dialing ourselves.
 
 use std::{collections::HashSet, net::IpAddr};
 
@@ -6,21 +6,20 @@ use libp2p::Multiaddr;
 
 use crate::network::peers::{Believed, Observed};
 
-/// Addresses remembered at which we answered ourselves.
+/// Maximum self-dial addresses remembered.
 const MAX_ANSWERED: usize = 64;
 
-/// See the module's documentation.
+/// The known addresses of this node.
 pub(super) struct OwnAddresses {
-    /// Set by hand.
+    /// From `--external-address`.
     given: Vec<Multiaddr>,
-    /// Where others see us.
     observed: Observed,
-    /// We dialled them, and our own identity answered.
+    /// Addresses at which a dial reached our own peer ID.
     answered: HashSet<Multiaddr>,
 }
 
 impl OwnAddresses {
-    /// Only those that were set by hand are known.
+    /// Starts with only the configured addresses.
     pub(super) fn new(given: Vec<Multiaddr>) -> Self {
         Self {
             given,
@@ -29,13 +28,13 @@ impl OwnAddresses {
         }
     }
 
-    /// Where others reach us: what was set by hand first, then what several saw.
+    /// Our external addresses: configured ones first, then confirmed observed ones.
     pub(super) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
         self.given.iter().chain(self.observed.believed())
     }
 
-    /// A peer at `witness` sees us at `address`. Answers if that is believed from now on; what was set by hand needs no
-    /// witnesses.
+    /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
+    /// address that was not configured.
     pub(super) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Believed> {
         if self.given.contains(address) {
             return None;
@@ -43,12 +42,13 @@ impl OwnAddresses {
         self.observed.note(address, witness)
     }
 
-    /// Our own identity has answered at `address`. Returns whether that is news.
+    /// Records that dialing `address` reached our own peer ID. Returns whether it was newly
+    /// recorded.
     pub(super) fn note_answer(&mut self, address: &Multiaddr) -> bool {
         self.answered.len() < MAX_ANSWERED && self.answered.insert(address.clone())
     }
 
-    /// Whether we would reach ourselves at `address`.
+    /// Whether dialing `address` has reached our own peer ID.
     pub(super) fn answers_at(&self, address: &Multiaddr) -> bool {
         self.answered.contains(address)
     }

@@ -29,7 +29,7 @@ impl Service {
         self.outgoing.insert((protocol, id), purpose);
     }
 
-    /// Asks for the peer's status and tells ours.
+    /// Sends our status to a peer, which responds with its own.
     pub(super) fn send_status(&mut self, peer: PeerId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.polling = true;
@@ -118,7 +118,7 @@ impl Service {
             (Outgoing::Sync(request), Response::RateLimited) => {
                 self.sync_failed(request, RequestFailure::RateLimited);
             }
-            // Codecs decode answers of their own protocol only.
+            // Unreachable in practice: each codec decodes only its own protocol's responses.
             (
                 Outgoing::Sync(request),
                 Response::Status(_)
@@ -133,10 +133,10 @@ impl Service {
             }
             (Outgoing::BlockTransactions(fill), _) => self.compact_unanswered(fill),
             (Outgoing::Mempool, Response::Mempool(told)) => self.on_mempool_told(peer, told),
-            // Not now.
+            // Rate-limited: retry later.
             (Outgoing::Mempool, _) => self.lost_payments(peer),
             (Outgoing::Addresses, Response::Addresses(list)) => self.on_addresses(peer, &list),
-            // It may be asked again after the same time as if it had answered.
+            // Rate-limited: the next request follows at the usual interval.
             (Outgoing::Addresses, _) => {}
         }
     }
@@ -168,7 +168,7 @@ impl Service {
                 };
                 self.sync_failed(request, failure);
             }
-            // The peer may have another connection.
+            // The peer may still have another connection.
             Outgoing::Mempool
                 if matches!(
                     error,
@@ -195,7 +195,7 @@ impl Service {
     }
 }
 
-/// Whether our codec refused what came (and not the connection broke).
+/// Whether the error is our codec rejecting a message, as opposed to a connection failure.
 fn is_malformed_io(error: &std::io::Error) -> bool {
     error.kind() == std::io::ErrorKind::InvalidData
 }

@@ -25,7 +25,8 @@ use crate::{
     wire::{Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
 };
 
-/// Refused requests in a row that are a fault. Honest nodes keep to 80 % of the quotas.
+/// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
+/// quotas.
 const MAX_REFUSED: u32 = 50;
 
 impl Service {
@@ -97,7 +98,7 @@ impl Service {
         }
     }
 
-    /// Lets a request wait for room, and answers whatever there is room for.
+    /// Queues a request for the response budget, and starts all responses that fit.
     pub(super) fn park(
         &mut self,
         id: PeerId,
@@ -119,7 +120,7 @@ impl Service {
         }
     }
 
-    /// The block that parts are wanted of, while the chain judges it.
+    /// The reconstructed block that a query refers to, while the chain is validating it.
     fn judged(&self, wanted: &Wanted) -> Option<&Arc<Block>> {
         match wanted {
             Wanted::Parts(request) => self.compact.judged(&request.block()),
@@ -127,13 +128,13 @@ impl Service {
         }
     }
 
-    /// The most bytes of a block on this network.
+    /// The maximum block size of this chain, in bytes.
     fn largest_block(&self) -> usize {
         let most = self.chain.reader().spec().max_block_size;
         usize::try_from(most).map_or(MAX_BLOCK_BYTES, |most| most.min(MAX_BLOCK_BYTES))
     }
 
-    /// Answers whatever there is room for.
+    /// Starts building all responses that fit the budget.
     pub(super) fn serve_next(&mut self) {
         let now = self.now();
         let connected = self.peers.iter().count();
@@ -182,8 +183,8 @@ impl Service {
         });
     }
 
-    /// Disconnects a peer that leaves its answers unread while others wait for the room that they take. No fault: its line may be
-    /// slow.
+    /// Disconnects a peer whose unread responses block other peers' requests. This is not
+    /// penalized, because its link may just be slow.
     fn cut(&mut self, key: PeerKey) {
         let Some(id) = self.peers.by_key(key) else {
             return;
@@ -196,7 +197,7 @@ impl Service {
         self.disconnect(id);
     }
 
-    /// Sends an answer and charges its bytes.
+    /// Sends a response and charges its size to the peer's quota.
     pub(super) fn send_answer(
         &mut self,
         peer: PeerId,
@@ -224,7 +225,7 @@ impl Service {
         }
     }
 
-    /// A request of a peer has ended: its answer was `read`, or not.
+    /// Ends an inbound request; `read` is whether the peer read the response.
     pub(super) fn end_serving(
         &mut self,
         protocol: Protocol,
@@ -242,7 +243,7 @@ impl Service {
         self.serve_next();
     }
 
-    /// A peer is gone, or has to go: nothing is made for it any more.
+    /// Cancels all requests of a peer that has disconnected or is being disconnected.
     pub(super) fn forget_serving(&mut self, id: PeerId, key: PeerKey) {
         self.answering.forget(id, key);
         if let Some(peer) = self.peers.get_mut(&id)
@@ -253,11 +254,11 @@ impl Service {
     }
 }
 
-/// Whether the peer's quotas allow the request; takes what it costs beside the bytes of its answer.
+/// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
 fn admit(peer: &mut Peer, now: u64, request: &Request) -> bool {
     match request {
         Request::Status(_) => peer.quotas.status.take(now, 1),
-        // Nothing but greetings before the handshake.
+        // Only status requests are allowed before the handshake.
         _ if peer.status.is_none() => false,
         Request::Headers(_) => peer.quotas.chain.take(now, REQUEST_COST),
         Request::Blocks(hashes) => {
@@ -270,7 +271,7 @@ fn admit(peer: &mut Peer, now: u64, request: &Request) -> bool {
     }
 }
 
-/// Bytes of an answer that was made by a helper, without what protobuf adds.
+/// Payload size of a response built by a background task, excluding protobuf overhead.
 fn answer_bytes(response: &Response) -> usize {
     match response {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
@@ -299,9 +300,10 @@ mod tests {
         wire::{Status, limits::MAX_BLOCKS},
     };
 
-    /// However many blocks a request named, it cost 1 KiB where none of them was there: 16 million could be looked up in 10 s.
+    /// With only the flat 1 KiB request cost, a peer could trigger 16 million lookups of unknown
+    /// blocks in 10 s.
     #[test]
-    fn blocks_that_are_not_there_are_paid_for() {
+    fn lookups_of_unknown_blocks_are_charged() {
         let mut peers = PeerTable::default();
         let id = PeerId::random();
         let connection = Connection {
@@ -329,7 +331,7 @@ mod tests {
 
     /// P13.
     #[test]
-    fn p13_an_answer_keeps_to_its_room_and_has_one_block_at_least() {
+    fn p13_blocks_response_respects_its_budget_but_has_at_least_one_block() {
         let chain = TestChain::new();
         let blocks = chain.extend(5);
         let hashes: Vec<_> = blocks.iter().map(|block| block.hash()).collect();
@@ -345,7 +347,7 @@ mod tests {
         assert_eq!(served(0), (1, sizes[0]));
         assert_eq!(served(sizes[0] + sizes[1]), (2, sizes[0] + sizes[1]));
         assert_eq!(served(usize::MAX), (5, sizes.iter().sum::<usize>()));
-        // Who is sent an invalid block holds it against the sender.
+        // The peer would penalize us for sending an invalid block.
         let handle = chain.handle();
         handle.invalidate_block_blocking(hashes[3]).expect("known");
         assert_eq!(served(usize::MAX).0, 3);

@@ -1,4 +1,4 @@
-//! Building the task and starting it.
+//! Startup: validates the configuration, builds the swarm and spawns the network task.
 
 use std::{
     collections::HashMap,
@@ -43,13 +43,14 @@ use crate::{
     primitives::unix_now,
 };
 
-/// Starts the network. Must be called inside a tokio runtime.
+/// Starts the network task. Must be called inside a tokio runtime.
 ///
-/// The task ends when `cancel` is cancelled, or with an error when the chain is gone or one of its
-/// helper tasks panicked; the caller joins it and stops the node on an error.
+/// The task ends when `cancel` is cancelled. It fails if the chain stops or a background task
+/// panics; the caller should join it and stop the node on an error.
 ///
 /// # Errors
-/// [`NetworkError`] when an address is none, a port is busy, or the identity or the network key is unusable.
+/// [`NetworkError`] if an address is invalid, a port is in use, or the identity or network key
+/// cannot be loaded.
 pub fn spawn(
     config: NetworkConfig,
     chain: ChainHandle,
@@ -99,7 +100,7 @@ pub fn spawn(
         };
         dialer.add(Source::Known, route, 0);
     }
-    // All before the first is bound: to this check, 0.0.0.0 and [::] are one address.
+    // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
     for address in &config.listen {
         check_free(*address, config.quic)?;
     }
@@ -189,7 +190,8 @@ pub fn spawn(
     Ok((handle, tokio::spawn(task.instrument(span))))
 }
 
-/// Reads the addresses that were set by hand: names would have to be looked up by others.
+/// Parses the configured external addresses. DNS names are rejected, since peers would have to
+/// resolve them.
 fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
     let mut all = Vec::new();
     for text in texts {
@@ -213,27 +215,27 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
     Ok(all)
 }
 
-/// Refuses a text that is no address of a peer, before anything is started.
+/// Validates a peer address without starting the network.
 ///
 /// # Errors
-/// [`AddressError`] names the text and what is wrong with it.
+/// [`AddressError`] with the input and the reason.
 pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
     Route::parse(text).map(drop)
 }
 
-/// Refuses a text that is no address of our own for others.
+/// Validates an external address without starting the network.
 ///
 /// # Errors
-/// [`NetworkError::External`] names the text and what is wrong with it.
+/// [`NetworkError::External`] with the input and the reason.
 pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
     external_addresses(&[text.to_owned()]).map(drop)
 }
 
-/// Refuses an address on which somebody listens, by TCP or, where `quic` says so, by UDP. libp2p would share the port with a
-/// program that allows it, such as another node, and connections would then reach either of the two.
+/// Checks that the TCP port, and the UDP port if `quic` is set, is free. libp2p enables port reuse,
+/// so it would otherwise share the port with another node and split the connections.
 ///
 /// # Errors
-/// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] when nobody can listen there.
+/// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] if binding fails for another reason.
 pub fn check_free(address: SocketAddr, quic: bool) -> Result<(), NetworkError> {
     let by_udp = || {
         if quic {
@@ -259,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_set_by_hand_is_one_that_others_can_connect_to() {
+    fn external_address_must_be_dialable() {
         let read = |text: &str| external_addresses(&[text.to_owned()]);
         for good in [
             "203.0.113.5:7667",

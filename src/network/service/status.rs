@@ -9,7 +9,7 @@ use crate::{
 };
 
 impl Service {
-    /// Tells handles how things are, if that has changed.
+    /// Publishes the current status, and notifies subscribers if it has changed.
     pub(super) fn publish_status(&mut self) {
         let (peers, inbound) = self.peers.counts();
         let local = *self.swarm.local_peer_id();
@@ -29,7 +29,7 @@ impl Service {
             metrics: self.metrics(),
         };
         self.status.send_if_modified(|current| {
-            // Metrics are there for who looks; they wake nobody.
+            // A change in the metrics alone does not wake subscribers.
             let changed = current.active != status.active
                 || current.peers != status.peers
                 || current.inbound != status.inbound

@@ -55,8 +55,8 @@ impl Syncing {
         self.behind_since.is_some()
     }
 
-    /// Whether we have caught up since the last call, or come some way and given up. Where peers merely claimed to be ahead we have
-    /// missed nothing.
+    /// Whether IBD has ended since the last call, after advancing the tip. If the tip is unchanged,
+    /// peers only claimed to be ahead and we missed nothing.
     fn has_caught_up(&mut self, tip: impl Fn() -> BlockHash) -> bool {
         match self.machine.blocks_behind() {
             0 => self.behind_since.take().is_some_and(|old| old != tip()),
@@ -68,14 +68,14 @@ impl Syncing {
         }
     }
 
-    /// The turn of the next blocks that the chain is given.
+    /// Returns the ordering token for the next batch of blocks.
     fn next_turn(&mut self) -> Turn {
         let (sent, all_sent) = oneshot::channel();
         let before = self.blocks_sent.replace(all_sent);
         Turn { before, sent }
     }
 
-    /// Whether the chain is to be read now. If it is being read, it is read again afterwards.
+    /// Returns whether to start a snapshot now. If one is in progress, another follows it.
     fn begin_reading(&mut self) -> bool {
         self.is_stale = self.is_reading;
         self.is_reading = true;
@@ -84,13 +84,13 @@ impl Syncing {
 }
 
 impl Service {
-    /// Gives an event to sync and does what it wants.
+    /// Feeds an event to the state machine and performs its actions.
     pub(super) fn sync_event(&mut self, event: Event) {
         let actions = self.syncing.machine.handle(self.now(), event);
         self.follow_sync(actions);
     }
 
-    /// Lets sync look at the clock.
+    /// Runs the state machine's timers.
     pub(super) fn sync_tick(&mut self) {
         let actions = self.syncing.machine.tick(self.now());
         self.follow_sync(actions);
@@ -98,7 +98,7 @@ impl Service {
 
     fn follow_sync(&mut self, actions: Vec<Action>) {
         self.sync_actions(actions);
-        // Which bodies are wanted depends on who has them.
+        // The sync target depends on which tips peers have.
         let ends = self.syncing.machine.ends();
         if self.syncing.facts.set_ends(ends) {
             self.refresh_facts();
@@ -158,12 +158,12 @@ impl Service {
     fn sync_request(&mut self, peer: PeerKey, request: RequestId, message: Request) {
         match self.peers.by_key(peer) {
             Some(peer) => self.send_request(peer, message, Outgoing::Sync(request)),
-            // It is gone, and sync will hear of that; nothing is owed for its requests.
+            // The peer has disconnected. Sync drops its requests on `PeerGone`.
             None => tracing::debug!(?peer, "a request for a peer that is gone"),
         }
     }
 
-    /// The chain has changed: read it again, one reading at a time.
+    /// Takes a new chain snapshot in the background, at most one at a time.
     pub(super) fn refresh_facts(&mut self) {
         if !self.syncing.begin_reading() {
             return;
@@ -172,7 +172,7 @@ impl Service {
         self.tasks.spawn(calls::refresh(chain, facts));
     }
 
-    /// A reading asked for by [`Self::refresh_facts`] is done.
+    /// Handles a snapshot requested by [`Self::refresh_snapshot`].
     pub(super) fn on_facts(&mut self, facts: Facts) {
         self.syncing.is_reading = false;
         self.sync_event(Event::Facts(facts));
@@ -182,15 +182,16 @@ impl Service {
         self.publish_status();
     }
 
-    /// A request of sync has failed.
+    /// Reports a failed request to the state machine.
     pub(super) fn sync_failed(&mut self, request: RequestId, failure: RequestFailure) {
         self.sync_event(Event::RequestFailed { request, failure });
     }
 
-    /// A block is at our tip: tell everybody, unless it came by gossip or more blocks are on their way to us.
+    /// Announces a newly connected tip, unless it arrived by gossip or more blocks are being
+    /// downloaded.
     ///
-    /// How far we are is read from the chain at this moment, since sync's own facts are older: the last block of a burst must
-    /// not stay untold. What peers merely claim, and headers whose blocks do not come, must not silence us.
+    /// Reads the chain directly, because sync's snapshot may be outdated and the last block of a
+    /// burst must be announced. Unproven claims and withheld blocks do not suppress announcements.
     pub(super) fn announce(&mut self, hash: BlockHash, block: &Arc<Block>) {
         let reader = self.chain.reader();
         let (best, tip) = (reader.best_header().height, reader.tip());

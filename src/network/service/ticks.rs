@@ -54,13 +54,14 @@ impl Service {
         }
     }
 
-    /// Time between polls of one peer: the block time, within bounds.
+    /// Interval between status polls of a peer: the target spacing, clamped.
     pub(super) fn poll_interval(&self) -> u64 {
         let spacing = u64::from(self.chain.reader().spec().target_spacing);
         (spacing * 1_000).clamp(POLL.0, POLL.1)
     }
 
-    /// Polls a peer soon, which tells it our tip, but not more often than others.
+    /// Brings a peer's next status poll forward, within the minimum interval, so that it learns our
+    /// tip.
     pub(super) fn poll_soon(&mut self, id: PeerId) {
         let soon = self.now() + POLL.0;
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -68,7 +69,7 @@ impl Service {
         }
     }
 
-    /// Peers that have not told their status in time go.
+    /// Disconnects peers that have not completed the status handshake in time.
     fn check_handshakes(&mut self, now: u64) {
         let late = |peer: &Peer| peer.status.is_none() && now >= peer.handshake_until;
         let late: Vec<_> = self
@@ -83,11 +84,11 @@ impl Service {
         }
     }
 
-    /// A poll tells our own status, too.
+    /// Polls all peers now, which also sends them our status.
     fn poll_everybody(&mut self, now: u64) {
         for (_, peer) in self.peers.iter_mut() {
             peer.next_poll = now;
-            // One that is under way may have told an older tip.
+            // A poll already in flight may carry an older tip.
             peer.polling = false;
         }
         self.poll_peers(now);
@@ -109,10 +110,11 @@ impl Service {
         }
     }
 
-    /// A gossip link that broke stays broken without a sign. A mesh peer that again and again
-    /// tells of new tips by status, while its gossip brings nothing, is disconnected and dialled
-    /// once more. (One that is merely always second, or gets its blocks from us, tells of none that
-    /// did not come by gossip.)
+    /// Disconnects mesh peers whose gossip stream has silently broken, so that they reconnect.
+    ///
+    /// The symptom is a peer that repeatedly reports new tips by status but delivers no block
+    /// gossip. A peer that is merely slower, or gets its blocks from us, reports only tips that
+    /// gossip has already delivered.
     fn check_gossip(&mut self, now: u64) {
         let spacing = u64::from(self.chain.reader().spec().target_spacing);
         let silence = self.config.link_times.gossip_silence;
@@ -140,7 +142,7 @@ impl Service {
         for id in dead {
             let gossip = &self.swarm.behaviour().gossip;
             if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
-                // Whoever keeps its gossip back can do so again and again.
+                // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
                 if self.log_budget.allows(now) {
                     tracing::warn!(peer = %id, "its gossip does not arrive; connecting anew");
                 }
@@ -153,7 +155,7 @@ impl Service {
     fn save_book(&mut self) {
         self.book.renew(&self.peers, unix_now());
         self.book.table_mut().expire(unix_now());
-        // Those that are kept are dialled anyway.
+        // Manual peers are dialed anyway and need not be anchors.
         let chosen = |peer: &Peer| !peer.inbound() && !peer.reserved && peer.status.is_some();
         let mut outbound: Vec<_> = self.peers.iter().filter(|(_, p)| chosen(p)).collect();
         outbound.sort_by_key(|(_, peer)| peer.key);
@@ -165,14 +167,15 @@ impl Service {
         }
     }
 
-    /// Publishes what waits, writes known peers, and lets the connections go with the swarm.
+    /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
+    /// dropped.
     pub(super) async fn shut_down(mut self) {
         let last: Vec<Publication> = self.gossip.outbox.take_ready(u64::MAX).into();
         for publication in last {
             self.publish(publication);
         }
         self.tasks.abort_all();
-        // One that was writing the book cannot be stopped, and two writers would spoil it.
+        // A write of the peers file cannot be aborted, and two concurrent writers would corrupt it.
         self.end_tasks().await;
         self.save_book();
         self.end_tasks().await;

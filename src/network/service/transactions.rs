@@ -1,4 +1,4 @@
-//! Calls of the mempool: gossiped batches of transactions, and our own.
+//! Background tasks that submit peers' transactions to the mempool and query our own.
 
 use std::sync::Arc;
 
@@ -12,9 +12,11 @@ use crate::{
     wire::{WaitingTransactions, decode_transaction_batch},
 };
 
-/// Judges a batch of transactions. It is relayed only if we found every transaction valid, now or before; so whoever relays
-/// one that no state could make valid has not looked, and is at fault. What depends on state is never held against anyone: what
-/// we took of such a batch is announced in one of our own.
+/// Validates a gossiped transaction batch.
+///
+/// A batch is relayed only if every transaction is valid. A peer that relays a transaction invalid
+/// in any chain state has therefore skipped validation and is penalized. State-dependent rejections
+/// are never penalized; we announce the accepted transactions in our own batch.
 pub(super) async fn judge_gossip_transactions(
     mempool: MempoolHandle,
     source: PeerId,
@@ -50,7 +52,8 @@ pub(super) async fn judge_gossip_transactions(
     }
 }
 
-/// Judges what a peer has told of its mempool. It has found all of it valid, so what cannot be is its fault.
+/// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
+/// state is penalized.
 pub(super) async fn judge_waiting(
     mempool: MempoolHandle,
     source: PeerId,
@@ -68,9 +71,9 @@ pub(super) async fn judge_waiting(
     }
 }
 
-/// What the mempool made of some transactions of a peer.
+/// A summary of the mempool's results for a peer's transactions.
 struct Judged {
-    /// Each was found valid, now or before.
+    /// Whether every transaction was accepted or already known.
     whole: bool,
     fault: Option<Fault>,
     new: Vec<Arc<Transaction>>,
@@ -109,7 +112,7 @@ fn batch_verdict(
     BatchVerdict { relay, fault, new }
 }
 
-/// Finds the transactions in the mempool that were made here.
+/// Fetches the mempool transactions that were submitted locally.
 pub(super) async fn own_transactions(mempool: MempoolHandle) -> Done {
     Done::OwnTransactions(mempool.own_transactions().await)
 }
@@ -133,10 +136,10 @@ mod tests {
         batch_verdict(results.into_iter().map(|r| (Arc::clone(&transaction), r)))
     }
 
-    /// A batch with one transaction that we could not judge was relayed whole; who got it from us could find a bad signature in
-    /// that one, and blamed us.
+    /// If we relayed a transaction that we could not verify, the next peer might find a bad
+    /// signature in it and penalize us.
     #[test]
-    fn only_what_was_judged_wholly_is_relayed() {
+    fn only_fully_validated_batches_are_relayed() {
         let accepted = |newly| {
             Ok(Accepted {
                 txid: Txid::ZERO,
@@ -167,9 +170,9 @@ mod tests {
         check(vec![good, unknown(), bad], Relay::Reject, fault, 1);
     }
 
-    /// gossipsub forgets a message whose verdict comes late, as from a mempool that was busy: what was in it went no further.
+    /// Gossipsub does not forward a message whose validation finishes late, as with a busy mempool.
     #[test]
-    fn what_was_judged_too_late_to_be_relayed_is_announced_anew() {
+    fn late_validated_transactions_are_announced_again() {
         let new = Ok(Accepted {
             txid: Txid::ZERO,
             fee: Amount::ZERO,
@@ -181,9 +184,9 @@ mod tests {
         assert_eq!(verdict.left_to_announce(false).len(), 1);
     }
 
-    /// What was made here is announced again, and nothing else.
+    /// Only locally submitted transactions are rebroadcast.
     #[test]
-    fn our_own_transactions_are_found_in_the_mempool() {
+    fn own_transactions_exclude_those_from_peers() {
         let chain = TestChain::new();
         let blocks = chain.extend(3);
         let running = Running::over(&chain);

@@ -1,4 +1,4 @@
-//! Who is asked for which blocks, and what becomes of the answers.
+//! Block download: assigns missing blocks to peers and handles responses and validation results.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -15,22 +15,23 @@ use crate::{
     wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS},
 };
 
-/// Block requests in flight to one peer: one being served, one on its way.
+/// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;
-/// Bytes a millisecond of a line that is slow, and not silent: 4 Mbit/s.
+/// Throughput of the slowest link that does not count as stalled, in bytes per ms (4 Mbit/s).
 const SLOW_LINE: usize = 500;
-/// An answer that came within so many milliseconds could have been twice as large.
+/// A response faster than this doubles the peer's request size.
 const QUICK: u64 = 1_000;
-/// A peer is never asked for less than this at once, however long it takes: it is not the size then.
+/// Minimum request size in bytes. Below it, size is not what makes a response slow.
 const LEAST_PORTION: usize = 64 << 10;
 
-/// How long a request for so many bytes may take until others are asked, too.
+/// Time after which a request for `bytes` counts as stalled and other peers are tried too.
 pub(super) fn patience_for(bytes: usize) -> u64 {
     STALL + (bytes.min(BLOCKS_SOFT_LIMIT) / SLOW_LINE) as u64
 }
 
 impl Peer {
-    /// Whether it can be asked for blocks now. One that takes long for a single block is asked for one at a time.
+    /// Whether a block request can be sent now. A peer whose request size is below the average
+    /// `block` size gets only one request at a time.
     fn is_free(&self, now: u64, block: usize) -> bool {
         let most = match self.portion < block {
             true => 1,
@@ -39,7 +40,8 @@ impl Peer {
         self.paused_until <= now && self.block_requests < most
     }
 
-    /// Follows the speed of its line: what is asked for at once is to come within some seconds, or it would be taken for silent.
+    /// Adapts the request size to the peer's throughput, so that responses arrive before they count
+    /// as stalled.
     pub(super) fn learn_portion(&mut self, elapsed: u64) {
         if elapsed <= QUICK {
             self.portion = (self.portion * 2).min(BLOCKS_SOFT_LIMIT);
@@ -85,7 +87,7 @@ impl Sync {
                 Some((peer.block_requests, peer.stalls, elsewhere, able.key))
             })
             .collect();
-        // Idle peers first, then reliable ones, then those on the very chain we want.
+        // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
         usable.sort();
         let open = self.downloads.open_count();
         let share = open.div_ceil(usable.len().max(1)).clamp(1, MAX_BLOCKS);
@@ -144,7 +146,8 @@ impl Sync {
             self.stuck.forget(&hash);
             cost += self.downloads.arrived(&hash, key, block) as u64;
         }
-        // Answers have the order of the question and may be cut short by their size: only what was passed over is not there.
+        // Responses keep the request's order and may be truncated by size, so only skipped blocks
+        // count as unavailable.
         let last = asked.iter().rposition(|hash| sent.contains(hash));
         for (place, hash) in asked.iter().enumerate() {
             let is_passed = last.is_none_or(|last| place < last) && !sent.contains(hash);
@@ -155,7 +158,7 @@ impl Sync {
         };
         peer.quota.charge(cost);
         if sent.is_empty() {
-            // It may simply not have them yet: it relays announcements before it validates.
+            // Not misbehavior: peers relay announcements before they have the block.
             peer.paused_until = peer.paused_until.max(now + retry_after(peer.empty));
             peer.empty = peer.empty.saturating_add(1);
             peer.failed_to_send(now, &self.facts.goal);

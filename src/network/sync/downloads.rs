@@ -1,4 +1,4 @@
-//! The moving window of wanted blocks: where each of them is, and who was asked for it.
+//! The block download window: the state of each missing block and the peers tried for it.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -8,25 +8,26 @@ use std::{
 use super::{patience::retry_after, types::PeerKey};
 use crate::primitives::{Block, BlockHash, Encode};
 
-/// Bytes of blocks held or expected at once. The next block in order is always fetched.
+/// Maximum bytes of blocks buffered or in flight. The next block in order is always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
-/// Blocks that the chain has at once: enough to keep its threads busy while answers are on their way, few enough to react.
+/// Maximum blocks under validation: enough to keep the chain's threads busy during downloads, and
+/// few enough to react quickly to a failure.
 const MAX_JUDGED: usize = 512;
-/// Bytes of blocks that the chain has at once; a block beyond is given to it when it has nothing else.
+/// Maximum bytes under validation. A larger block is submitted once nothing else is pending.
 const MAX_JUDGED_BYTES: usize = 16 << 20;
-/// What a block is expected to weigh until some have been seen.
+/// Initial estimate of the average block size, in bytes.
 const FIRST_GUESS: usize = 64 << 10;
 
-/// Where a wanted block is.
+/// The download state of a block.
 #[derive(Debug)]
 enum Stage {
-    /// It is awaited from nobody, and nobody is to be asked before this time.
+    /// Not assigned to a peer, and not to be requested before this time.
     Open { not_before: u64 },
-    /// This peer is asked and not yet given up on.
+    /// Requested from this peer, which has not stalled.
     Asked(PeerKey),
-    /// Here, waiting for its turn.
+    /// Downloaded, and waiting to be submitted in order.
     Ready { block: Arc<Block>, bytes: usize },
-    /// With the chain.
+    /// Submitted to the chain.
     Judging { bytes: usize },
 }
 
@@ -34,30 +35,30 @@ enum Stage {
 struct Wanted {
     hash: BlockHash,
     stage: Stage,
-    /// Peers with a request for it in flight, those that were given up on among them: they may only be slow.
+    /// Peers with a request in flight for this block, including stalled peers.
     asked: Vec<PeerKey>,
-    /// Connected peers that did not send it and are not to be asked before others.
+    /// Connected peers that failed to deliver this block, skipped while other peers are available.
     failed: Vec<PeerKey>,
-    /// Connected peers that have had their chance.
+    /// Connected peers that have ever failed to deliver this block.
     tried: Vec<PeerKey>,
-    /// Who sent it, once it is here.
+    /// The peer that delivered the block.
     from: Option<PeerKey>,
     attempts: u32,
 }
 
-/// A connected peer, as far as it matters to whom it may be asked for a block.
+/// A connected peer as a source of blocks.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Able {
     pub(super) key: PeerKey,
-    /// It is believed to have blocks up to this one.
+    /// The height up to which the peer is believed to have blocks.
     pub(super) height: u32,
-    /// It can be asked now.
+    /// Whether a request can be sent to the peer now.
     pub(super) is_free: bool,
-    /// It is not silent.
+    /// Whether the peer is responsive.
     pub(super) is_sending: bool,
 }
 
-/// The wanted blocks, by height. One chain only, so heights are unique.
+/// The missing blocks by height. They belong to one chain, so heights are unique.
 #[derive(Debug)]
 pub(super) struct Downloads {
     wanted: BTreeMap<u32, Wanted>,
@@ -85,7 +86,7 @@ impl Downloads {
         self.wanted.len()
     }
 
-    /// Bytes of blocks that wait for their turn.
+    /// Bytes of downloaded blocks that have not been submitted yet.
     pub(super) fn held_bytes(&self) -> usize {
         self.wanted
             .values()
@@ -96,8 +97,8 @@ impl Downloads {
             .sum()
     }
 
-    /// The first block that is wanted, unless it is here already; and whether one of the `able` peers has yet to show that it does
-    /// not send it.
+    /// The first missing block, unless it is already downloaded, and whether a responsive peer in
+    /// `sources` has not yet failed to deliver it.
     pub(super) fn awaited(&self, able: &[Able]) -> Option<(BlockHash, bool)> {
         let (height, first) = self.wanted.first_key_value()?;
         let may_come = |peer: &Able| {
@@ -108,12 +109,12 @@ impl Downloads {
             .then(|| (first.hash, able.iter().any(may_come)))
     }
 
-    /// Height of the first block that is wanted.
+    /// Height of the first missing block.
     pub(super) fn first_height(&self) -> Option<u32> {
         self.wanted.keys().next().copied()
     }
 
-    /// Follows the goal: forgets what is no longer wanted, keeps what is.
+    /// Replaces the set of missing blocks, keeping the state of those that remain.
     pub(super) fn set_missing(&mut self, missing: &[(u32, BlockHash)]) {
         let keep: HashMap<BlockHash, u32> = missing
             .iter()
@@ -144,7 +145,7 @@ impl Downloads {
         }
     }
 
-    /// `peer` is asked for `hash`.
+    /// Records that `hash` was requested from `peer`.
     pub(super) fn ask(&mut self, hash: &BlockHash, peer: PeerKey) {
         if let Some(wanted) = self.get_mut(hash) {
             wanted.stage = Stage::Asked(peer);
@@ -152,14 +153,15 @@ impl Downloads {
         }
     }
 
-    /// A request to `peer` takes long: others may be asked for `hash`, and a late answer is welcome. Returns whether the block was
-    /// still awaited from it.
+    /// Makes `hash` available to other peers because the request to `peer` has stalled. A late
+    /// response is still accepted. Returns whether the block was still assigned to `peer`.
     pub(super) fn reopen(&mut self, hash: &BlockHash, peer: PeerKey) -> bool {
         self.get_mut(hash)
             .is_some_and(|wanted| wanted.give_up_on(peer))
     }
 
-    /// A request to `peer` for `hash` has ended. If it `failed`, others are asked first.
+    /// Records the end of a request to `peer` for `hash`. If it `failed`, other peers are
+    /// preferred.
     pub(super) fn end(&mut self, hash: &BlockHash, peer: PeerKey, failed: bool) {
         let Some(wanted) = self.get_mut(hash) else {
             return;
@@ -174,8 +176,8 @@ impl Downloads {
         }
     }
 
-    /// `peer` has sent a block, which is taken if it is still absent and there is room for it: it may weigh more than was expected,
-    /// and nobody has judged it yet. Returns its size.
+    /// Buffers a block from `peer` if it is still needed and fits the window. The check is needed
+    /// because unvalidated blocks can be far larger than estimated. Returns the block's size.
     pub(super) fn arrived(&mut self, hash: &BlockHash, peer: PeerKey, block: Arc<Block>) -> usize {
         let bytes = block.encoded_len();
         self.average = (self.average * 15 + bytes) / 16;
@@ -191,7 +193,8 @@ impl Downloads {
         bytes
     }
 
-    /// The chain has judged `hash`, and has it now or not. Returns who sent it, unless the block was given up with one before it.
+    /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
+    /// delivered the block, unless the block was already reset because an earlier one failed.
     pub(super) fn judged(&mut self, hash: &BlockHash, retry_at: Option<u64>) -> Option<PeerKey> {
         let height = *self.heights.get(hash)?;
         let wanted = self.wanted.get_mut(&height)?;
@@ -199,7 +202,7 @@ impl Downloads {
             self.heights.remove(hash);
             return self.wanted.remove(&height)?.from;
         };
-        // What came behind a block that had failed was given up with it: only that it is stored is news.
+        // The block was reset when an earlier one failed, so only a success would matter.
         if !matches!(wanted.stage, Stage::Judging { .. }) {
             return None;
         }
@@ -207,7 +210,8 @@ impl Downloads {
         wanted.from.take()
     }
 
-    /// Blocks behind one that failed were not judged, or fail with it: they wait for their turn again.
+    /// Resets all submitted blocks after a failure: they were skipped or failed with their
+    /// ancestor.
     pub(super) fn give_up_judged(&mut self, now: u64) {
         for wanted in self.wanted.values_mut() {
             if matches!(wanted.stage, Stage::Judging { .. }) {
@@ -216,7 +220,7 @@ impl Downloads {
         }
     }
 
-    /// Blocks that are awaited from nobody.
+    /// Number of blocks that are not assigned to a peer.
     pub(super) fn open_count(&self) -> usize {
         let wanted = self.wanted.values();
         wanted
@@ -224,7 +228,7 @@ impl Downloads {
             .count()
     }
 
-    /// What a block is expected to weigh.
+    /// Estimated block size, in bytes.
     pub(super) fn average(&self) -> usize {
         self.average.max(1)
     }
@@ -234,7 +238,7 @@ impl Downloads {
         self.wanted.get_mut(height)
     }
 
-    /// Bytes held or expected.
+    /// Bytes buffered or expected from requests in flight.
     fn load(&self) -> usize {
         self.wanted
             .values()
@@ -246,7 +250,7 @@ impl Downloads {
             .sum()
     }
 
-    /// Blocks that `peer` may be asked for now, in order.
+    /// Selects the blocks to request from `peer` now, in chain order.
     pub(super) fn choose(
         &self,
         now: u64,
@@ -274,8 +278,8 @@ impl Downloads {
         chosen
     }
 
-    /// Those that failed to send an open block are asked again, ever later, where nobody else can be asked now: a peer that is
-    /// silent or busy must not keep the others from it.
+    /// Allows retries, with exponential backoff, from peers that failed to deliver a block when no
+    /// other peer is available. A stalled or busy peer must not block those retries.
     pub(super) fn forgive(&mut self, now: u64, able: &[Able]) {
         for (height, wanted) in &mut self.wanted {
             let can_be_asked = |peer: &Able| {
@@ -297,7 +301,8 @@ impl Downloads {
         }
     }
 
-    /// The next blocks in order that are here, as far as the chain has room for them; and whether others follow them.
+    /// Takes the next consecutive downloaded blocks, within the validation limits. Also returns
+    /// whether more blocks follow.
     pub(super) fn take_ready(&mut self) -> (Vec<Arc<Block>>, bool) {
         let (mut judged, mut judged_bytes) = (0, 0);
         let mut blocks = Vec::new();
@@ -345,9 +350,9 @@ mod tests {
     use super::*;
     use crate::consensus::ChainSpec;
 
-    /// P13: bodies that were made up, and are far larger than those before them, once filled the memory until their turn came.
+    /// P13: forged blocks far larger than the estimate must not exhaust memory while buffered.
     #[test]
-    fn p13_blocks_that_wait_for_their_turn_have_limited_room() {
+    fn p13_buffered_blocks_are_bounded() {
         let mut downloads = Downloads::default();
         let mut block = ChainSpec::regtest().genesis_block();
         block.transactions[0].inputs[0].script_sig = vec![0; 5 << 20].into();
@@ -366,7 +371,7 @@ mod tests {
             downloads.end(&block.hash(), peer, false);
         }
         assert!(downloads.held_bytes() <= WINDOW_BYTES + (6 << 20));
-        // The next one has room in any case, and the others are asked for again.
+        // The next block in order is always kept. Those that did not fit are requested again.
         assert_eq!(downloads.take_ready().0.len(), 1);
         assert_eq!(downloads.open_count(), 3);
     }

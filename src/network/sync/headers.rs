@@ -1,4 +1,4 @@
-//! Which peer is asked for headers, and what its answers lead to.
+//! Header download: selects peers to request headers from, and handles their responses.
 
 use super::{
     machine::Sync,
@@ -13,23 +13,24 @@ use crate::{
     wire::limits::MAX_HEADERS,
 };
 
-/// Peers asked for headers at once because they claim more work. Two, so that one liar or one
-/// slow peer cannot hold up the start, and not more, since most answers would be the same.
+/// Maximum concurrent header requests to peers that claim more work. Two, so that one lying or slow
+/// peer cannot delay sync; more would mostly return duplicates.
 const MAX_TALKS: usize = 2;
-/// Further ones asked at once because they sent something whose parent we lack.
+/// The higher limit that applies when continuing a download or resolving an unknown parent.
 const MAX_FORCED_TALKS: usize = 8;
-/// Answers in a row that do not connect before they count as a fault. One is normal: our chain
-/// may have changed since the locator was made.
+/// Consecutive unconnecting responses that count as misbehavior. One is normal, because our chain
+/// may have changed since the locator was built.
 const MAX_UNCONNECTED: u32 = 3;
 
-/// Headers are not asked for while so many blocks are missing below those that we have: a chain whose bodies do not come must not
-/// grow in our memory for ever.
+/// Header download pauses while the sync target is this far ahead of the tip, so that a chain with
+/// withheld blocks cannot grow in memory without bound.
 const MAX_AHEAD: u32 = 100_000;
 
 const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 
 impl Peer {
-    /// Holds one of the few places? A chain that is being weighed may be of any length and worth nothing, so it holds none.
+    /// Whether the peer occupies a header download slot. A presync does not, because its chain may
+    /// be arbitrarily long and worthless.
     fn is_talking(&self) -> bool {
         match self.talk {
             HeaderTalk::Idle => false,
@@ -55,7 +56,7 @@ impl Sync {
             })
             .map(|(key, peer)| (*key, peer.next, peer.stalls, peer.claimed.work))
             .collect();
-        // Conversations under way first, then reliable peers, then the most work.
+        // Prefer downloads in progress, then peers with few stalls, then the most claimed work.
         candidates.sort_by(|a, b| {
             let forced = |next| next == NextHeaders::IfBetter;
             (forced(a.1), a.2, b.3).cmp(&(forced(b.1), b.2, a.3))
@@ -85,7 +86,7 @@ impl Sync {
             count += 1;
             same |= peer.claimed.best_hash == tip;
         }
-        // Two peers on the same tip would send the same headers.
+        // Two peers with the same tip would send the same headers.
         let redundant = same && next == NextHeaders::IfBetter;
         if count >= limit || redundant || !self.may_request() {
             return;
@@ -239,14 +240,14 @@ impl Sync {
         out.push(Action::Misbehaved { peer: key, fault });
     }
 
-    /// A chain is weighed only for a peer that claims more work than all that we have or are fetching, and not beyond the height
-    /// that it claims.
+    /// A presync continues only while the peer claims more work than the sync target, and only up
+    /// to its claimed height.
     fn is_worth_weighing(&self, peer: &Peer, weighing: &Weighing) -> bool {
         self.claims_more(peer) && weighing.height() < peer.claimed.best_height
     }
 
-    /// The peer has sent all the headers that it has: do they show what it claims? Those of a chain that was weighed may do so
-    /// and be too few for us all the same: a peer that has yet to catch up is honest.
+    /// Checks the peer's claim after it has sent all its headers. A presynced chain may match the
+    /// claim and still have too little work for us, which is normal for a peer in IBD.
     fn settle_claim(
         &mut self,
         now: u64,
@@ -261,7 +262,7 @@ impl Sync {
             return;
         }
         let is_light = weighed.is_some_and(|weighed| !peer.claims_above(weighed.work()));
-        // It may have answered nothing because we have all its headers.
+        // An empty response is honest if we already have all the peer's headers.
         let is_false = !is_light && peer.claims_above(self.facts.best_header_work);
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.refute(now, false);

@@ -1,4 +1,4 @@
-//! The machine itself: peers, requests in flight, and which part handles which event.
+//! The sync state machine: peers, requests in flight and event dispatch.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::primitives::{BlockHash, Work};
 
-/// Requests that may be in flight in all; far above what the windows allow, so a bound only.
+/// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
-/// Downloads from which nothing comes for so many milliseconds do not count as under way.
+/// Block download counts as inactive after this long without progress.
 const PROGRESS: u64 = 15_000;
 
-/// What a request in flight is for.
+/// A request in flight.
 #[derive(Debug)]
 enum Pending {
     Headers(PeerKey),
@@ -31,22 +31,22 @@ enum Pending {
     },
 }
 
-/// How much a [`Sync`] holds: what peers can make grow.
+/// Sizes of the collections in a [`Sync`] that peers can cause to grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
     /// Connected peers.
     pub peers: usize,
     /// Requests in flight.
     pub requests: usize,
-    /// Blocks that are wanted.
+    /// Missing blocks in the download window.
     pub wanted: usize,
-    /// Bytes of blocks that wait for their turn.
+    /// Bytes of downloaded blocks that have not been submitted yet.
     pub held_bytes: usize,
-    /// Bytes of all chains that are being weighed, but those that helpers have.
+    /// Bytes of presync state, excluding state currently held by validation tasks.
     pub weighing_bytes: usize,
 }
 
-/// Headers-first sync. See the module's documentation.
+/// The headers-first sync state machine. See the [module documentation](super) for its contract.
 #[derive(Debug)]
 pub struct Sync {
     pub(super) facts: Facts,
@@ -55,16 +55,17 @@ pub struct Sync {
     pub(super) stuck: Stuck,
     pending: BTreeMap<RequestId, Pending>,
     next_request: u64,
-    /// The last time that was given.
+    /// The latest time passed in by the caller.
     now: u64,
-    /// When downloads last got on: a block arrived, or we began with more work than ever before.
+    /// When block download last progressed: a block was accepted, or it started for a target with
+    /// more work than any before.
     pub(super) progress_at: Option<u64>,
-    /// The most work of a goal that was begun with.
+    /// The most work of any sync target for which block download has started.
     begun: Work,
 }
 
 impl Sync {
-    /// A machine that knows our chain and no peers.
+    /// Creates a state machine for the given chain state, with no peers.
     pub fn new(facts: Facts) -> Self {
         let mut downloads = Downloads::default();
         downloads.set_missing(&facts.missing);
@@ -81,7 +82,7 @@ impl Sync {
         }
     }
 
-    /// Handles one event at time `now` (milliseconds).
+    /// Handles one event at time `now`, in milliseconds, and returns the actions to perform.
     pub fn handle(&mut self, now: u64, event: Event) -> Vec<Action> {
         let mut out = Vec::new();
         self.now = now;
@@ -110,7 +111,7 @@ impl Sync {
                         && stalled
                         && !blocks.is_empty()
                     {
-                        // It was slow, and not silent.
+                        // The peer was only slow, so lift its backoff.
                         peer.paused_until = now;
                     }
                     let elapsed = now.saturating_sub(asked_at);
@@ -134,7 +135,7 @@ impl Sync {
                 self.on_headers_judged(now, peer, verdict, weighing, &mut out);
             }
             Event::BlocksJudged { verdicts, facts } => {
-                // Verdicts first: facts of the same moment then decide what is still missing.
+                // Apply the results first, so that the snapshot decides what is still missing.
                 self.on_blocks_judged(now, &verdicts, &mut out);
                 self.on_facts(facts);
             }
@@ -143,7 +144,7 @@ impl Sync {
         out
     }
 
-    /// Looks at the clock: stalls, ends of pauses.
+    /// Handles stalls and expired backoffs at time `now`, in milliseconds.
     pub fn tick(&mut self, now: u64) -> Vec<Action> {
         let mut out = Vec::new();
         self.now = now;
@@ -153,7 +154,7 @@ impl Sync {
         out
     }
 
-    /// How far sync is.
+    /// Returns the progress of sync.
     pub fn state(&self) -> SyncState {
         let height = self.facts.tip_height;
         let better = self
@@ -176,7 +177,8 @@ impl Sync {
         }
     }
 
-    /// Blocks between our tip and the best chain that we are getting, or were credibly told of.
+    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
+    /// claimed.
     pub fn blocks_behind(&self) -> u32 {
         let goal = if self.is_downloading() {
             self.facts.goal_height
@@ -190,7 +192,7 @@ impl Sync {
         target.saturating_sub(self.facts.tip_height)
     }
 
-    /// How much it holds.
+    /// Returns the sizes of the internal collections.
     pub fn sizes(&self) -> Sizes {
         let weighings = self
             .peers
@@ -205,7 +207,8 @@ impl Sync {
         }
     }
 
-    /// Whether missing blocks are on their way: a connected peer can send them, and they come.
+    /// Whether block download is active: a connected peer has the missing blocks, and there has
+    /// been recent progress.
     pub fn is_downloading(&self) -> bool {
         let Some(first) = self.downloads.first_height() else {
             return false;
@@ -220,7 +223,8 @@ impl Sync {
                 .any(|peer| peer.best().best_height >= first)
     }
 
-    /// Which chains could be fetched. When these change, [`Facts`] are to be read again.
+    /// Returns the chains that could be downloaded. When they change, the caller must supply a new
+    /// [`ChainSnapshot`].
     pub fn ends(&self) -> Ends {
         let peers = self.peers.values();
         let mut ends: Vec<_> = peers
@@ -237,10 +241,10 @@ impl Sync {
         }
     }
 
-    /// Whether the peer claims a chain that is better than all that we have or are fetching.
+    /// Whether the peer claims more work than the sync target.
     pub(super) fn claims_more(&self, peer: &Peer) -> bool {
         peer.claims_above(self.facts.goal_work)
-            // What we know needs no headers.
+            // A known tip needs no headers.
             && ![self.facts.best_header, self.facts.goal].contains(&peer.claimed.best_hash)
     }
 
@@ -249,7 +253,7 @@ impl Sync {
         RequestId(self.next_request)
     }
 
-    /// Room for another request?
+    /// Whether another request fits within [`MAX_REQUESTS`].
     pub(super) fn may_request(&self) -> bool {
         self.pending.len() < MAX_REQUESTS
     }
@@ -306,13 +310,14 @@ impl Sync {
         }
         self.downloads.set_missing(&facts.missing);
         if facts.best_header_work > self.facts.best_header_work {
-            // It may have grown because a block is no longer held invalid.
+            // The cause may be `reconsiderblock`.
             for peer in self.peers.values_mut() {
                 peer.reconsider(self.now);
             }
         }
         if facts.best_header_work < self.facts.best_header_work {
-            // A block is held invalid now. What peers have sent beyond it is no measure for their next chain.
+            // A block was invalidated. Headers that peers sent on top of it must not set the work
+            // threshold for their next chain.
             for peer in self.peers.values_mut() {
                 peer.sent = None;
             }
@@ -327,7 +332,7 @@ impl Sync {
     }
 
     fn on_unknown_parent(&mut self, key: PeerKey) {
-        // A chain that is being weighed would begin anew with every block that is found meanwhile.
+        // Do not restart a presync, or every newly mined block would reset it.
         if let Some(peer) = self.peers.get_mut(&key)
             && matches!(peer.next, NextHeaders::IfBetter)
             && peer.weighing.is_none()
@@ -363,7 +368,7 @@ impl Sync {
                 ..
             } => {
                 self.end_block_request(peer);
-                // "Not now" does not say that it lacks them.
+                // A rate-limited request does not mean that the peer lacks the blocks.
                 let failed = failure != RequestFailure::RateLimited;
                 for hash in &hashes {
                     self.downloads.end(hash, peer, failed);
@@ -396,8 +401,8 @@ impl Sync {
         }
     }
 
-    /// Takes blocks away from peers that stay silent. Their requests go on: a late answer is
-    /// welcome, and only its failure is held against them.
+    /// Reassigns the blocks of stalled requests. The requests stay open: a late response is
+    /// accepted, and only a failure is penalized.
     fn check_block_stalls(&mut self, now: u64) {
         for pending in self.pending.values_mut() {
             let Pending::Blocks {
@@ -425,7 +430,7 @@ impl Sync {
         }
     }
 
-    /// Starts the clocks of new claims, and forgets what was held against peers long ago.
+    /// Starts the grace period of new work claims, and expires old penalties.
     fn check_claims(&mut self, now: u64) {
         for peer in self.peers.values_mut() {
             peer.give_another_chance(now);
@@ -433,7 +438,7 @@ impl Sync {
         }
     }
 
-    /// Starts whatever can be started.
+    /// Issues all requests and validations that are possible now.
     fn drive(&mut self, now: u64, out: &mut Vec<Action>) {
         self.check_claims(now);
         self.drive_headers(now, out);

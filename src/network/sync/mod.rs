@@ -1,21 +1,27 @@
-//! Headers-first sync from several peers at once, as a state machine without I/O.
+//! Headers-first sync from several peers in parallel, as a state machine without I/O.
 //!
-//! Events go in, actions come out, and the clock is an argument (milliseconds since any fixed
-//! moment, never going backwards). There are no libp2p types: a peer is a [`PeerKey`], and the
-//! chain is seen through [`Facts`] and verdicts only. The same code runs under a simulator.
+//! [`Sync`] consumes [`Event`]s and returns [`Action`]s. The caller supplies the time, in monotonic
+//! milliseconds since any fixed instant. Peers are [`PeerKey`]s, and the chain is visible only
+//! through [`ChainSnapshot`]s and validation results, so the same code runs in the simulator.
 //!
-//! How it works: a peer that claims more work than the best chain that we have or are fetching (the
-//! goal) is asked for headers (`headers`); the chain judges them; bodies that the chain up to the goal
-//! lacks are fetched in a moving window over all peers that may have them and handed to the chain in
-//! order (`blocks`). The goal is a chain that a connected peer has: there may be headers with more work
-//! whose bodies nobody has.
-//! Headers are stored only of chains that have more work than the goal, or else a peer could fill our memory with headers that cost
-//! it nothing; a chain that needs more than one answer to show that is weighed before (`weighing`).
-//! A peer that stays silent loses its work to another after 2 s, doubling (`patience`).
+//! The *sync target* is the most-work chain that we have or that a connected peer can supply. It
+//! can have less work than the best header, whose blocks may be unavailable.
 //!
-//! What callers owe: every request in an action ends in exactly one answer or failure event; every
-//! `Judge…` action ends in its `…Judged` event; [`Facts`] are sent again whenever the chain
-//! or [`Sync::ends`] changed, with a growing stamp; [`Sync::tick`] is called a few times a second.
+//! - `headers` requests headers from peers that claim more work than the sync target.
+//! - `presync` verifies a chain's work before its headers are stored, so that a peer cannot fill
+//!   memory with low-work headers.
+//! - `blocks` and `downloads` fetch missing blocks from all suitable peers in a moving window, and
+//!   submit them in order.
+//! - A stalled request is reassigned after a timeout that starts at 2 s and doubles (`constants`).
+//! - `unavailable_blocks` excludes chains with a withheld block from being the sync target.
+//! - `mempool` is a separate state machine for mempool sync.
+//!
+//! # Caller obligations
+//! - End every request action with exactly one response or failure event.
+//! - Follow every validation action with its result event.
+//! - Send a new [`ChainSnapshot`], with a higher stamp, whenever the chain or
+//!   [`Sync::candidate_tips`] changes.
+//! - Call [`Sync::tick`] a few times per second.
 
 mod blocks;
 mod downloads;

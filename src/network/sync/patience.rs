@@ -1,22 +1,22 @@
-//! How long peers are waited for, in milliseconds.
+//! Timeouts, backoff schedules and the relay depth of chain sync.
 
-/// A silent peer loses its work after this time, doubled with every stall.
+/// Base time after which a request counts as stalled and is reassigned.
 pub(super) const STALL: u64 = 2_000;
-/// Stalls double the patience up to 2 s × 2^5 = 64 s.
+/// Each stall doubles the timeout, up to 2 s × 2^5 = 64 s.
 const MAX_DOUBLINGS: u32 = 5;
-/// A block that nobody had is asked for again after this time, doubled every time: a peer that relays an announcement has the
-/// body a moment later.
+/// Base delay before requesting a block again that no peer had. It is short because a peer that
+/// relays an announcement has the block moments later.
 const RETRY: u64 = 50;
-/// A peer that has sent no block for this time after it was to, longer than a request may take, withholds its chain: that is no
-/// goal while another peer has a chain that comes.
+/// A peer that delivers no requested block for this long, which exceeds the request timeout, is
+/// withholding its chain. That chain is then not chosen as the sync target.
 pub(super) const WITHHELD: u64 = 40_000;
 
-/// `STALL` doubled `times` times, up to the limit.
+/// [`STALL_TIMEOUT`] doubled `times` times, up to the limit.
 pub(super) fn patience(times: u32) -> u64 {
     STALL << times.min(MAX_DOUBLINGS)
 }
 
-/// `RETRY` doubled `times` times, up to 3.2 s.
+/// [`RETRY_DELAY`] doubled `times` times, up to 3.2 s.
 pub(super) fn retry_after(times: u32) -> u64 {
     RETRY << times.min(6)
 }

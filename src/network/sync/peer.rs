@@ -1,4 +1,4 @@
-//! A peer as sync sees it.
+//! Per-peer sync state.
 
 use super::{
     patience::{WITHHELD, patience},
@@ -10,25 +10,25 @@ use crate::{
     primitives::{BlockHash, Work},
 };
 
-/// What a peer claims, and no header has proven, counts for this many milliseconds: time for a headers request.
+/// How long an unproven work claim affects the sync state: the time for one headers request.
 const CREDIT: u64 = 15_000;
-/// A refuted claim is looked at again after this many milliseconds: the peer may have got what it lacked, or we may
-/// have changed our mind about a block.
+/// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
+/// reconsidered an invalid block.
 const REFUTED: u64 = 60_000;
-/// A peer that withheld its chain gets another chance after `REFUTED`, doubled every time, at most so often.
+/// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
 const MAX_WITHHELD: u32 = 6;
 
-/// Bytes of blocks that a peer is asked for at once before its line is known.
+/// Initial block request size in bytes, before the peer's throughput is known.
 const FIRST_PORTION: usize = 256 << 10;
 
-/// Where the conversation about headers stands.
+/// The state of header download from a peer.
 #[derive(Debug)]
 pub(super) enum HeaderTalk {
-    /// Nothing is in flight.
+    /// No request is in flight.
     Idle,
-    /// Asked; after `stall_at` others may be asked too.
+    /// A request is in flight. After `stall_at` it no longer occupies a download slot.
     Asking { stall_at: u64, stalled: bool },
-    /// The chain is judging the answer, which goes on with a chain that is being weighed or not.
+    /// The response is being validated; `in_presync` is whether it continues a presync.
     Judging {
         last: BlockHash,
         full: bool,
@@ -36,66 +36,67 @@ pub(super) enum HeaderTalk {
     },
 }
 
-/// What to ask the peer next.
+/// The next headers request to send to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NextHeaders {
-    /// Something, if it claims more work than we have.
+    /// Request headers only if the peer claims more work than the sync target.
     IfBetter,
-    /// What follows this header: its last answer was full.
+    /// Continue after this header, because the last response was full.
     After(BlockHash),
-    /// Anything, from a fresh locator: it has something that we cannot connect.
+    /// Start from a fresh locator, because the peer sent a block or header that does not connect.
     Restart,
 }
 
-/// A claim that a peer's headers did not back; ignored for a while, or until it claims another tip.
+/// A work claim that the peer's headers did not support. It is ignored until it expires or the peer
+/// claims another tip.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Refuted {
     pub(super) claim: BlockHash,
     pub(super) until: u64,
-    /// We hold its chain invalid; the operator may take that back.
+    /// Whether the claimed chain contains a block marked invalid, which the operator can undo.
     pub(super) on_invalid: bool,
 }
 
-/// A peer as sync sees it.
+/// The sync state of one peer.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// Its last status.
+    /// The chain claimed in the peer's latest status.
     pub(super) claimed: PeerStatus,
-    /// The best chain of valid headers that it has shown to have.
+    /// The best chain of valid headers that the peer has sent or referenced.
     pub(super) proven: Option<PeerStatus>,
-    /// The best chain whose headers it has sent as its own, as long as no block is held invalid since. One of which it only relayed a
-    /// header may be another.
+    /// The best chain whose headers the peer sent in response to our requests, as opposed to merely
+    /// relaying one header. Cleared when a block is invalidated.
     pub(super) sent: Option<PeerStatus>,
-    /// Until when an unproven claim counts, once it has made one.
+    /// End of the grace period for an unproven claim, once the peer has made one.
     pub(super) credit_until: Option<u64>,
     pub(super) talk: HeaderTalk,
     pub(super) next: NextHeaders,
-    /// Its chain, while that has not shown enough work to be stored.
+    /// Presync state, while the peer's chain has not shown enough work to be stored.
     pub(super) weighing: Option<Box<Weighing>>,
     pub(super) refuted: Option<Refuted>,
-    /// Answers in a row that did not connect.
+    /// Consecutive responses with unconnecting headers.
     pub(super) unconnected: u32,
-    /// Stalls and failures in a row.
+    /// Consecutive stalls and failures.
     pub(super) stalls: u32,
-    /// Nothing is asked before this time.
+    /// No request is sent before this time.
     pub(super) paused_until: u64,
-    /// It was last left alone because we hold its chain invalid.
+    /// Whether the latest backoff was caused by a block marked invalid.
     on_invalid: bool,
-    /// When it was last to be asked sooner, since that may have changed.
+    /// When that backoff was last shortened because the block may have been reconsidered.
     reconsidered_at: Option<u64>,
-    /// Answers in a row without any of the blocks asked for.
+    /// Consecutive responses with none of the requested blocks.
     pub(super) empty: u32,
-    /// Since when it has sent none of the blocks of its own chain that it was asked for.
+    /// Since when the peer has delivered none of the requested blocks of its own chain.
     barren_since: Option<u64>,
-    /// How often its chain was left aside for that.
+    /// How many times in a row the peer was found to be withholding blocks.
     withheld: u32,
-    /// When it last sent a block.
+    /// When the peer last delivered a block.
     delivered_at: Option<u64>,
-    /// Bytes of blocks that it is asked for at once.
+    /// Target size of a block request, in bytes.
     pub(super) portion: usize,
     /// Block requests in flight.
     pub(super) block_requests: usize,
-    /// What it serves us: 80 % of what it allows at most.
+    /// Limits our downloads to 80% of the peer's serving quota.
     pub(super) quota: Quota,
 }
 
@@ -125,7 +126,7 @@ impl Peer {
         }
     }
 
-    /// The best chain that it is believed to have.
+    /// The best chain that the peer is believed to have.
     pub(super) fn best(&self) -> PeerStatus {
         match self.proven {
             Some(proven) if proven.work >= self.claimed.work || self.refuted.is_some() => proven,
@@ -133,7 +134,7 @@ impl Peer {
         }
     }
 
-    /// Whether it claims, was not refuted, and has not shown, a chain with more work than `work`.
+    /// Whether the peer claims more than `work`, with a claim that is neither proven nor refuted.
     pub(super) fn claims_above(&self, work: Work) -> bool {
         let claimed = self.claimed;
         let shown = self.proven.is_some_and(|proven| {
@@ -142,7 +143,7 @@ impl Peer {
         self.refuted.is_none() && !shown && claimed.work > work
     }
 
-    /// Its headers do not back its claim.
+    /// Records that the peer's headers do not support its claim.
     pub(super) fn refute(&mut self, now: u64, on_invalid: bool) {
         self.weighing = None;
         self.refuted = Some(Refuted {
@@ -152,20 +153,22 @@ impl Peer {
         });
     }
 
-    /// Its chain has too little work to be stored. While it grows, each new tip would have us weigh all of it again.
+    /// Pauses requests to a peer whose chain has too little work. Otherwise each new tip would
+    /// trigger a presync of the whole chain.
     pub(super) fn wait_for_more(&mut self, now: u64) {
         self.paused_until = self.paused_until.max(now + REFUTED);
     }
 
-    /// Its chain has a block that we hold invalid: it is left alone.
+    /// Backs off from a peer whose chain contains a block marked invalid.
     pub(super) fn found_on_invalid(&mut self, now: u64) {
         self.refute(now, true);
         self.back_off(now);
         self.on_invalid = true;
     }
 
-    /// That block may be valid again: the peer is asked soon, however often it was left alone for it. But once a minute at most,
-    /// since our chain may just have grown by itself, and the peer sends up to 2,000 headers each time.
+    /// Shortens the backoff of a peer on an invalid chain, because the block may have been
+    /// reconsidered. This happens at most once a minute, since our chain may simply have grown and
+    /// each retry downloads up to 2,000 headers.
     pub(super) fn reconsider(&mut self, now: u64) {
         self.refuted = self.refuted.filter(|refuted| !refuted.on_invalid);
         let is_time = self.reconsidered_at.is_none_or(|at| now >= at + REFUTED);
@@ -175,7 +178,8 @@ impl Peer {
         }
     }
 
-    /// Starts the clock of a new claim of more work than `goal`, and forgets a refutation that is old.
+    /// Starts the grace period for a claim of more work than `target`, and expires an old
+    /// refutation.
     pub(super) fn check_claim(&mut self, now: u64, goal: Work) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
         if self.claims_above(goal) {
@@ -183,18 +187,18 @@ impl Peer {
         }
     }
 
-    /// It did not answer: what it claims counts no longer, until it has proven something.
+    /// Ends the grace period of an unresponsive peer. Its claims are ignored until it proves one.
     pub(super) fn end_credit(&mut self, now: u64) {
         self.credit_until = Some(self.credit_until.map_or(now, |until| until.min(now)));
     }
 
-    /// Its last status.
+    /// Records the peer's latest status.
     pub(super) fn claim(&mut self, status: PeerStatus) {
         self.claimed = status;
         self.refuted = self.refuted.filter(|old| old.claim == status.best_hash);
     }
 
-    /// It has named a valid header, so that it should have the chain up to it.
+    /// Records that the peer referenced a valid header and should have the chain up to it.
     pub(super) fn prove(&mut self, status: PeerStatus) {
         if self.proven.is_none_or(|proven| status.work > proven.work) {
             self.proven = Some(status);
@@ -202,7 +206,7 @@ impl Peer {
         }
     }
 
-    /// It has sent the headers of a chain.
+    /// Records that the peer sent the headers of a chain.
     pub(super) fn has_sent(&mut self, status: PeerStatus) {
         self.prove(status);
         if status.work > self.sent_work() {
@@ -210,13 +214,14 @@ impl Peer {
         }
     }
 
-    /// The most work of a chain whose headers it has sent.
+    /// The most work of any chain whose headers the peer has sent.
     pub(super) fn sent_work(&self) -> Work {
         self.sent.map_or(Work::ZERO, |sent| sent.work)
     }
 
-    /// It did not send a block of the chain up to `goal`. That counts where that is its own chain: others may well lack the block,
-    /// and whoever relays the header of a block does not have the body yet.
+    /// Records a failure to deliver a block of the chain ending at `target`. It counts only if that
+    /// is the peer's own chain: other peers, even those that relayed the header, may lack the
+    /// block.
     pub(super) fn failed_to_send(&mut self, now: u64, goal: &BlockHash) {
         let sent = self.sent.map(|sent| sent.best_hash);
         if [Some(self.claimed.best_hash), sent].contains(&Some(*goal)) {
@@ -224,14 +229,14 @@ impl Peer {
         }
     }
 
-    /// It has sent a block.
+    /// Records that the peer delivered a block.
     pub(super) fn has_delivered(&mut self, now: u64) {
         self.delivered_at = Some(now);
         self.barren_since = None;
         self.withheld = 0;
     }
 
-    /// Whether what it has yet to send may come: it was not silent when it was last asked, or has sent a block lately.
+    /// Whether the peer is responsive: its last request did not stall, or it recently sent a block.
     pub(super) fn is_sending(&self, now: u64) -> bool {
         let lately = |at: u64| now < at.saturating_add(WITHHELD);
         self.stalls == 0 || self.delivered_at.is_some_and(lately)
@@ -242,7 +247,7 @@ impl Peer {
             .is_some_and(|since| now >= since.saturating_add(WITHHELD))
     }
 
-    /// A peer that withheld its chain is asked again after a while.
+    /// Clears the withholding flag after an exponentially growing pause.
     pub(super) fn give_another_chance(&mut self, now: u64) {
         let pause = REFUTED << self.withheld.min(MAX_WITHHELD);
         if self
@@ -254,7 +259,7 @@ impl Peer {
         }
     }
 
-    /// Counts a stall or failure and leaves the peer alone for a while.
+    /// Records a stall or failure and pauses requests to the peer.
     pub(super) fn back_off(&mut self, now: u64) {
         self.paused_until = self.paused_until.max(now + patience(self.stalls));
         self.stalls = self.stalls.saturating_add(1);

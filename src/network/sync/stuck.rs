@@ -1,20 +1,21 @@
-//! Blocks that are announced, asked for, and sent by nobody.
+//! Tracks announced blocks that no peer delivers.
 //!
-//! A miner may withhold the body of a block whose header everybody relays. All chains through that block then look better than they
-//! are, whoever names them, and each is long in vain waited for: so it is the block that is remembered, and not its chains.
+//! A miner can withhold a block while its header is relayed. Every chain through that block then
+//! looks better than it is and would cost a long timeout. We therefore record the block itself, not
+//! the chains that contain it.
 
 use std::collections::BTreeMap;
 
 use super::patience::WITHHELD;
 use crate::primitives::BlockHash;
 
-/// Chains through the block are goals again after this many milliseconds, doubled every time, at most so often: a part of the
-/// network that has the block may have come back.
+/// Base time for which chains through an unavailable block are excluded. They are retried, with a
+/// doubled pause, because a peer that has the block may have connected.
 const PAUSE: u64 = 60_000;
 const MAX_DOUBLINGS: u32 = 2;
-/// A block is awaited for so many milliseconds at most, whoever may yet send it: there may always be one more that only says so.
+/// Maximum wait for a block even if untried peers remain, since an attacker can keep adding peers.
 const LONGEST: u64 = 4 * WITHHELD;
-/// So many are remembered. Each stands for headers with work that was done.
+/// Maximum blocks tracked. Each one costs an attacker real proof of work.
 const MOST: usize = 64;
 
 #[derive(Debug, Clone, Copy)]
@@ -23,17 +24,17 @@ struct Pause {
     times: u32,
 }
 
-/// The blocks that hold up all chains through them.
+/// Blocks whose chains are temporarily excluded from being the sync target.
 #[derive(Debug, Default)]
 pub(super) struct Stuck {
-    /// The first block that the goal lacks, and since when it has been that.
+    /// The first missing block of the sync target, and since when we have waited for it.
     awaited: Option<(BlockHash, u64)>,
     pauses: BTreeMap<BlockHash, Pause>,
 }
 
 impl Stuck {
-    /// Looks at the first block that the goal lacks and nobody has sent, and whether there is a peer that has yet to show that it
-    /// does not send it.
+    /// Updates the wait. `awaited` is the first undelivered block of the sync target, and whether
+    /// an untried peer may still deliver it.
     pub(super) fn look(&mut self, now: u64, awaited: Option<(BlockHash, bool)>) {
         let may_come = awaited.is_some_and(|(_, may_come)| may_come);
         let awaited = awaited.map(|(hash, _)| hash);
@@ -59,12 +60,12 @@ impl Stuck {
         }
     }
 
-    /// The block is here.
+    /// Removes a block that has been delivered.
     pub(super) fn forget(&mut self, hash: &BlockHash) {
         self.pauses.remove(hash);
     }
 
-    /// The blocks that nobody sends now, in order.
+    /// The sorted hashes of the blocks that are currently unavailable.
     pub(super) fn blocks(&self, now: u64) -> Vec<BlockHash> {
         let pauses = self.pauses.iter();
         let now_stuck = pauses.filter(|(_, pause)| now < pause.until);

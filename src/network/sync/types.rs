@@ -1,292 +1,298 @@
-//! What goes into the state machine and what comes out.
+//! The events, actions and data types of the sync state machine.
 
 use std::sync::Arc;
 
 use super::weighing::Weighing;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
-/// A connected peer. Keys are not used again.
+/// Identifies a connected peer. Keys are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerKey(pub u64);
 
-/// A request sent by an [`Action`]; echoed by the event that ends it.
+/// Links a request [`Action`] to the [`Event`] that completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
 /// The best chain that a peer claims to have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// Its tip.
+    /// Hash of the tip.
     pub best_hash: BlockHash,
-    /// Height of its tip.
+    /// Height of the tip.
     pub best_height: u32,
-    /// Work of the chain up to its tip.
+    /// Total chain work at the tip.
     pub work: Work,
 }
 
-/// Which chains could be fetched.
+/// The chains that could be chosen as the sync target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ends {
-    /// The ends of all chains that connected peers have shown or claim to have, each once, in order; without those of peers that
-    /// do not send their blocks.
+    /// Sorted, deduplicated tips that connected peers have claimed or proven, excluding peers that
+    /// withhold blocks.
     pub had: Vec<BlockHash>,
-    /// Blocks that nobody sends, in order: a chain of which one of them is the first that we lack is no goal.
+    /// Sorted hashes of blocks that no peer delivers. A chain whose first missing block is in this
+    /// list is not chosen as the sync target.
     pub stuck: Vec<BlockHash>,
 }
 
 impl Ends {
-    /// Whether a chain is no goal because of the first block that we lack of it.
+    /// Whether a chain is excluded because no peer delivers its first missing block.
     pub fn is_stuck(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
-        // As a rule none is stuck, and the chain need not be asked.
+        // The list is usually empty, which avoids the chain lookup.
         !self.stuck.is_empty() && first_missing().is_some_and(|hash| self.stuck.contains(&hash))
     }
 }
 
-/// What sync needs to know of our own chain.
+/// A snapshot of the local chain state, as input to sync.
 #[derive(Debug, Clone)]
 pub struct Facts {
-    /// Grows with every reading of the chain; older facts than the last are ignored.
+    /// Sequence number. A snapshot older than the latest one received is ignored.
     pub stamp: u64,
     /// Height of the active tip.
     pub tip_height: u32,
     /// Hash of the best known header whose chain is not known to be invalid.
     pub best_header: BlockHash,
-    /// Its height.
+    /// Height of the best header.
     pub best_header_height: u32,
-    /// Work of the chain up to it.
+    /// Chain work of the best header.
     pub best_header_work: Work,
-    /// End of the best chain that we have or could fetch: our tip, or one of [`Ends::had`] that is not stuck and has
-    /// more work. The best header may have more still, when the peer that sent it is gone.
+    /// Tip of the sync target: our own tip, or the available entry of [`CandidateTips::had`] with
+    /// the most work if that is more. The best header can have more work still, if the peer that
+    /// sent it has disconnected.
     pub goal: BlockHash,
-    /// Its height.
+    /// Height of the sync target.
     pub goal_height: u32,
-    /// Work of the chain up to it.
+    /// Chain work of the sync target.
     pub goal_work: Work,
-    /// Hashes to ask headers after, newest first.
+    /// Block locator for headers requests, newest first.
     pub locator: Vec<BlockHash>,
-    /// The first bodies that the chain up to the goal lacks, in order.
+    /// Height and hash of the first missing blocks of the sync target, in chain order.
     pub missing: Vec<(u32, BlockHash)>,
 }
 
-/// Something happened.
+/// An input to the sync state machine.
 #[derive(Debug)]
 pub enum Event {
-    /// A handshake ended, or a polled status came.
+    /// A peer sent its status, in the handshake or a poll.
     PeerStatus {
-        /// Who.
+        /// The peer.
         peer: PeerKey,
-        /// What it claims.
+        /// The chain that the peer claims.
         status: PeerStatus,
     },
-    /// A peer sent or named a header that we know to be valid, so it should have the chain up to it: more than its last status
-    /// may say, or less than it claims. Who only relayed a header may lack the bodies.
+    /// A peer sent or referenced a header that we know to be valid, so it should have the chain up
+    /// to it. This can differ from its latest status. A peer that only relayed the header may lack
+    /// the blocks.
     PeerHas {
-        /// Who.
+        /// The peer.
         peer: PeerKey,
-        /// That chain.
+        /// The chain ending at that header.
         status: PeerStatus,
     },
-    /// A peer is gone; its requests need no failure events.
+    /// A peer disconnected. Its requests need no failure events.
     PeerGone {
-        /// Who.
+        /// The peer.
         peer: PeerKey,
     },
-    /// The chain was read.
+    /// A new snapshot of the local chain.
     Facts(Facts),
-    /// A peer sent a block or header whose parent we do not know, or one for which there was no place.
+    /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
     UnknownParent {
-        /// Who.
+        /// The peer.
         peer: PeerKey,
     },
-    /// Headers arrived.
+    /// A headers response arrived.
     HeadersAnswered {
-        /// The request they answer.
+        /// The completed request.
         request: RequestId,
-        /// At most as many as the protocol allows.
+        /// The headers, up to the protocol's limit.
         headers: Vec<BlockHeader>,
     },
-    /// Blocks arrived.
+    /// A blocks response arrived.
     BlocksAnswered {
-        /// The request they answer.
+        /// The completed request.
         request: RequestId,
-        /// Those that the peer sent.
+        /// The blocks that the peer sent.
         blocks: Vec<Arc<Block>>,
     },
-    /// A request ended without an answer.
+    /// A request failed.
     RequestFailed {
-        /// Which one.
+        /// The failed request.
         request: RequestId,
-        /// How.
+        /// The kind of failure.
         failure: RequestFailure,
     },
-    /// The chain has judged headers.
+    /// Header validation has finished.
     HeadersJudged {
-        /// Who sent them.
+        /// The peer that sent the headers.
         peer: PeerKey,
-        /// What came of it.
+        /// The validation result.
         verdict: HeadersVerdict,
-        /// The chain of headers has not shown enough work to be stored as a whole: the next answer is to be judged with this.
+        /// Presync state to use with the next response, if the chain has not been fully verified.
         weighing: Option<Box<Weighing>>,
-        /// The chain that they show the peer to have.
+        /// The chain that the stored headers prove the peer to have.
         has: Option<PeerStatus>,
-        /// The chain afterwards.
+        /// The chain state after validation.
         facts: Facts,
     },
-    /// The chain has judged blocks: one verdict for each of the action, or fewer if it stopped.
+    /// Block validation has finished, with a result for each block up to the first failure.
     BlocksJudged {
-        /// Verdicts by block.
+        /// The validation results by block hash.
         verdicts: Vec<(BlockHash, BlockVerdict)>,
-        /// The chain afterwards.
+        /// The chain state after validation.
         facts: Facts,
     },
 }
 
-/// How a request ended without an answer.
+/// The reason that a request failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestFailure {
-    /// No answer within the protocol's time.
+    /// No response arrived within the protocol's timeout.
     Timeout,
-    /// "Asked too often": nobody's fault.
+    /// The peer rate-limited the request. This is not misbehavior.
     RateLimited,
-    /// The answer breaks the schema or a limit.
+    /// The response violates the schema or a size limit.
     Malformed,
-    /// The connection or stream broke.
+    /// The connection or stream failed.
     Broken,
 }
 
-/// The chain's answer to a run of headers.
+/// The result of validating a batch of headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeadersVerdict {
-    /// They obey the rules. All are known now, unless they are being weighed.
+    /// The headers are valid. They have been stored, unless they are in presync.
     Accepted,
-    /// The first does not connect to anything known.
+    /// The parent of the first header is unknown.
     Unconnected,
-    /// One of them breaks a rule.
+    /// A header violates a consensus rule.
     Invalid,
-    /// They are not those that the same peer sent when it was asked the first time, or there is no end to them.
+    /// The redownloaded headers differ from those of the presync pass, or the chain is too long.
     OtherChain,
-    /// They descend from a block that was found (or declared) invalid before. No fault: the
-    /// operator may have invalidated a block that all others hold valid.
+    /// The headers descend from a block marked invalid. This is not misbehavior, because the
+    /// operator may have invalidated a block that other nodes accept.
     OnInvalid,
-    /// One of them is too far in the future; it may be fine later.
+    /// A header's timestamp is too far in the future; it may become valid later.
     Future,
-    /// Our own trouble.
+    /// Validation failed for a local reason.
     OurFault,
 }
 
-/// The chain's answer to a block.
+/// The result of validating a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockVerdict {
-    /// Stored or known already.
+    /// The block was stored or already known.
     Accepted,
-    /// It breaks a rule, or descends from one that does.
+    /// The block or one of its ancestors violates a consensus rule.
     Invalid,
-    /// The body is not the one that the header commits to.
+    /// The transactions do not match the header's merkle root.
     Mutated,
-    /// Its parent is not known.
+    /// The parent block is unknown.
     UnknownParent,
-    /// Too far in the future; it may be fine later.
+    /// The timestamp is too far in the future; the block may become valid later.
     Future,
-    /// Our own trouble.
+    /// Validation failed for a local reason.
     OurFault,
 }
 
-/// Something to do.
+/// An action that the caller must perform.
 #[derive(Debug)]
 pub enum Action {
-    /// Ask `peer` for headers.
+    /// Request headers from a peer.
     RequestHeaders {
-        /// Whom.
+        /// The peer.
         peer: PeerKey,
-        /// Echoed by the event that ends it.
+        /// The ID to use in the response or failure event.
         request: RequestId,
-        /// Hashes to continue after.
+        /// The block locator.
         locator: Vec<BlockHash>,
     },
-    /// Ask `peer` for blocks.
+    /// Request blocks from a peer.
     RequestBlocks {
-        /// Whom.
+        /// The peer.
         peer: PeerKey,
-        /// Echoed by the event that ends it.
+        /// The ID to use in the response or failure event.
         request: RequestId,
-        /// Which, in chain order.
+        /// The block hashes, in chain order.
         hashes: Vec<BlockHash>,
     },
-    /// Hand headers to the chain, as far as they show enough work (see [`weigh`](super::weigh)).
+    /// Validate headers and store those with enough proven work (see
+    /// [`check_headers_work`](super::check_headers_work)).
     JudgeHeaders {
-        /// Who sent them.
+        /// The peer that sent the headers.
         peer: PeerKey,
-        /// At least one; each is the child of the one before.
+        /// A non-empty, contiguous sequence of headers.
         headers: Vec<BlockHeader>,
-        /// They are to be stored only if their chain has more work than this: more than the goal, and than what the peer has sent
-        /// before.
+        /// The chain work that must be exceeded: the greater of the sync target's work and that of
+        /// the peer's earlier headers.
         least: Work,
-        /// What earlier ones of the same chain have left, if it is being weighed.
+        /// Presync state from earlier responses for the same chain, if any.
         weighing: Option<Box<Weighing>>,
     },
-    /// Hand blocks to the chain, one after the other, and behind those of all such actions before.
+    /// Submit blocks to the chain in order, after the blocks of all earlier actions.
     JudgeBlocks {
-        /// In chain order.
+        /// The blocks, in chain order.
         blocks: Vec<Arc<Block>>,
-        /// Others will follow, so that there is no hurry to write these.
+        /// Whether more blocks will follow, so that the chain can batch its writes.
         more: bool,
     },
-    /// Hold something against a peer.
+    /// Penalize a peer.
     Misbehaved {
-        /// Whom.
+        /// The peer.
         peer: PeerKey,
-        /// What.
+        /// The violation.
         fault: SyncFault,
     },
 }
 
-/// What a peer did wrong during sync.
+/// A protocol violation detected during sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncFault {
-    /// It did not answer in time.
+    /// A request timed out.
     Silent,
-    /// It claims more work than its headers show.
+    /// The peer claims more work than its headers prove.
     FalseClaim,
-    /// Headers that do not follow each other.
+    /// The headers in a response are not contiguous.
     DiscontinuousHeaders,
-    /// Again and again headers that do not follow our locator.
+    /// The peer repeatedly sent headers that do not connect to our locator.
     UnconnectedHeaders,
-    /// Headers that break a rule.
+    /// A header violates a consensus rule.
     InvalidHeaders,
-    /// A block that nobody asked it for.
+    /// The peer sent a block that we did not request.
     UnsolicitedBlock,
-    /// A body that does not belong to its header.
+    /// A block's transactions do not match its header.
     MutatedBlock,
-    /// A block that breaks a rule.
+    /// A block violates a consensus rule.
     InvalidBlock,
-    /// An answer that breaks the schema or a limit.
+    /// A response violates the schema or a size limit.
     Malformed,
 }
 
-/// From how many blocks behind on a node catches up. Blocks that are only on their way must not stop its miners.
+/// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
+/// mining.
 const CATCH_UP_GAP: u32 = 6;
 
-/// How far sync is.
+/// The progress of chain sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncState {
-    /// No peer has told its status: nothing to compare with.
+    /// No peer has completed the status handshake.
     Alone,
-    /// Headers are being fetched.
+    /// Headers are being downloaded.
     Headers {
         /// Height of our best header.
         height: u32,
-        /// Height that the best peer claims.
+        /// The highest tip claimed by a peer.
         target: u32,
     },
-    /// Blocks are being fetched, and they come: a peer that has them is connected, and one arrived (or we began) within
-    /// the last 15 s.
+    /// Blocks are being downloaded: a peer that has them is connected, and download started or
+    /// progressed within the last 15 s.
     Blocks {
         /// Height of our tip.
         height: u32,
-        /// Height of the best chain that a peer has.
+        /// Height of the sync target.
         target: u32,
     },
-    /// No peer is known to have more that it sends. There may be headers with more work whose blocks nobody has.
+    /// No peer is known to deliver a better chain. Headers with more work may exist whose blocks
+    /// are unavailable.
     Synced {
         /// Height of our tip.
         height: u32,
@@ -294,13 +300,14 @@ pub enum SyncState {
 }
 
 impl SyncState {
-    /// Whether many blocks are on their way to us whose headers were checked: to build on our tip only makes forks. What peers
-    /// merely claim stops nobody.
+    /// Whether the node is in initial block download: it is downloading many blocks for validated
+    /// headers, so mining on its tip would only create forks. Unproven claims do not count.
     pub const fn is_catching_up(&self) -> bool {
         matches!(self, Self::Blocks { .. }) && self.is_behind()
     }
 
-    /// The same, also where it is only claimed that there are many.
+    /// Like [`Self::is_initial_block_download`], but also true if a peer merely claims to be far
+    /// ahead.
     pub const fn is_behind(&self) -> bool {
         match self {
             Self::Blocks { height, target } | Self::Headers { height, target } => {
@@ -316,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_checked_headers_are_caught_up_with() {
+    fn ibd_requires_validated_headers() {
         let (height, target) = (10, 10 + CATCH_UP_GAP);
         let more = target + 1;
         assert!(!SyncState::Blocks { height, target }.is_catching_up());
@@ -331,7 +338,7 @@ mod tests {
         };
         assert!(!claimed.is_catching_up());
         assert!(!SyncState::Alone.is_catching_up());
-        // Headers whose blocks do not come, too: see the state machine.
+        // The state machine also reports `Synced` when the blocks for known headers are withheld.
         assert!(!SyncState::Synced { height }.is_catching_up());
     }
 }

@@ -1,19 +1,17 @@
-//! Chains of headers that are weighed before any of them is stored.
+//! Headers presync: verifies a chain's total work before storing any of its headers.
 //!
-//! A header costs whoever makes it as little as the network's limit asks, and whoever stores it a place in memory and on the disk
-//! for ever: a hundred thousand headers of little work on the first block once filled the memory of a Bitcoin node
-//! (CVE-2019-25220, CVE-2024-52916). So a chain that does not show enough work with the headers at hand is asked for twice, the
-//! way of Bitcoin Core's `headerssync.cpp`. In the first pass its headers are judged by all rules and forgotten; what stays is
-//! the total of their work and, of every 64th, one bit of its salted hash. When the total is enough, the second pass asks for the
-//! same headers again, compares the bits, and lets a header go to the chain once 2,048 that follow it have matched, or the total
-//! has.
+//! Minimum-difficulty headers are nearly free to create but occupy memory and disk forever
+//! (CVE-2019-25220, CVE-2024-52916). As in Bitcoin Core's `headerssync.cpp`, a chain that does not
+//! prove enough work in one response is downloaded twice. The presync pass validates and discards
+//! the headers, keeping only their total work and a salted one-bit commitment to every 64th hash.
+//! Once the work suffices, the redownload pass checks the commitments. It releases a header when
+//! 2,048 later headers have matched, or when the required work is reached.
 //!
 //! # Guarantees
-//! - Nothing leaves a [`Weighing`] unless the work was shown: headers of another chain than the first pass saw are let through
-//!   with a
-//!   chance of 2^-32, and who makes them does not know the salt.
-//! - It holds at most [`Weighing::MOST_BYTES`] bytes, however much is fed to it.
-//! - The chain with the most work passes always, whatever its length, up to 67 million headers before it has shown enough.
+//! - Headers that differ from the presync pass are released with probability 2^-32, provided that
+//!   the salt is secret.
+//! - A [`HeadersPresync`] never holds more than [`HeadersPresync::MAX_BYTES`] bytes.
+//! - The most-work chain always passes, if it proves enough work within 67 million headers.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -23,14 +21,14 @@ use crate::{
     wire::limits::MAX_HEADERS,
 };
 
-/// One header in so many leaves a bit.
+/// One commitment bit is stored per this many headers.
 const MARK_EVERY: u32 = 64;
-/// Headers held back in the second pass: 32 bits are compared before the first of them goes.
+/// Headers buffered during redownload, so that 32 commitments are checked before any is released.
 const HELD_BACK: usize = 32 * MARK_EVERY as usize;
-/// Bits of the first pass. Longer chains cannot be weighed; without a limit, whoever feeds us easy headers for months costs more.
+/// Maximum commitments, which bounds memory if an attacker sends low-work headers for months.
 const MAX_MARKS: usize = 1 << 20;
 
-/// Bits, eight a byte.
+/// A packed bit vector.
 #[derive(Debug, Default)]
 struct Bits {
     bytes: Vec<u8>,
@@ -56,58 +54,58 @@ impl Bits {
 
 #[derive(Debug)]
 enum Pass {
-    /// Headers are judged and forgotten.
+    /// Headers are validated and discarded.
     First,
-    /// They are compared with what the first pass left.
+    /// Headers are checked against the commitments.
     Second {
-        /// Bits that matched.
+        /// Commitments verified so far.
         matched: usize,
-        /// Not yet let go, oldest first.
+        /// Headers not yet released, oldest first.
         held: VecDeque<BlockHeader>,
-        /// The total is reached.
+        /// Whether the required work has been reached in this pass.
         enough: bool,
     },
 }
 
-/// Why a chain is not weighed any further.
+/// The reason that a presync was aborted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WeighingError {
-    /// A header is not the child of the one before.
+    /// A header does not connect to the previous one.
     #[error("the headers do not follow those before")]
     Unconnected,
-    /// A header breaks a rule.
+    /// A header violates a consensus rule.
     #[error(transparent)]
     Rule(#[from] RuleError),
-    /// The second pass shows other headers than the first.
+    /// The redownloaded headers do not match the commitments.
     #[error("the headers are not those that were sent at first")]
     OtherChain,
-    /// The chain is longer than can be weighed.
+    /// The chain exceeds the maximum number of commitments.
     #[error("the chain is too long for the work that it shows")]
     TooLong,
 }
 
-/// A chain of headers, of which not enough work is known yet.
+/// The presync state of a header chain that has not yet proven enough work.
 #[derive(Debug)]
 pub struct Weighing {
     spec: Arc<ChainSpec>,
     salt: [u8; 32],
     least: Work,
-    /// The known block that it begins after.
+    /// The known block from which the chain forks.
     start: HeaderChain,
-    /// How far this pass is.
+    /// The last header processed in the current pass.
     end: HeaderChain,
     marks: Bits,
     pass: Pass,
 }
 
 impl Weighing {
-    /// What one holds at most: the bits, and the headers held back with one more answer on top, each in a buffer that has doubled
-    /// its size a moment ago.
+    /// Upper bound on memory use: the commitments, plus the redownload buffer and one response,
+    /// doubled to allow for vector growth.
     pub const MOST_BYTES: usize =
         2 * (MAX_MARKS / 8 + (HELD_BACK + MAX_HEADERS) * size_of::<BlockHeader>()) + 1_024;
 
-    /// Begins with a chain of unknown headers after the known `start`. They can be stored when their chain has more work than
-    /// `least`. The salt is random and secret.
+    /// Starts a presync of the headers that follow the known block `start`. They may be stored once
+    /// their chain work exceeds `min_work`. `salt` must be random and secret.
     pub fn new(spec: Arc<ChainSpec>, salt: [u8; 32], least: Work, start: HeaderChain) -> Self {
         Self {
             spec,
@@ -120,10 +118,11 @@ impl Weighing {
         }
     }
 
-    /// Takes the next headers, at the time `now` (seconds since 1970), and returns those that the chain may store now, in order.
+    /// Processes the next headers at Unix time `now`, and returns those that may be stored, in
+    /// order.
     ///
     /// # Errors
-    /// [`WeighingError`]; then the weighing is to be given up.
+    /// [`PresyncError`], after which the presync must be discarded.
     pub fn take(
         &mut self,
         headers: &[BlockHeader],
@@ -160,7 +159,7 @@ impl Weighing {
                     held,
                     enough,
                 } => {
-                    // What follows the header at which the first pass ended left no bits.
+                    // There are no commitments beyond the header that ended the presync pass.
                     if let Some(bit) = mark.filter(|_| !*enough) {
                         if self.marks.get(*matched) != Some(bit) {
                             return Err(WeighingError::OtherChain);
@@ -175,9 +174,9 @@ impl Weighing {
         Ok(self.let_go())
     }
 
-    /// The salted bit of a header that leaves one.
+    /// The salted commitment bit of the current header, if its height has one.
     fn mark(&self, hash: &BlockHash) -> Option<bool> {
-        // Which heights do is secret as well, so that between two of them nothing can be exchanged.
+        // The offset is secret too, so that an attacker cannot tell which heights are checked.
         let offset = u32::from(self.salt[31]) % MARK_EVERY;
         (self.end.height() % MARK_EVERY == offset).then(|| {
             let salted = [self.salt, hash.to_bytes()].concat();
@@ -196,12 +195,13 @@ impl Weighing {
         }
     }
 
-    /// Whether the work was shown and all headers have been let go: what follows can be stored as it comes.
+    /// Whether the work is proven and all headers are released. Later headers can be stored
+    /// directly.
     pub const fn is_done(&self) -> bool {
         matches!(&self.pass, Pass::Second { enough: true, .. })
     }
 
-    /// The bytes that it holds now.
+    /// Current memory use, in bytes.
     pub fn bytes(&self) -> usize {
         let held = match &self.pass {
             Pass::First => 0,
@@ -210,42 +210,43 @@ impl Weighing {
         size_of::<Self>() + self.marks.bytes.capacity() + held * size_of::<BlockHeader>()
     }
 
-    /// Whether the first pass has just ended: the second is to begin, however short the last answer was.
+    /// Whether the presync pass has just ended. The redownload must then start even if the last
+    /// response was not full.
     pub fn is_turning(&self) -> bool {
         let is_second = matches!(&self.pass, Pass::Second { .. });
         is_second && self.end.hash() == self.start.hash()
     }
 
-    /// The work of the chain as far as this pass has come.
+    /// Chain work at the last header of the current pass.
     pub const fn work(&self) -> Work {
         self.end.work()
     }
 
-    /// The block to ask for the headers after.
+    /// The hash after which to request the next headers.
     pub const fn next(&self) -> BlockHash {
         self.end.hash()
     }
 
-    /// How high the headers of this pass reach.
+    /// Height of the last header of the current pass.
     pub const fn height(&self) -> u32 {
         self.end.height()
     }
 }
 
-/// What is to be done with headers.
+/// The outcome of checking a batch of headers for sufficient work.
 #[derive(Debug)]
 pub struct Weighed {
-    /// These may be stored, in order.
+    /// The headers that may be stored, in order.
     pub store: Vec<BlockHeader>,
-    /// The chain has not shown its work yet: the next answer is to be weighed with this one.
+    /// Presync state to use with the next response, if the chain has not been fully verified.
     pub weighing: Option<Box<Weighing>>,
 }
 
-/// Looks at headers of which none is known, each the child of the one before, the first of them of `start`: if they bring their
-/// chain more work than `least`, they may be stored at once, else it is to be weighed.
+/// Checks contiguous, unknown headers that follow `start`. If they bring the chain work above
+/// `min_work`, they may be stored at once; otherwise a presync starts.
 ///
 /// # Errors
-/// [`WeighingError`].
+/// [`PresyncError`] if a header is invalid or does not connect.
 pub fn weigh(
     spec: &Arc<ChainSpec>,
     salt: [u8; 32],
@@ -256,7 +257,8 @@ pub fn weigh(
 ) -> Result<Weighed, WeighingError> {
     let mut work = start.work();
     for header in &headers {
-        // Only work that was done counts, or the last header could claim whatever makes those before it be stored.
+        // Verify proof of work first, or the last header could claim enough work for all the
+        // others.
         check_header_in_isolation(spec, header, &header.hash())?;
         let target = header.bits.to_target();
         let own = target.map_or(Work::ZERO, |target| target.work());

@@ -1,4 +1,4 @@
-//! What floods of addresses can and cannot do to the table.
+//! Tests of the address book's limits, sampling and flood resistance.
 
 use super::*;
 
@@ -13,13 +13,13 @@ fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-/// A table that hears from `source`.
+/// Adds an address with a random peer ID, as advertised by `source`.
 fn hear(table: &mut AddressTable, told: [u8; 4], source: &str) -> bool {
     table.heard(PeerId::random(), &address(told), NOW, NOW, ip(source))
 }
 
 #[test]
-fn p14_a_flood_of_one_group_takes_the_places_of_one_group() {
+fn p14_address_flood_is_limited_per_netgroup() {
     let mut table = AddressTable::default();
     let honest: Vec<_> = (1..=50_u8)
         .filter(|i| hear(&mut table, [40 + i, 1, 1, 1], "30.1.1.1"))
@@ -36,7 +36,7 @@ fn p14_a_flood_of_one_group_takes_the_places_of_one_group() {
 }
 
 #[test]
-fn p14_a_source_has_its_share_whatever_it_tells() {
+fn p14_address_flood_is_limited_per_source() {
     let mut table = AddressTable::default();
     let told = |table: &mut AddressTable, source: &str| {
         (0..10_000_u32)
@@ -51,9 +51,9 @@ fn p14_a_source_has_its_share_whatever_it_tells() {
     assert_eq!(told(&mut table, "9.8.0.1"), MAX_PER_SOURCE);
 }
 
-/// P14: a thousand attackers of as many groups fill the table, and what was reached stays.
+/// P14: attackers in many netgroups fill the book, and the tried entries remain.
 #[test]
-fn p14_what_was_reached_is_not_displaced_by_what_is_heard() {
+fn p14_new_entries_do_not_displace_tried_entries() {
     let mut table = AddressTable::default();
     let friends: Vec<_> = (0..100_u8)
         .map(|i| {
@@ -78,7 +78,7 @@ fn p14_what_was_reached_is_not_displaced_by_what_is_heard() {
 }
 
 #[test]
-fn p14_times_are_capped_and_old_news_are_none() {
+fn p14_timestamps_are_capped_and_old_addresses_ignored() {
     let mut table = AddressTable::default();
     let source = ip("30.1.1.1");
     let mut hear = |last: u8, claimed| {
@@ -98,9 +98,9 @@ fn p14_times_are_capped_and_old_news_are_none() {
     assert_eq!(table.len(), 0);
 }
 
-/// P14: nobody outside makes us dial inside, and nobody else says where a peer is that we know.
+/// P14: a public peer cannot make us dial private addresses, or change a known peer's address.
 #[test]
-fn p14_local_addresses_stay_where_they_are() {
+fn p14_private_addresses_stay_within_their_scope() {
     let public = [40, 1, 1, 1];
     for (source, told, taken) in [
         ("30.1.1.1", public, true),
@@ -115,7 +115,7 @@ fn p14_local_addresses_stay_where_they_are() {
     ] {
         let mut table = AddressTable::default();
         assert_eq!(hear(&mut table, told, source), taken, "{source} {told:?}");
-        // What was taken is given to such a peer, and to no other.
+        // An accepted address is shared only with peers in its scope.
         let given = |to| table.give(0, 64, ip(to), &PeerId::random()).len() == 1;
         assert_eq!(given(source), taken);
         assert_eq!(given("31.1.1.1"), taken && told == public);
@@ -128,7 +128,7 @@ fn p14_local_addresses_stay_where_they_are() {
 }
 
 #[test]
-fn a_local_network_of_five_hundred_is_known_whole() {
+fn lan_of_five_hundred_nodes_fits() {
     let mut table = AddressTable::default();
     let taken = (0..500_u16)
         .filter(|i| {
@@ -145,9 +145,9 @@ fn a_local_network_of_five_hundred_is_known_whole() {
     assert_ne!(told(7, &one), told(7, &another), "and who asks");
 }
 
-/// P14: the whole book could be read by asking under ever new ids.
+/// P14: requests under different peer IDs must not reveal the whole book.
 #[test]
-fn p14_whoever_asks_from_one_network_is_told_of_the_same_peers() {
+fn p14_one_netgroup_always_gets_the_same_sample() {
     let mut table = AddressTable::default();
     for i in 0..100_u8 {
         table.reached(PeerId::random(), &address([20 + i, 1, 1, 1]), NOW);
@@ -157,9 +157,9 @@ fn p14_whoever_asks_from_one_network_is_told_of_the_same_peers() {
     assert_ne!(told("9.9.1.1"), told("9.8.1.1"));
 }
 
-/// Whoever hears of a peer takes one address, and cannot use one of QUIC unless it speaks that.
+/// The receiver stores one address per peer and may not support QUIC.
 #[test]
-fn a_peer_is_shown_at_its_newest_address_of_tcp() {
+fn newest_tcp_address_is_shared() {
     let mut table = AddressTable::default();
     let peer = PeerId::random();
     let quic: Multiaddr = "/ip4/40.1.1.1/udp/7667/quic-v1".parse().unwrap();
@@ -177,7 +177,7 @@ fn a_peer_is_shown_at_its_newest_address_of_tcp() {
         table.reached(peer, &newer.parse().unwrap(), NOW);
         assert_eq!(shown(&table), place);
     }
-    // Nobody outside is shown what is inside, and whoever looks at the whole book is.
+    // A private address is hidden from public peers, but appears in the full listing.
     table.reached(peer, &address([10, 0, 0, 7]), NOW);
     let given = table.give(0, 64, ip("30.1.1.1"), &PeerId::random());
     assert_eq!(given[0].1, address([40, 1, 1, 2]));
@@ -185,7 +185,7 @@ fn a_peer_is_shown_at_its_newest_address_of_tcp() {
 }
 
 #[test]
-fn all_peers_are_shown_and_the_first_of_them_are_of_all_groups() {
+fn full_listing_is_interleaved_by_netgroup() {
     let mut table = AddressTable::default();
     for i in 0..20_u8 {
         hear(&mut table, [9, 9, i, 1], "30.1.1.1");
@@ -202,9 +202,9 @@ fn all_peers_are_shown_and_the_first_of_them_are_of_all_groups() {
     assert_eq!(groups.len(), 4);
 }
 
-/// Lists are cut, and of those who are told of us many speak TCP alone.
+/// The list may be truncated, and many receivers support only TCP.
 #[test]
-fn of_ourselves_tcp_is_told_first_and_nothing_private_outside() {
+fn own_addresses_are_advertised_tcp_first_and_by_scope() {
     let own = [
         "/ip4/40.1.1.1/udp/7667/quic-v1",
         "/ip4/10.0.0.7/tcp/7667",
@@ -218,9 +218,9 @@ fn of_ourselves_tcp_is_told_first_and_nothing_private_outside() {
     assert_eq!(inside, [&own[1], &own[2], &own[3], &own[0]]);
 }
 
-/// P15: nine of ten addresses are the attacker's, of two groups; he gets two of eight places.
+/// P15: an attacker with 90% of the addresses, in two netgroups, gets two of eight candidates.
 #[test]
-fn p15_candidates_are_spread_over_groups() {
+fn p15_candidates_are_spread_over_netgroups() {
     let mut table = AddressTable::default();
     for i in 0..64_u8 {
         hear(&mut table, [9, i % 2, i, 1], &format!("9.{}.1.1", i % 2));
@@ -238,7 +238,7 @@ fn p15_candidates_are_spread_over_groups() {
 }
 
 #[test]
-fn bad_addresses_are_forgotten() {
+fn failing_addresses_are_removed() {
     let mut table = AddressTable::default();
     let (heard, reached) = (PeerId::random(), PeerId::random());
     table.heard(heard, &address([40, 1, 1, 1]), NOW, NOW, ip("30.1.1.1"));
@@ -255,7 +255,7 @@ fn bad_addresses_are_forgotten() {
 }
 
 #[test]
-fn reached_peers_are_bounded_by_group_and_in_all() {
+fn tried_peers_are_bounded_per_netgroup_and_in_total() {
     let mut table = AddressTable::default();
     for i in 0..100_u8 {
         table.reached(PeerId::random(), &address([9, 9, 1, i]), NOW + u64::from(i));

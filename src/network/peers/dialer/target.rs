@@ -1,47 +1,48 @@
-//! One target of the dialler: why we know it, and how soon it is dialled again.
+//! One dial target: its source and its retry state.
 
 use libp2p::PeerId;
 
 use super::{Group, Route};
 
-/// First delay and limit for targets that matter at once, milliseconds.
+/// Initial and maximum retry delay for urgent targets.
 pub(super) const FAST: (u64, u64) = (1_000, 10_000);
-/// First delay and limit for the others.
+/// Initial and maximum retry delay for other targets.
 const SLOW: (u64, u64) = (5_000, 300_000);
-/// A lost peer matters at once for this long.
+/// How long a lost peer stays urgent.
 pub(super) const LOST: u64 = 600_000;
-/// Failures after which a peer found by mDNS is no longer urgent (some ten minutes).
+/// Failures after which an mDNS peer is no longer urgent (about ten minutes).
 const LOCAL_PATIENCE: u32 = 64;
-/// Failures after which a known peer counts as gone (some five minutes).
+/// Failures after which a known peer is presumed offline (about five minutes).
 const KNOWN_PATIENCE: u32 = 6;
 
-/// Why we know a target. The first ones win.
+/// How we learned of a target, in descending order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::network) enum Source {
-    /// `--peer`: always connected.
+    /// A manual peer (`--peer`), always kept connected.
     Reserved,
-    /// By hand: dialled once, whether or not there is a place.
+    /// Dialed once on request, even if no slot is free.
     Once,
-    /// `--bootnode`.
+    /// A `--bootnode`.
     Bootnode,
-    /// mDNS.
+    /// Discovered on the LAN.
     Local,
-    /// Reached before, or told by itself.
+    /// Dialed successfully before, or learned from the peer's own identify message.
     Known,
-    /// Another peer told of it: dialled once, and then known or forgotten.
+    /// Advertised by another peer. Dialed once, then promoted to `Known` or removed.
     Heard,
 }
 
-/// How the last connection to a peer ended.
+/// Why the last connection to a peer closed, which determines when it is redialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::network) enum End {
-    /// We had chosen it, and the link broke or it went: to be mended quickly.
+    /// An outbound connection broke or the peer shut down. Redial quickly.
     Lost,
-    /// It had chosen us, and can do so again. To hang up must not make us dial.
+    /// An inbound peer disconnected. This must not raise its dial priority.
     Left,
-    /// We dialled it, and it hung up before a greeting or soon after, as who has no place does.
+    /// The peer closed our outbound connection before or soon after the handshake, as a full node
+    /// without free slots does.
     Refused,
-    /// We hung up, having enough others.
+    /// We closed the connection to free a slot.
     Spared,
 }
 
@@ -49,19 +50,19 @@ pub(in crate::network) enum End {
 pub(super) struct Target {
     pub(super) source: Source,
     pub(super) route: Route,
-    /// The route as it was added: whoever gave it by hand names it so, whatever was learnt since.
+    /// The route as originally added, by which the operator refers to a manual peer.
     pub(super) given: Route,
-    /// Peers that were reached through it.
+    /// Peer IDs that were reached through this target.
     pub(super) peers: Vec<PeerId>,
     pub(super) failures: u32,
     pub(super) next: u64,
-    /// Attempts under way.
+    /// Attempts in flight.
     pub(super) busy: usize,
-    /// Until then a loss is to be mended quickly.
+    /// Until this time, the target is urgent because its connection was lost.
     pub(super) lost_until: u64,
-    /// It is ourselves, or on another network: left alone until then.
+    /// Until this time, the target is not dialed because it is banned or incompatible.
     pub(super) barred_until: u64,
-    /// That it cannot be reached is not told again until then.
+    /// Until this time, dial failures are not logged.
     pub(super) quiet_until: u64,
 }
 
@@ -75,8 +76,8 @@ impl Target {
         doubled.min(limit)
     }
 
-    /// Whether nobody asked for it, and it has not answered for long. It is dialled on, since the fault may be with our line; but
-    /// such targets become more as long as the node runs, so they must not be in the way of others.
+    /// Whether this discovered target has been unreachable for a long time. It is still dialed,
+    /// because our own link may be down, but such targets accumulate and must not starve others.
     fn is_gone(&self, now: u64) -> bool {
         let patience = match self.source {
             Source::Local => LOCAL_PATIENCE,
@@ -86,8 +87,8 @@ impl Target {
         self.failures >= patience && self.lost_until <= now
     }
 
-    /// Its place in line. A neighbour that does not answer lets others go first: whoever is on the local network can make up any
-    /// number of them. Those that are gone take turns with those that were heard of.
+    /// Dial priority. An mDNS peer that has failed is demoted, because a LAN attacker can invent
+    /// any number of them. Offline targets rank with advertised ones.
     pub(super) fn rank(&self, now: u64) -> Source {
         match self.source {
             _ if self.is_gone(now) => Source::Heard,
@@ -96,12 +97,12 @@ impl Target {
         }
     }
 
-    /// Whether it has to fit among the groups of the others: nobody asked for it.
+    /// Whether the per-netgroup share of outbound slots applies to this target.
     pub(super) fn is_found(&self) -> bool {
         matches!(self.source, Source::Known | Source::Heard)
     }
 
-    /// The group of its first address, unless it is local or a name.
+    /// The public netgroup of the first address; `None` for local addresses and DNS names.
     pub(super) fn group(&self) -> Option<Group> {
         let Route::Addresses { addresses, .. } = &self.route else {
             return None;
@@ -114,7 +115,7 @@ impl Target {
         self.route.peer().as_ref() == Some(peer) || self.peers.contains(peer)
     }
 
-    /// All connections to a peer that it leads to are gone.
+    /// Schedules the next dial after the last connection to this target's peer has closed.
     pub(super) fn ended(&mut self, now: u64, end: End) {
         let pause = match end {
             End::Lost => {

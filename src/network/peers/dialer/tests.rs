@@ -1,4 +1,4 @@
-//! When targets are dialled, and which of them.
+//! Tests of the dial schedule.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn route(last: u8) -> Route {
     }
 }
 
-/// The times at which a target that never answers is dialled.
+/// The times, in milliseconds, at which an unreachable target is dialed.
 fn attempts(source: Source, until: u64) -> Vec<u64> {
     let mut dialer = Dialer::default();
     let id = dialer.add(source, route(1), 0).unwrap();
@@ -28,7 +28,7 @@ fn attempts(source: Source, until: u64) -> Vec<u64> {
 }
 
 #[test]
-fn reserved_peers_are_dialled_every_few_seconds() {
+fn manual_peers_are_redialed_every_few_seconds() {
     let times = attempts(Source::Reserved, 600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(gaps[0] <= 1_300);
@@ -36,7 +36,7 @@ fn reserved_peers_are_dialled_every_few_seconds() {
 }
 
 #[test]
-fn bootnodes_are_dialled_ever_less_often() {
+fn bootnode_dials_back_off() {
     let times = attempts(Source::Bootnode, 3_600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!((5_000..=6_400).contains(&gaps[0]));
@@ -45,7 +45,7 @@ fn bootnodes_are_dialled_ever_less_often() {
 }
 
 #[test]
-fn a_lost_peer_is_dialled_within_seconds_even_when_the_places_are_taken() {
+fn lost_peer_is_redialed_quickly_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     for i in 0..20 {
@@ -66,9 +66,9 @@ fn a_lost_peer_is_dialled_within_seconds_even_when_the_places_are_taken() {
     assert!(dials >= 6, "{dials} attempts in a minute");
 }
 
-/// P18: halves of a network that were apart for more than ten minutes had filled their places, and dialled nobody of the other.
+/// P18: after a partition of over ten minutes, both sides have full slots but must reconnect.
 #[test]
-fn p18_one_more_is_dialled_now_and_then_where_all_places_are_taken() {
+fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peers: Vec<_> = (0..30).map(|_| PeerId::random()).collect();
     for (number, peer) in (1..).zip(&peers) {
@@ -84,15 +84,15 @@ fn p18_one_more_is_dialled_now_and_then_where_all_places_are_taken() {
     }
     assert_eq!(dialled.len(), 29, "one in two minutes");
     assert_eq!(dialled[0].0, BEYOND);
-    // Each has its turn before another one is tried again.
+    // Every target is dialed once before any is retried.
     let first: HashSet<PeerId> = dialled.iter().take(20).map(|(_, peer)| *peer).collect();
     assert_eq!(first.len(), 20);
 }
 
-/// Whoever is on the local network can tell of any number of neighbours that are not there. They filled the list for ever, and each
-/// was dialled before all that were known.
+/// A LAN attacker can announce any number of fake peers. They must not fill the target list or
+/// starve known peers.
 #[test]
-fn neighbours_that_are_not_there_leave_room_for_others() {
+fn fake_mdns_peers_do_not_starve_other_targets() {
     let mut dialer = Dialer::default();
     for _ in 0..2 * MAX_TARGETS {
         dialer.learn(Source::Local, PeerId::random(), address(1), 0);
@@ -117,7 +117,7 @@ fn neighbours_that_are_not_there_leave_room_for_others() {
 }
 
 #[test]
-fn what_was_given_by_hand_and_cannot_be_reached_is_told_at_first_and_then_now_and_then() {
+fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
     let given = Route::parse("127.0.0.1:1").expect("an address");
     let id = dialer.add(Source::Reserved, given, 0).expect("room");
@@ -141,7 +141,7 @@ fn what_was_given_by_hand_and_cannot_be_reached_is_told_at_first_and_then_now_an
 }
 
 #[test]
-fn connected_peers_are_not_dialled() {
+fn connected_peers_are_not_dialed() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
@@ -163,7 +163,7 @@ fn connected_peers_are_not_dialled() {
 }
 
 #[test]
-fn a_target_can_be_removed_before_anybody_was_reached() {
+fn manual_target_can_be_removed_before_connecting() {
     let mut dialer = Dialer::default();
     assert_eq!(dialer.remove(&route(1)), None);
     dialer.add(Source::Known, route(1), 0).unwrap();
@@ -175,7 +175,7 @@ fn a_target_can_be_removed_before_anybody_was_reached() {
 }
 
 #[test]
-fn what_is_tried_by_hand_is_tried_once_and_waits_for_no_place() {
+fn one_shot_target_is_dialed_once_without_a_slot() {
     let mut dialer = Dialer::default();
     for _ in 0..20 {
         dialer.learn(Source::Known, PeerId::random(), address(9), u64::MAX);
@@ -195,9 +195,9 @@ fn what_is_tried_by_hand_is_tried_once_and_waits_for_no_place() {
     assert!(dialer.route(id).is_some(), "it is known now");
 }
 
-/// P15: a hundred attackers in two networks, all lost lately, and seven honest peers.
+/// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.
 #[test]
-fn p15_each_group_gets_its_share_of_the_places() {
+fn p15_outbound_slots_are_shared_by_netgroup() {
     let place = |text: String| -> Multiaddr { text.parse().unwrap() };
     let mut dialer = Dialer::default();
     let mut peers = Vec::new();
@@ -223,16 +223,16 @@ fn p15_each_group_gets_its_share_of_the_places() {
     for (id, route) in due {
         dialer.connected(6_000, id, route.peer().unwrap());
     }
-    // With connections in both networks of the attacker nobody else of them is dialled.
+    // With a connection in each attacker netgroup, no further attacker is dialed.
     let groups = [Group::V4(0x0900), Group::V4(0x0901)];
     let connected = |peer: &PeerId| peers[100..].contains(peer);
     assert!(dialer.due(7_000, 0, &groups, connected).is_empty());
 }
 
-/// P15: strangers from sixteen networks called, told where they listen, and hung up: each was then dialled at once, place or no
-/// place, before the honest peers.
+/// P15: attackers in 16 netgroups connect, advertise a listen address and disconnect. They must not
+/// be dialed ahead of honest peers.
 #[test]
-fn p15_who_calls_and_hangs_up_is_not_dialled_for_it() {
+fn p15_disconnected_inbound_peer_is_not_dialed() {
     let place =
         |first: u8| -> Multiaddr { format!("/ip4/{first}.1.1.1/tcp/7667").parse().unwrap() };
     let mut dialer = Dialer::default();
@@ -249,7 +249,7 @@ fn p15_who_calls_and_hangs_up_is_not_dialled_for_it() {
         dialer.ended(0, &peer, End::Left);
         assert!(!dialer.knows(&peer));
     }
-    // One that was reached before moves, and is no more urgent for having called.
+    // A known peer that connects from a new address gains no priority either.
     dialer.identified(honest[0], place(99), 0, true);
     dialer.ended(0, &honest[0], End::Left);
     let due = dialer.due(5_000, 0, &[], |_| false);
@@ -265,9 +265,10 @@ fn p15_who_calls_and_hangs_up_is_not_dialled_for_it() {
     );
 }
 
-/// A node without a place for us was dialled every second, since a connection that it closes at once counted as one that was lost.
+/// A peer without free slots closes at once. That must not count as a lost connection, which would
+/// be redialed every second.
 #[test]
-fn who_hangs_up_without_a_greeting_is_dialled_ever_less_often() {
+fn dials_back_off_when_the_peer_closes_before_the_handshake() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     dialer.learn(Source::Known, peer, address(1), 0);
@@ -285,7 +286,7 @@ fn who_hangs_up_without_a_greeting_is_dialled_ever_less_often() {
 }
 
 #[test]
-fn in_one_place_the_share_is_all() {
+fn single_netgroup_gets_all_slots() {
     let mut dialer = Dialer::default();
     for i in 0..50_u8 {
         let place = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
@@ -294,10 +295,9 @@ fn in_one_place_the_share_is_all() {
     assert_eq!(dialer.due(0, 0, &[], |_| false).len(), OUTBOUND_TARGET);
 }
 
-/// Peers that were reached once and had left for good were dialled before all that were heard of. Each took the free place until
-/// its dial timed out, and when the last had failed the first was due again.
+/// Many offline known peers could occupy a free slot forever, each until its dial times out.
 #[test]
-fn peers_that_are_gone_leave_a_turn_to_those_heard_of() {
+fn offline_peers_do_not_starve_advertised_peers() {
     let mut dialer = Dialer::default();
     for last in 1..=100 {
         dialer.learn(Source::Known, PeerId::random(), address(last), 0);
@@ -319,7 +319,7 @@ fn peers_that_are_gone_leave_a_turn_to_those_heard_of() {
 }
 
 #[test]
-fn what_was_heard_is_dialled_once() {
+fn advertised_peer_is_dialed_once() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     assert_eq!(dialer.wants(0, 0), CONNECT_TO_ALL);
@@ -331,7 +331,7 @@ fn what_was_heard_is_dialled_once() {
 }
 
 #[test]
-fn strangers_are_left_alone() {
+fn suspended_peer_is_not_dialed_until_expiry() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     dialer.learn(Source::Local, peer, address(1), 0);
@@ -343,9 +343,9 @@ fn strangers_are_left_alone() {
     assert_eq!(dialer.due(3_600_000, 0, &[], |_| false).len(), 1);
 }
 
-/// A bootnode that had once been on another chain was not dialled for an hour after it was mended.
+/// A bootnode that was on the wrong chain must be redialed soon after it is fixed.
 #[test]
-fn an_address_without_id_is_dialled_again_whoever_answered() {
+fn target_without_peer_id_is_not_suspended() {
     let mut dialer = Dialer::default();
     let id = dialer.add(Source::Bootnode, route(1), 0).unwrap();
     let stranger = PeerId::random();
@@ -356,9 +356,9 @@ fn an_address_without_id_is_dialled_again_whoever_answered() {
     assert_eq!(dialer.due(60_000, 0, &[], |_| false).len(), 1);
 }
 
-/// A ban by hand may have no end: the sum overflowed, and the node stopped.
+/// A manual ban can have any duration, so computing its expiry must not overflow.
 #[test]
-fn who_is_barred_for_ever_is_never_dialled() {
+fn unlimited_suspension_does_not_overflow() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     dialer.learn(Source::Known, peer, address(1), 0);
@@ -368,9 +368,9 @@ fn who_is_barred_for_ever_is_never_dialled() {
     assert_eq!(dialer.due(2_000, 0, &[], |_| false).len(), 1);
 }
 
-/// A node was away for a night; its address is the old one, and it waited up to 5 min to be dialled.
+/// A node that returns at its old address must not wait out the 5-minute backoff.
 #[test]
-fn a_peer_that_mdns_sees_again_is_dialled_at_once() {
+fn peer_rediscovered_by_mdns_is_dialed_immediately() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     dialer.learn(Source::Local, peer, address(1), 0);
@@ -392,7 +392,7 @@ fn a_peer_that_mdns_sees_again_is_dialled_at_once() {
 }
 
 #[test]
-fn a_reserved_target_that_is_ourselves_is_dropped() {
+fn manual_target_with_our_own_id_is_dropped() {
     let mut dialer = Dialer::default();
     let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
     dialer.due(0, 0, &[], |_| false);
@@ -401,10 +401,10 @@ fn a_reserved_target_that_is_ourselves_is_dropped() {
     assert!(dialer.due(99_999, 0, &[], |_| false).is_empty());
 }
 
-/// `addnode … remove` did not find a peer that had told of another address, and one of another network that had answered once at
-/// its address left nothing to dial.
+/// `addnode … remove` must find a peer that has advertised another address, and a wrong peer ID at
+/// the configured address must not remove that address.
 #[test]
-fn what_was_given_by_hand_keeps_its_name_and_its_address() {
+fn manual_target_keeps_its_configured_route() {
     let (mut dialer, peer) = (Dialer::default(), PeerId::random());
     let given = Route::Addresses {
         addresses: vec![address(1)],

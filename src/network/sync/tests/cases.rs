@@ -1,4 +1,4 @@
-//! The runs.
+//! Sync scenarios with honest, slow and malicious peers.
 
 use super::node::{branch, work};
 use super::{peer::Manner, simulation::Simulation};
@@ -6,7 +6,7 @@ use crate::network::sync::{Event, PeerKey, PeerStatus, SyncFault, SyncState};
 use crate::primitives::BlockHash;
 
 #[test]
-fn a_late_joiner_catches_up_and_uses_all_peers() {
+fn ibd_downloads_from_all_peers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 5_000);
     let keys: Vec<_> = (1..=3)
@@ -25,7 +25,7 @@ fn a_late_joiner_catches_up_and_uses_all_peers() {
     let asked: usize = sim.asked.values().sum();
     assert_eq!(asked, 5_000, "each block is asked for once");
     assert!(sim.most_in_flight <= 10);
-    // 512 that are not stored, and the call behind them.
+    // At most 512 blocks under validation, plus one response.
     assert!(
         (65..=512 + 256).contains(&sim.most_judging),
         "{}",
@@ -34,7 +34,7 @@ fn a_late_joiner_catches_up_and_uses_all_peers() {
 }
 
 #[test]
-fn an_equal_chain_needs_no_requests() {
+fn equal_chain_triggers_no_requests() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     sim.own(&chain);
@@ -43,9 +43,9 @@ fn an_equal_chain_needs_no_requests() {
     assert_eq!(sim.most_in_flight, 0);
 }
 
-/// P5: announce and withhold. The tip is reached within seconds from the others.
+/// P5: a peer announces blocks and withholds them. Other peers deliver them within seconds.
 #[test]
-fn p05_a_withholding_peer_loses_its_blocks_to_another() {
+fn p05_withheld_blocks_are_reassigned() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
     let bad = sim.connect(1, chain.clone(), Manner::WithholdsBlocks);
@@ -61,10 +61,10 @@ fn p05_a_withholding_peer_loses_its_blocks_to_another() {
     assert!(!sim.faults.is_empty());
 }
 
-/// P5: the answers of the only honest peer take longer than peers are waited for, and are cut short by their size. The silent ones
-/// held the rest up once, until the first missing block was given up and the node believed to be synced.
+/// P5: the only honest peer exceeds the stall timeout and sends truncated responses. Withholding
+/// peers must not delay it until the first missing block is marked unavailable.
 #[test]
-fn p05_silent_peers_do_not_hold_up_a_slow_one() {
+fn p05_withholding_peers_do_not_starve_a_slow_peer() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
     for key in 1..=3 {
@@ -81,9 +81,9 @@ fn p05_silent_peers_do_not_hold_up_a_slow_one() {
     assert!(sim.faults.iter().all(|(peer, _)| *peer != slow));
 }
 
-/// P5: who sends everything but the block that all others wait for is not asked for it again and again.
+/// P5: a peer that skips the first requested block is not retried for it ahead of other peers.
 #[test]
-fn p05_a_block_that_is_passed_over_is_asked_of_others() {
+fn p05_skipped_block_is_requested_from_other_peers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 400);
     for key in 1..=8 {
@@ -95,9 +95,9 @@ fn p05_a_block_that_is_passed_over_is_asked_of_others() {
     assert!(sim.faults.is_empty(), "{:?}", sim.faults);
 }
 
-/// P5: the only peer that claims more never answers; another one appears.
+/// P5: the first two peers never respond, and the third is honest.
 #[test]
-fn p05_a_silent_peer_does_not_hold_up_headers() {
+fn p05_unresponsive_peers_do_not_block_header_sync() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
     sim.connect(1, chain.clone(), Manner::Silent);
@@ -112,7 +112,7 @@ fn p05_a_silent_peer_does_not_hold_up_headers() {
 ///        └── b1 … b70            (peer 1: more work)
 /// ```
 #[test]
-fn p17_a_heavier_branch_is_fetched_from_the_fork_on() {
+fn p17_branch_with_more_work_is_downloaded_from_the_fork_point() {
     let mut sim = Simulation::new();
     let ours = branch(&[], 1, 50);
     let theirs = branch(&[], 2, 70);
@@ -123,10 +123,9 @@ fn p17_a_heavier_branch_is_fetched_from_the_fork_on() {
     assert!(sim.faults.is_empty());
 }
 
-/// Peer 2 is on a branch with less work: it has none of the blocks that we want, and that is no
-/// fault.
+/// Peer 2 is on a branch with less work and lacks the requested blocks, which is not misbehavior.
 #[test]
-fn a_peer_on_another_branch_is_not_punished_and_does_not_stop_us() {
+fn peer_on_another_branch_is_not_penalized() {
     let mut sim = Simulation::new();
     let best = branch(&[], 1, 200);
     let other = branch(&[], 2, 199);
@@ -137,9 +136,9 @@ fn a_peer_on_another_branch_is_not_punished_and_does_not_stop_us() {
     assert!(sim.faults.is_empty(), "{:?}", sim.faults);
 }
 
-/// P16: a claim that headers do not back is found out, once, and does not stop us.
+/// P16: a claim that the headers do not support is penalized once and does not stop sync.
 #[test]
-fn p16_a_lying_peer_is_found_out() {
+fn p16_false_work_claim_is_detected() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 150);
     let liar = sim.connect(1, chain[..10].to_vec(), Manner::Claims(1_000_000));
@@ -150,9 +149,9 @@ fn p16_a_lying_peer_is_found_out() {
     assert!(matches!(sim.sync.state(), SyncState::Synced { .. }));
 }
 
-/// H6: headers that do not follow each other.
+/// H6: the headers in a response are not contiguous.
 #[test]
-fn h06_discontinuous_headers_are_a_fault() {
+fn h06_discontinuous_headers_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 30);
     let bad = sim.connect(1, chain.clone(), Manner::Discontinuous);
@@ -167,15 +166,15 @@ fn h06_discontinuous_headers_are_a_fault() {
     assert_eq!(sim.faults.len(), 1);
 }
 
-/// H6: headers that do not follow our locator lead to a fresh start, and in the end to a fault.
+/// H6: headers that ignore our locator cause a retry, and eventually a penalty.
 #[test]
-fn h06_unconnected_headers_restart_and_then_count() {
+fn h06_unconnecting_headers_are_retried_then_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
     let bad = sim.connect(1, chain.clone(), Manner::IgnoresLocator);
     sim.run(5_000);
     assert_eq!(sim.faults, [(bad, SyncFault::UnconnectedHeaders)]);
-    // It mends its ways after its next block: then it is asked again.
+    // Once the peer behaves and reports a new tip, it is queried again.
     let longer = branch(&[], 0, 101);
     let peer = sim.peers.get_mut(&bad).unwrap();
     peer.manner = Manner::Honest;
@@ -190,16 +189,16 @@ fn h06_unconnected_headers_restart_and_then_count() {
     assert_eq!(sim.tip().0, 101);
 }
 
-/// A burst of blocks after the handshake: the peer's last status is old, and one gossiped body was lost. What the peer sent since
-/// shows that it has the blocks, so they are fetched from it without waiting for the next status.
+/// After a burst of blocks, the peer's status is outdated and one gossiped block was lost. Its
+/// headers prove that it has the blocks, so they are downloaded without waiting for a new status.
 #[test]
-fn what_a_peer_sends_counts_for_more_than_its_last_status() {
+fn received_headers_override_an_outdated_status() {
     let mut sim = Simulation::new();
     let peer = sim.connect(1, Vec::new(), Manner::Honest);
     let chain = branch(&[], 0, 30);
     sim.peers.get_mut(&peer).unwrap().chain.clone_from(&chain);
     sim.event(Event::UnknownParent { peer });
-    // A poll that was answered before the burst.
+    // A status response from before the burst.
     let status = PeerStatus {
         best_hash: sim.genesis(),
         best_height: 0,
@@ -212,9 +211,9 @@ fn what_a_peer_sends_counts_for_more_than_its_last_status() {
     assert!(sim.faults.is_empty());
 }
 
-/// P4: a mutated body falls on its sender only, and the honest one is taken.
+/// P4: only the sender of a mutated block is penalized, and the real block is accepted.
 #[test]
-fn p04_a_mutated_body_falls_on_its_sender() {
+fn p04_mutated_block_penalizes_only_its_sender() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 40);
     let bad = sim.connect(1, chain.clone(), Manner::Mutates);
@@ -229,9 +228,9 @@ fn p04_a_mutated_body_falls_on_its_sender() {
     );
 }
 
-/// P3: blocks that nobody asked for.
+/// P3: a response contains a block that was not requested.
 #[test]
-fn p03_unsolicited_blocks_are_a_fault() {
+fn p03_unsolicited_blocks_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let bad = sim.connect(1, chain, Manner::Unsolicited);
@@ -240,9 +239,9 @@ fn p03_unsolicited_blocks_are_a_fault() {
     assert!(sim.faults.contains(&(bad, SyncFault::UnsolicitedBlock)));
 }
 
-/// P3: answers to requests that were never sent, or were answered before, are ignored.
+/// P3: responses with an unknown request ID are ignored.
 #[test]
-fn p03_unknown_answers_are_ignored() {
+fn p03_responses_to_unknown_requests_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let request = crate::network::sync::RequestId(999);
@@ -260,9 +259,9 @@ fn p03_unknown_answers_are_ignored() {
     assert!(sim.faults.is_empty());
 }
 
-/// P3: the answer to a request that has failed already, and a second one.
+/// P3: responses to a request that has already failed are ignored.
 #[test]
-fn p03_late_and_second_answers_are_ignored() {
+fn p03_late_and_duplicate_responses_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let silent = sim.connect(1, chain.clone(), Manner::Silent);
@@ -280,7 +279,7 @@ fn p03_late_and_second_answers_are_ignored() {
 }
 
 #[test]
-fn a_rate_limiting_peer_is_obeyed_without_fault() {
+fn rate_limiting_peer_is_not_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 60);
     sim.connect(1, chain, Manner::RateLimits);
@@ -290,7 +289,7 @@ fn a_rate_limiting_peer_is_obeyed_without_fault() {
 }
 
 #[test]
-fn a_peer_that_leaves_takes_nothing_with_it() {
+fn sync_resumes_after_a_peer_disconnects() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 3_000);
     let first = sim.connect(1, chain.clone(), Manner::Honest);
@@ -310,7 +309,7 @@ fn a_peer_that_leaves_takes_nothing_with_it() {
 ///              └── x2 (invalid) … x60  (peer 1)
 /// ```
 #[test]
-fn p16_a_heavier_branch_with_an_invalid_block_is_left_for_the_best_valid_one() {
+fn p16_best_valid_branch_replaces_an_invalid_branch_with_more_work() {
     let mut sim = Simulation::new();
     let good = branch(&[], 1, 20);
     let mut bad = vec![good[0]];
@@ -325,10 +324,10 @@ fn p16_a_heavier_branch_with_an_invalid_block_is_left_for_the_best_valid_one() {
     assert_eq!(sim.tip(), (20, good[19].hash()));
 }
 
-/// After a heal: a block with an unknown parent leads to headers at once, whatever the last status
-/// of its sender says.
+/// After a partition heals, a block with an unknown parent triggers a headers request regardless of
+/// the sender's latest status.
 #[test]
-fn an_unknown_parent_leads_to_headers_at_once() {
+fn unknown_parent_triggers_a_headers_request() {
     let mut sim = Simulation::new();
     let ours = branch(&[], 1, 5);
     let theirs = branch(&[], 2, 9);
@@ -349,14 +348,14 @@ fn an_unknown_parent_leads_to_headers_at_once() {
     assert_eq!(sim.tip(), (9, theirs[8].hash()));
 }
 
-/// Headers whose bodies never come: all miners stopped for ever once.
+/// Headers whose blocks never arrive must not keep the node in IBD, which would stop mining.
 ///
 /// ```text
 /// genesis ── a1 … a10 ── a11 … a15   (ours up to a10; peer 2 has all)
 ///        └── b1 … b40                (peer 1: more work; leaves before it sends a body)
 /// ```
 #[test]
-fn headers_without_bodies_do_not_count_as_a_sync() {
+fn headers_with_withheld_blocks_do_not_count_as_ibd() {
     let mut sim = Simulation::new();
     let good = branch(&[], 1, 15);
     let withheld = branch(&[], 2, 40);
@@ -372,22 +371,22 @@ fn headers_without_bodies_do_not_count_as_a_sync() {
     assert_eq!(sim.sync.blocks_behind(), 0);
     assert!(!sim.sync.is_downloading());
     sim.disconnect(bad);
-    // Coming back is not progress.
+    // Reconnecting does not count as progress.
     sim.run(21_000);
     let again = branch(&[], 2, 40);
     let bad = sim.connect(3, again, Manner::WithholdsBlocks);
     sim.run(22_000);
     assert!(!sim.sync.is_downloading());
     sim.disconnect(bad);
-    // The best chain that somebody has is fetched, although headers with more work are known.
+    // The best available chain is downloaded, although headers with more work are known.
     sim.connect(2, good.clone(), Manner::Honest);
     sim.run(25_000);
     assert_eq!(sim.tip(), (15, good[14].hash()));
     assert_eq!(sim.sync.state(), SyncState::Synced { height: 15 });
 }
 
-/// An honest peer relays the header of a block before it has the body, which its miner withholds. That must not stand against the
-/// chain that the peer really has: networks stayed apart for that once.
+/// An honest peer relays the header of a block that the miner withholds. The peer's own chain must
+/// still be downloaded, or a partition would not heal.
 ///
 /// ```text
 /// genesis ── a1 … a3            (ours)
@@ -395,7 +394,7 @@ fn headers_without_bodies_do_not_count_as_a_sync() {
 ///        └── c1 … c7            (peer 2 sends the headers alone)
 /// ```
 #[test]
-fn p05_who_relays_a_withheld_block_is_still_asked_for_its_own_chain() {
+fn p05_peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3));
     let (theirs, withheld) = (branch(&[], 2, 5), branch(&[], 3, 7));
@@ -412,7 +411,7 @@ fn p05_who_relays_a_withheld_block_is_still_asked_for_its_own_chain() {
     sim.run(60_000);
     assert_eq!(sim.tip(), (5, theirs[4].hash()));
     assert!(sim.faults.is_empty(), "{:?}", sim.faults);
-    // The other chain is asked for again now and then, and what this one grows by is fetched all the same.
+    // The withheld chain is retried periodically, but new blocks on the honest chain still arrive.
     let longer = [theirs.clone(), branch(&theirs, 4, 1)].concat();
     sim.peers.get_mut(&peer).unwrap().chain.clone_from(&longer);
     let status = PeerStatus {
@@ -425,9 +424,9 @@ fn p05_who_relays_a_withheld_block_is_still_asked_for_its_own_chain() {
     assert_eq!(sim.tip(), (6, longer[5].hash()));
 }
 
-/// P16: a claim that nothing backs counts for 15 s, and for no longer than the first silence.
+/// P16: an unproven claim counts for at most 15 s, and only until the first stall.
 #[test]
-fn p16_an_unproven_claim_does_not_count_for_long() {
+fn p16_unproven_claim_expires() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 10);
     sim.own(&chain);
@@ -439,7 +438,7 @@ fn p16_an_unproven_claim_does_not_count_for_long() {
     sim.run(3_000);
     assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
     assert_eq!(sim.sync.blocks_behind(), 0);
-    // Nor does another claim, before it has proven anything.
+    // A new claim gets no grace period until the peer has proven something.
     let status = PeerStatus {
         best_hash: BlockHash::from_bytes([9; 32]),
         best_height: 1_000,
@@ -449,9 +448,9 @@ fn p16_an_unproven_claim_does_not_count_for_long() {
     assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
 }
 
-/// A refuted claim is looked at again after a minute: the peer may have got what it lacked.
+/// A refuted claim is retried after a minute, because the peer may have the headers by then.
 #[test]
-fn a_refuted_claim_gets_another_chance() {
+fn refuted_claim_is_retried() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 30);
     let key = sim.connect(1, chain, Manner::Discontinuous);
@@ -462,9 +461,9 @@ fn a_refuted_claim_gets_another_chance() {
     assert_eq!(sim.tip().0, 30);
 }
 
-/// What headers have shown is not forgotten for a status that was on its way meanwhile.
+/// A delayed status must not discard the chain that the peer's headers have proven.
 #[test]
-fn an_old_status_does_not_take_back_what_headers_have_shown() {
+fn delayed_status_does_not_undo_proven_headers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 2_000);
     let peer = sim.connect(1, chain, Manner::Honest);
@@ -479,9 +478,9 @@ fn an_old_status_does_not_take_back_what_headers_have_shown() {
     assert_eq!(sim.tip().0, 2_000);
 }
 
-/// More peers than a list once had room for have failed: the blocks are asked for again all the same, and not in a loop.
+/// After many peers have failed to deliver a block, it is retried with backoff.
 #[test]
-fn blocks_that_many_peers_failed_to_send_are_asked_for_again() {
+fn blocks_are_retried_after_many_peers_fail() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 3);
     for key in 1..=12 {

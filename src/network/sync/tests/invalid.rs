@@ -1,17 +1,17 @@
-//! Chains with a block that the operator holds invalid, and takes that back.
+//! Sync tests with `invalidateblock` and `reconsiderblock`.
 
 use super::node::{branch, flat};
 use super::{peer::Manner, simulation::Simulation};
 use crate::network::sync::Event;
 
-/// Each new tip of a chain that we hold invalid doubles the pause of whoever tells it, up to a minute. When the block was valid
-/// again, the node stayed on the shorter chain for the rest of that pause.
+/// Each new tip on an invalid chain doubles the peer's backoff, up to a minute. After
+/// `reconsiderblock`, the node must not wait out that backoff.
 ///
 /// ```text
 /// genesis ── a1 ── a2 ── a3 (invalid) ── a4 ── a5 ── … a12   (one more every 70 s)
 /// ```
 #[test]
-fn a_chain_that_is_valid_again_is_fetched_soon() {
+fn reconsidered_chain_is_downloaded_promptly() {
     let mut sim = Simulation::new();
     let mut chain = branch(&[], 1, 5);
     sim.make_invalid(chain[2].hash());
@@ -31,14 +31,15 @@ fn a_chain_that_is_valid_again_is_fetched_soon() {
     assert_eq!(sim.tip(), (12, chain[11].hash()));
 }
 
-/// A node that is alone with what it holds invalid goes on mining, and with each block it asked all others for their headers again.
+/// A node that mines on its own branch after `invalidateblock` must not redownload its peers'
+/// headers for every block that it finds.
 ///
 /// ```text
 /// genesis ── b1 … b10 … b40                 (ours, one more every 10 s)
 ///        └── a1 … a3 (invalid) … a500 … a530   (the same)
 /// ```
 #[test]
-fn who_is_on_an_invalid_chain_is_seldom_asked() {
+fn peer_on_an_invalid_chain_is_rarely_queried() {
     let mut sim = Simulation::new();
     let (ours, theirs) = (branch(&[], 2, 40), branch(&[], 1, 530));
     sim.own(&ours[..10]);
@@ -57,14 +58,14 @@ fn who_is_on_an_invalid_chain_is_seldom_asked() {
     assert!((2..=14).contains(&answers), "{answers} in five minutes");
 }
 
-/// What the peer had sent of the old chain counted on, and its new one was too light to be looked at.
+/// The work of the peer's old, now invalid chain must not be the threshold for its new chain.
 ///
 /// ```text
 /// genesis ── 1 … 49 ── 50 (invalid) … 100
 ///                  └── … 59   (the peer's)
 /// ```
 #[test]
-fn who_left_a_chain_as_we_did_is_followed_at_once() {
+fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
     let mut sim = Simulation::new();
     let old = branch(&[], 1, 100);
     let peer = sim.connect(1, old.clone(), Manner::Honest);

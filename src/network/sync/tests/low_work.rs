@@ -1,4 +1,4 @@
-//! H5: headers that cost next to nothing (CVE-2019-25220, CVE-2024-52916).
+//! H5: floods of low-work headers (CVE-2019-25220, CVE-2024-52916).
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,10 +10,11 @@ use crate::consensus::HeaderChain;
 use crate::network::sync::{SyncFault, Weighing, WeighingError};
 use crate::primitives::BlockHeader;
 
-/// What an attacker sends at least in each of the tests.
+/// Minimum number of headers that the attacker sends in each test.
 const FLOOD: usize = 100_000;
 
-/// A chain whose blocks take some 8,000 hashes from the eightieth on, so that few of them have more work than a flood has.
+/// A chain whose blocks each take about 8,000 hashes from height 80 on, so that a few of them have
+/// more work than a whole flood.
 fn honest() -> &'static [BlockHeader] {
     static CHAIN: OnceLock<Vec<BlockHeader>> = OnceLock::new();
     CHAIN.get_or_init(|| {
@@ -25,7 +26,7 @@ fn honest() -> &'static [BlockHeader] {
     })
 }
 
-/// A flood in one line: it keeps the schedule, so that the target stays at the limit.
+/// A single long chain with on-schedule timestamps, which keeps it at minimum difficulty.
 fn flood() -> Vec<BlockHeader> {
     let spec = steep();
     grow(&spec, &mut HeaderChain::of_genesis(&spec), 2, 10, FLOOD)
@@ -44,7 +45,7 @@ fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
 ///        └── x1 … x100000        (an attacker: a tenth of the work, and the claim of much more)
 /// ```
 #[test]
-fn h05_a_line_of_least_work_is_not_stored() {
+fn h05_long_low_work_chain_is_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let attacker = sim.connect(1, flood(), Manner::Boasts);
@@ -65,7 +66,7 @@ fn h05_a_line_of_least_work_is_not_stored() {
 ///        └── …
 /// ```
 #[test]
-fn h05_branches_of_least_work_are_not_stored() {
+fn h05_low_work_branches_are_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let attacker = sim.connect(1, Vec::new(), Manner::Branches);
@@ -78,9 +79,9 @@ fn h05_branches_of_least_work_are_not_stored() {
     assert!(!sim.faults.is_empty() && sim.faults.iter().all(|found| *found == fault));
 }
 
-/// Attackers that are just not slow enough to lose their turn: a chain that is weighed for long takes no other's place.
+/// Attackers respond just within the stall timeout. Their presyncs must not occupy download slots.
 #[test]
-fn h05_slow_floods_do_not_keep_honest_peers_waiting() {
+fn h05_slow_floods_do_not_delay_honest_peers() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let flood = flood();
@@ -94,9 +95,9 @@ fn h05_slow_floods_do_not_keep_honest_peers_waiting() {
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
 
-/// A node that has nothing yet, and was told how much work its network has.
+/// A node with no blocks is protected by its configured minimum chain work.
 #[test]
-fn h05_a_new_node_that_knows_the_least_work_stores_no_flood() {
+fn h05_minimum_chain_work_protects_a_new_node() {
     let mut sim = Simulation::with_spec(steep());
     let spec = steep();
     let mut known = HeaderChain::of_genesis(&spec);
@@ -113,15 +114,15 @@ fn h05_a_new_node_that_knows_the_least_work_stores_no_flood() {
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
 
-/// A node that has nothing yet and was told nothing must take what it is shown; but each branch once more only if it shows more
-/// work.
+/// A node with no blocks and no minimum chain work must store the first branch, but further
+/// branches only if they have more work.
 #[test]
-fn h05_a_new_node_stores_few_branches() {
+fn h05_new_node_stores_few_branches() {
     let mut sim = Simulation::new();
     let attacker = sim.connect(1, Vec::new(), Manner::Branches);
     run_flood(&mut sim, attacker);
     assert!((2_000..=FLOOD / 5).contains(&sim.header_count()));
-    // It withholds the blocks, so the honest chain is the goal all the same, though it has less work.
+    // The attacker withholds its blocks, so the honest chain is the sync target despite less work.
     let chain = branch(&[], 1, 300);
     sim.connect(2, chain.clone(), Manner::Honest);
     sim.run(sim.now + 120_000);
@@ -133,7 +134,7 @@ fn h05_a_new_node_stores_few_branches() {
 ///        └── b1 … b7000    (an honest peer)
 /// ```
 #[test]
-fn a_heavier_chain_wins_however_many_answers_it_takes_to_show() {
+fn most_work_chain_wins_across_many_responses() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3_000));
     let heavier = branch(&[], 2, 7_000);
@@ -141,16 +142,16 @@ fn a_heavier_chain_wins_however_many_answers_it_takes_to_show() {
     sim.run(60_000);
     assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
     assert!(sim.most_weighing > 0, "its first answers showed too little");
-    // Twice what was needed to show the work, once the rest.
+    // The headers needed to prove the work are sent twice, and the rest once.
     assert_eq!(sim.peers[&peer].headers_sent, 4_000 + 7_000);
     assert!(sim.faults.is_empty(), "{:?}", sim.faults);
 }
 
-/// Blocks that are found meanwhile, whose parents we do not know, do not make the weighing begin anew.
+/// Newly mined blocks with unknown parents must not restart a presync.
 #[test]
-fn news_do_not_disturb_a_weighing() {
+fn block_announcements_do_not_restart_presync() {
     let mut sim = Simulation::new();
-    // The last answer of the first pass is a short one.
+    // The last response of the presync pass is not full.
     sim.minimum = work(4_500);
     let chain = branch(&[], 2, 5_000);
     let peer = sim.connect(1, chain, Manner::Honest);
@@ -161,9 +162,9 @@ fn news_do_not_disturb_a_weighing() {
     assert_eq!(sim.header_count(), 5_000);
 }
 
-/// Work that is shown in the first pass is no licence for other headers in the second.
+/// Work proven in the presync pass must not admit different headers in the redownload.
 #[test]
-fn h05_headers_that_were_not_shown_at_first_are_not_stored() {
+fn h05_headers_that_differ_on_redownload_are_not_stored() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3_000));
     let theirs = branch(&[], 2, 5_000);
@@ -173,10 +174,10 @@ fn h05_headers_that_were_not_shown_at_first_are_not_stored() {
     assert_eq!(sim.faults, [(attacker, SyncFault::FalseClaim)]);
 }
 
-/// A node that knows the least work of its network may meet others that have yet to catch up. Each of their tips was a false
-/// claim, and they were banned within two minutes.
+/// Peers in IBD can be below our minimum chain work. Their tips must not count as false claims,
+/// which would get them banned within two minutes.
 #[test]
-fn honest_peers_with_little_work_are_waited_for() {
+fn honest_peers_below_minimum_work_are_not_penalized() {
     let mut sim = Simulation::new();
     sim.minimum = work(4_500);
     let mut chain = branch(&[], 1, 2_000);
@@ -217,9 +218,9 @@ fn weighing(least: usize, salt: [u8; 32]) -> Weighing {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    // Whatever the answers' sizes: nothing in the first pass, then every header once, in order.
+    // For any response size, presync releases nothing and redownload releases each header once.
     #[test]
-    fn an_honest_chain_leaves_the_weighing_whole(least in 0..8_000_usize, salt: [u8; 32], size in 1..2_500_usize) {
+    fn honest_chain_passes_presync_intact(least in 0..8_000_usize, salt: [u8; 32], size in 1..2_500_usize) {
         let mut weighing = weighing(least, salt);
         let mut stored = Vec::new();
         for _pass in 0..2 {
@@ -239,9 +240,9 @@ proptest! {
         prop_assert_eq!(&stored[..], &long()[..stored.len()]);
     }
 
-    // Whatever the second pass sends: what is let go is what the first has seen.
+    // Wherever the redownloaded chain forks, only headers from the presync pass are released.
     #[test]
-    fn h05_what_leaves_a_weighing_was_shown(fork in 0..6_000_usize, salt: [u8; 32]) {
+    fn h05_only_presynced_headers_are_released(fork in 0..6_000_usize, salt: [u8; 32]) {
         let mut weighing = weighing(6_500, salt);
         for answer in long().chunks(2_000) {
             weighing.take(answer, NOW).unwrap();

@@ -1,4 +1,4 @@
-//! Whole runs of the machine against simulated peers, in virtual time.
+//! Tests of the sync state machine against simulated peers, in virtual time.
 
 mod cases;
 mod invalid;

@@ -1,4 +1,4 @@
-//! The chain of the node under test, and headers that obey the rules.
+//! A minimal chain for the node under test, and generators of valid headers.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -14,7 +14,7 @@ use crate::{
     primitives::{BlockHash, BlockHeader, MerkleRoot, Work},
 };
 
-/// The local time of all nodes: long after every header's.
+/// The Unix time on all nodes, later than every header's timestamp.
 pub(super) const NOW: u64 = 4_000_000_000;
 
 /// Regtest: every header has the same work.
@@ -22,7 +22,7 @@ pub(super) fn flat() -> ChainSpec {
     ChainSpec::regtest()
 }
 
-/// The same with a difficulty that follows the times.
+/// Regtest with difficulty adjustment.
 pub(super) fn steep() -> ChainSpec {
     ChainSpec {
         target_spacing: 10,
@@ -35,14 +35,14 @@ pub(super) fn steep() -> ChainSpec {
     }
 }
 
-/// The work of a chain of `blocks` blocks after the first, on regtest.
+/// The regtest chain work at height `blocks`.
 pub(super) fn work(blocks: u64) -> Work {
     let mut bytes = [0; 32];
     bytes[24..].copy_from_slice(&(2 * (blocks + 1)).to_be_bytes());
     Work::from_be_bytes(bytes)
 }
 
-/// `length` headers after `start`, one every `spacing` seconds. Branches differ in their `tag`.
+/// Mines `length` headers after `start`, `spacing` seconds apart. `tag` distinguishes branches.
 pub(super) fn grow(
     spec: &ChainSpec,
     start: &mut HeaderChain,
@@ -73,7 +73,7 @@ pub(super) fn grow(
         .collect()
 }
 
-/// Headers of one branch on regtest: `length` after the first block and the headers `after` it.
+/// Mines `length` regtest headers on top of the genesis block and the headers in `after`.
 pub(super) fn branch(after: &[BlockHeader], tag: u64, length: usize) -> Vec<BlockHeader> {
     let spec = flat();
     let mut start = HeaderChain::of_genesis(&spec);
@@ -83,11 +83,11 @@ pub(super) fn branch(after: &[BlockHeader], tag: u64, length: usize) -> Vec<Bloc
     grow(&spec, &mut start, tag, 1, length)
 }
 
-/// What the node under test knows.
+/// The chain state of the node under test.
 pub(super) struct Node {
     pub(super) spec: Arc<ChainSpec>,
     pub(super) genesis: BlockHash,
-    /// Every known header with the chain below it; the first block has none.
+    /// All known headers except the genesis block's.
     headers: HashMap<BlockHash, BlockHeader>,
     chains: HashMap<BlockHash, HeaderChain>,
     pub(super) bodies: HashSet<BlockHash>,
@@ -130,7 +130,7 @@ impl Node {
         self.chain_of(hash).map(HeaderChain::work)
     }
 
-    /// Stores a header that obeys the rules.
+    /// Stores a valid header. Returns false if its parent is unknown.
     pub(super) fn add(&mut self, header: &BlockHeader) -> bool {
         let Some(mut chain) = self.chain_of(&header.prev_block).cloned() else {
             return false;
@@ -145,7 +145,7 @@ impl Node {
         true
     }
 
-    /// A block is held invalid: the best chain without it is the active one.
+    /// Marks a block invalid and activates the best chain without it.
     pub(super) fn invalidate(&mut self, hash: BlockHash) {
         self.invalid.insert(hash);
         let best_of = |is_ready: &dyn Fn(&BlockHash) -> bool| {
@@ -159,14 +159,14 @@ impl Node {
         (self.best, self.tip) = (best, tip);
     }
 
-    /// No header is held invalid any more.
+    /// Clears all invalid marks.
     pub(super) fn reconsider(&mut self) {
         self.invalid.clear();
         let best = self.chains.values().max_by_key(|chain| chain.work());
         self.best = best.unwrap().hash();
     }
 
-    /// From genesis (exclusive) to `hash`.
+    /// The hashes from the genesis block (exclusive) to `hash`.
     fn chain(&self, mut hash: BlockHash) -> Vec<BlockHash> {
         let mut chain = Vec::new();
         while let Some(header) = self.headers.get(&hash) {
@@ -177,7 +177,7 @@ impl Node {
         chain
     }
 
-    /// A body whose parent's is here.
+    /// Stores a block whose parent is stored.
     pub(super) fn take(&mut self, hash: BlockHash) {
         self.bodies.insert(hash);
         if self.work(&hash) > self.work(&self.tip) {
@@ -185,7 +185,7 @@ impl Node {
         }
     }
 
-    /// The best chain that ends in one of `ends`, or the own one.
+    /// The sync target: the best available chain in `tips`, or our own tip.
     pub(super) fn goal(&self, ends: &Ends) -> BlockHash {
         let had = ends.had.iter();
         had.filter(|end| self.work(end) > self.work(&self.tip))
@@ -202,7 +202,7 @@ impl Node {
             .unwrap_or(self.tip)
     }
 
-    /// The chain, and what it lacks of the best one that ends in one of `ends`.
+    /// Takes a snapshot of the chain for the given candidate tips.
     pub(super) fn facts(&mut self, ends: &Ends) -> Facts {
         self.stamp += 1;
         let goal = self.goal(ends);

@@ -1,4 +1,4 @@
-//! A simulated peer: what it has, and how it answers.
+//! A simulated peer: its chain and its responses.
 
 use std::collections::HashMap;
 
@@ -9,49 +9,49 @@ use crate::{
     primitives::{BlockHash, BlockHeader, Work},
 };
 
-/// How a simulated peer behaves.
+/// The behavior of a simulated peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Manner {
     Honest,
-    /// Answers headers, never sends a block.
+    /// Serves headers, but lets block requests time out.
     WithholdsBlocks,
-    /// Answers at once, but never with a block.
+    /// Responds to block requests promptly with no blocks.
     SendsNoBlocks,
-    /// Sends all blocks that it is asked for but the first.
+    /// Sends all requested blocks except the first.
     PassesOver,
-    /// Never answers anything.
+    /// Never responds.
     Silent,
-    /// Claims this much work, whatever it has.
+    /// Claims the work of this many blocks, regardless of its chain.
     Claims(u64),
-    /// Sends headers that do not follow each other.
+    /// Sends non-contiguous headers.
     Discontinuous,
-    /// Sends blocks that nobody asked for.
+    /// Adds an unrequested block to each response.
     Unsolicited,
-    /// Sends bodies that are not those of their headers.
+    /// Sends blocks that do not match their headers.
     Mutates,
-    /// Answers headers requests as if the locator were its own last header but 10.
+    /// Ignores the locator and sends its last 10 headers.
     IgnoresLocator,
-    /// Refuses every second request for going too fast.
+    /// Rate-limits every second request.
     RateLimits,
-    /// Claims much more work than it has, and height enough for that.
+    /// Claims far more work and height than it has.
     Boasts,
-    /// The same, and answers every request with another branch on the first block.
+    /// Claims far more work, and responds to each request with a new branch from the genesis block.
     Branches,
-    /// Claims what it has, and sends another chain of as many headers when it is asked for them again.
+    /// Claims its real chain, but sends a different chain of the same length on redownload.
     ChangesItsMind,
 }
 
 pub(super) struct SimPeer {
-    /// From genesis on, without it.
+    /// The peer's headers, excluding the genesis block.
     pub(super) chain: Vec<BlockHeader>,
     pub(super) manner: Manner,
     pub(super) delay: u64,
-    /// Blocks in an answer at most.
+    /// Maximum blocks per response.
     pub(super) most: usize,
     pub(super) answered: u64,
-    /// Headers that it has sent.
+    /// Total headers sent.
     pub(super) headers_sent: usize,
-    /// Places in the chain by hash, made for a chain of that length.
+    /// Heights by hash, rebuilt when the chain's length changes.
     pub(super) places: HashMap<BlockHash, usize>,
 }
 

@@ -1,5 +1,4 @@
-//! A node under test (a [`Sync`] with a simple chain of its own) among peers that answer after a
-//! delay, badly, or never.
+//! Runs a [`Sync`] with a minimal chain against simulated peers. Times are milliseconds.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
@@ -19,7 +18,7 @@ use crate::{
     primitives::{Block, BlockHash, BlockHeader, Work},
 };
 
-/// The whole simulation.
+/// The node under test, its peers and the event queue.
 pub(super) struct Simulation {
     node: Node,
     pub(super) sync: Sync,
@@ -28,23 +27,23 @@ pub(super) struct Simulation {
     pending: BTreeMap<(u64, u64), Event>,
     sequence: u64,
     pub(super) faults: Vec<(PeerKey, SyncFault)>,
-    /// Blocks asked for, by peer.
+    /// Number of blocks requested, per peer.
     pub(super) asked: BTreeMap<PeerKey, usize>,
     pub(super) in_flight: HashMap<RequestId, PeerKey>,
     pub(super) most_in_flight: usize,
-    /// Blocks with the chain, and the most there were.
+    /// Number of blocks under validation.
     judging: usize,
     pub(super) most_judging: usize,
-    /// A block has failed, and sync has not heard of it yet.
+    /// Whether a block has failed validation and sync has not been notified yet.
     failed: bool,
-    /// The sizes of the calls that are under way.
+    /// Block counts of the validation calls in flight.
     under_judgement: VecDeque<usize>,
-    /// The chains that facts are read for.
+    /// The candidate tips used for snapshots.
     ends: Ends,
     invalid_bodies: HashSet<BlockHash>,
-    /// Chains with less work are not stored.
+    /// Minimum chain work.
     pub(super) minimum: Work,
-    /// The most that a chain being weighed held, in bytes.
+    /// Peak memory use of a presync, in bytes.
     pub(super) most_weighing: usize,
 }
 
@@ -91,7 +90,7 @@ impl Simulation {
         (self.node.height(&tip).unwrap_or_default(), tip)
     }
 
-    /// Gives the node blocks from the start.
+    /// Adds blocks directly to the node's chain.
     pub(super) fn own(&mut self, chain: &[BlockHeader]) {
         for header in chain {
             assert!(self.node.add(header));
@@ -101,19 +100,19 @@ impl Simulation {
         self.event(Event::Facts(facts));
     }
 
-    /// The chain will find this block invalid, once it has the body.
+    /// Makes this block fail validation when it is downloaded.
     pub(super) fn make_invalid(&mut self, hash: BlockHash) {
         self.invalid_bodies.insert(hash);
     }
 
-    /// The operator holds a block invalid that the chain has.
+    /// Simulates `invalidateblock`.
     pub(super) fn invalidate(&mut self, hash: BlockHash) {
         self.node.invalidate(hash);
         let facts = self.node.facts(&self.ends);
         self.event(Event::Facts(facts));
     }
 
-    /// The operator takes back that blocks are invalid.
+    /// Simulates `reconsiderblock` for all invalid blocks.
     pub(super) fn reconsider(&mut self) {
         self.invalid_bodies.clear();
         self.node.reconsider();
@@ -191,7 +190,7 @@ impl Simulation {
             .insert((self.now + delay, self.sequence), event);
     }
 
-    /// Facts are read when the judgement is done, not when it began.
+    /// Refreshes an event's snapshot, which is taken when validation ends, not when it starts.
     fn complete(&mut self, event: Event) -> Event {
         match event {
             Event::HeadersJudged {
@@ -410,7 +409,7 @@ impl Simulation {
         self.later(delay, Event::RequestFailed { request, failure });
     }
 
-    /// Law: every block after its parent, unless that has failed a moment ago.
+    /// Asserts that each block is submitted after its parent, unless the parent has just failed.
     fn judge_blocks(&mut self, blocks: &[Arc<Block>]) {
         self.judging += blocks.len();
         self.under_judgement.push_back(blocks.len());
