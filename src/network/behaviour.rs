@@ -84,7 +84,7 @@ impl Behaviour {
 /// The chain-specific protocol ID: `/quarry/<net>/<name>/1`.
 pub(super) fn protocol_id(chain: &ChainId, protocol: Protocol) -> StreamProtocol {
     StreamProtocol::try_from_owned(format!("/quarry/{}/{}/1", chain.short(), protocol.name()))
-        .expect("the id starts with a slash")
+        .expect("the protocol ID starts with a slash")
 }
 
 fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {

@@ -37,7 +37,7 @@ where
     io.read_exact(&mut prefix).await?;
     let length = u32::from_be_bytes(prefix) as usize;
     if length > limit {
-        return Err(invalid(format!("{length} bytes where {limit} are allowed")));
+        return Err(invalid(format!("incoming message of {length} bytes exceeds the limit of {limit}")));
     }
     let mut frame = Vec::new();
     while frame.len() < length {
@@ -56,7 +56,7 @@ where
     let bytes: usize = pieces.iter().map(Vec::len).sum();
     if bytes > limit {
         return Err(invalid(format!(
-            "our message of {bytes} bytes is over the limit of {limit}"
+            "outgoing message of {bytes} bytes exceeds the limit of {limit}"
         )));
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
@@ -155,7 +155,7 @@ mod tests {
         let mut stream = Cursor::new(vec![0xff; 100]);
         let error = read_frame(&mut stream, 1_000).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
-        assert_eq!(stream.position(), 4, "nothing behind the length was read");
+        assert_eq!(stream.position(), 4, "only the length prefix was read");
     }
 
     /// P1: a valid length prefix without a body allocates only one buffer increment.

@@ -22,7 +22,7 @@ pub enum NetworkError {
         reason: String,
     },
     /// The identity file exists but is corrupt.
-    #[error("the identity file {path} is damaged ({reason}); delete it to get a new identity")]
+    #[error("the identity file {path} is corrupt ({reason}); delete it to generate a new identity")]
     BadIdentity {
         /// Path of the identity file.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub enum NetworkError {
     NetworkKey(#[from] super::NetworkKeyError),
     /// QUIC was enabled in a private network, but libp2p supports pre-shared keys only over TCP.
     #[error(
-        "--quic and --network-key-file exclude each other: what keeps a network closed works over TCP alone"
+        "--quic cannot be combined with --network-key-file: private networks support only TCP"
     )]
     QuicInClosedNetwork,
     /// The address of a manual peer or bootnode is invalid.
@@ -50,7 +50,7 @@ pub enum NetworkError {
     Address(#[from] AddressError),
     /// A configured external address is invalid.
     #[error(
-        "--external-address {input}: {reason}; give an IP that others reach and a port, such as 203.0.113.5:7667, or a multiaddress of these"
+        "invalid --external-address {input}: {reason}; use a reachable IP and port, such as 203.0.113.5:7667, or the equivalent multiaddr"
     )]
     External {
         /// The address as configured.
@@ -68,7 +68,7 @@ pub enum NetworkError {
         reason: String,
     },
     /// The chain has stopped or failed.
-    #[error("the chain is gone: {0}")]
+    #[error("the chain service has stopped: {0}")]
     Chain(String),
     /// A task of the network panicked.
     #[error("a network task failed: {0}")]
@@ -78,7 +78,7 @@ pub enum NetworkError {
 /// A peer address that cannot be parsed.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 #[error(
-    "'{input}' is no peer address ({reason}); use host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667, with /p2p/<id> behind if wanted"
+    "invalid peer address '{input}' ({reason}); use host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667, optionally followed by /p2p/<id>"
 )]
 pub struct AddressError {
     /// The input, truncated if very long.

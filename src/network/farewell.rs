@@ -170,7 +170,7 @@ mod tests {
             let mut frames = Frames::default();
             let mut passed = 0;
             for bytes in all.chunks(piece) {
-                assert!(!frames.is_farewell_said, "after {passed} bytes of {piece}");
+                assert!(!frames.is_farewell_said, "after {passed} bytes in chunks of {piece}");
                 frames.pass(bytes);
                 passed += bytes.len();
             }

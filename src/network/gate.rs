@@ -146,10 +146,10 @@ impl Gate {
 
     fn check_ban(&self, peer: &PeerId) -> Result<(), Refused> {
         if self.closed {
-            return Err(Refused("the network is off"));
+            return Err(Refused("networking is disabled"));
         }
         if self.refuses(peer) {
-            return Err(Refused("refused peer"));
+            return Err(Refused("the peer is banned or incompatible"));
         }
         Ok(())
     }
@@ -167,10 +167,10 @@ impl Gate {
 
     fn check_ip(&self, ip: IpAddr) -> Result<(), Refused> {
         if self.closed {
-            return Err(Refused("the network is off"));
+            return Err(Refused("networking is disabled"));
         }
         if self.refuses_ip(ip) {
-            return Err(Refused("refused address"));
+            return Err(Refused("the address is banned"));
         }
         if is_local(ip) {
             return Ok(());
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!(
             gate.inbound.len(),
             1 + taken.len(),
-            "the others leave nothing"
+            "denied connections leave no state"
         );
         gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
         assert!(knock(&mut gate, 20_000, &from(taken[0])));

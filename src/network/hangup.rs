@@ -128,7 +128,7 @@ mod tests {
         let patience = Duration::from_millis(50);
         let closed = Hangup::new(Silent { closes: false }, patience).close();
         // An error would be reported as the disconnect reason, hiding that we closed it.
-        closed.await.expect("it is dropped");
+        closed.await.expect("a close timeout is not an error");
         assert!(start.elapsed() >= patience);
     }
 
@@ -136,6 +136,6 @@ mod tests {
     async fn prompt_close_does_not_wait_for_the_timeout() {
         let patience = Duration::from_secs(3_600);
         let closed = Hangup::new(Silent { closes: true }, patience).close();
-        closed.await.expect("it is closed");
+        closed.await.expect("the connection closes");
     }
 }

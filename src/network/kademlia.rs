@@ -49,7 +49,7 @@ pub(super) struct Kademlia {
 /// The chain-specific Kademlia protocol ID.
 pub(super) fn protocol_id(chain: &ChainId) -> StreamProtocol {
     StreamProtocol::try_from_owned(format!("/quarry/{}/kademlia/1", chain.short()))
-        .expect("the id starts with a slash")
+        .expect("the protocol ID starts with a slash")
 }
 
 impl Kademlia {
@@ -201,17 +201,17 @@ mod tests {
         let (stays, moves, leaves) = (PeerId::random(), PeerId::random(), PeerId::random());
         let at = |last: u8| -> Multiaddr {
             let text = format!("/ip4/40.1.1.{last}/tcp/7667");
-            text.parse().expect("an address")
+            text.parse().expect("a valid address")
         };
         let told = |kademlia: &mut Kademlia, peer: PeerId| {
             let id = ConnectionId::new_unchecked(1);
             kademlia.decline(peer, id).addresses
         };
-        let with_id = |last, peer| vec![at(last).with_p2p(peer).expect("it has none")];
+        let with_id = |last, peer| vec![at(last).with_p2p(peer).expect("the address has no peer ID yet")];
         let first = HashMap::from([(stays, at(1)), (moves, at(2)), (leaves, at(3))]);
         assert!(!kademlia.has_members());
         assert!(kademlia.set_members(first.clone()) && kademlia.has_members());
-        assert!(!kademlia.set_members(first), "no news");
+        assert!(!kademlia.set_members(first), "the members are unchanged");
         assert_eq!(told(&mut kademlia, leaves), with_id(3, leaves));
         let second = HashMap::from([(stays, at(1)), (moves, at(4))]);
         assert!(kademlia.set_members(second));

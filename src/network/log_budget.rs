@@ -35,7 +35,7 @@ impl LogBudget {
         self.used = self.used.saturating_add(1);
         if self.used == self.lines.saturating_add(1) {
             tracing::warn!(
-                "{} lines about {} within an hour: more are left out until it is over",
+                "logged {} lines about {} within an hour; suppressing more until the hour ends",
                 self.lines,
                 self.about
             );

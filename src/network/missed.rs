@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(missed.due(0, level()).len(), 2);
         missed.lost(5_000, PeerKey(1));
         missed.lost(6_000, PeerKey(1));
-        assert_eq!(missed.due(7_999, level()), [], "it may go on");
+        assert_eq!(missed.due(7_999, level()), [], "more transactions may still be dropped");
         assert_eq!(missed.due(8_000, level()), [(PeerKey(1), None)]);
         assert_eq!(missed.due(9_000, level()), []);
         missed.lost(9_000, PeerKey(2));

@@ -23,13 +23,13 @@ const MAX_FILE: u64 = 1_024;
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkKeyError {
     /// The file to create already exists and was not overwritten.
-    #[error("{} exists already and is left as it is; choose another file with --out", .0.display())]
+    #[error("{} already exists and was not overwritten; choose another file with --out", .0.display())]
     Exists(PathBuf),
     /// The path is not a regular file. Symbolic links are rejected too.
-    #[error("{} is not a plain file; the network key must be one", .0.display())]
+    #[error("the network key {} is not a regular file", .0.display())]
     NotAFile(PathBuf),
     /// The file is accessible to other users.
-    #[error("others may use {} (mode {mode:04o}); take it from them with: chmod 600 FILE", .path.display())]
+    #[error("the network key {} is accessible to other users (mode {mode:04o}); restrict it with: chmod 600 FILE", .path.display())]
     WrongMode {
         /// Path of the key file.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum NetworkKeyError {
         mode: u32,
     },
     /// The file does not have the `swarm.key` format.
-    #[error("{} is no network key: expected {what}; make one with: quarry network-key new", .path.display())]
+    #[error("invalid network key file {}: expected {what}; create one with: quarry network-key new", .path.display())]
     Malformed {
         /// Path of the key file.
         path: PathBuf,

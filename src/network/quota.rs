@@ -68,7 +68,7 @@ mod tests {
     fn long_run_rate_is_capacity_per_period() {
         let mut quota = Quota::new(10, 1_000);
         let taken = (0..60_000).filter(|now| quota.take(*now, 1)).count();
-        assert!((600..=611).contains(&taken), "{taken} units in 60 periods");
+        assert!((600..=611).contains(&taken), "{taken} tokens in 60 periods");
     }
 
     #[test]
@@ -80,7 +80,7 @@ mod tests {
         assert!(quota.take(2_000, 1));
         assert!(
             !quota.take(1_000, 1),
-            "a clock going backwards gives nothing"
+            "a clock going backwards adds no tokens"
         );
     }
 

@@ -258,7 +258,7 @@ mod tests {
     async fn stream(connection: &mut Counted) -> CountedStream {
         std::future::poll_fn(|context| Pin::new(&mut *connection).poll_outbound(context))
             .await
-            .expect("it always opens")
+            .expect("the test muxer always opens a stream")
     }
 
     #[tokio::test]
@@ -270,10 +270,10 @@ mod tests {
         let mut other = traffic.count(b, StreamMuxerBox::new(Five));
         let mut read = Vec::new();
         let received = stream(&mut first).await.read_to_end(&mut read).await;
-        assert_eq!(received.expect("memory"), 5);
+        assert_eq!(received.expect("in-memory I/O cannot fail"), 5);
         for connection in [&mut second, &mut other] {
             let mut stream = stream(connection).await;
-            stream.write_all(&[1; 3]).await.expect("memory");
+            stream.write_all(&[1; 3]).await.expect("in-memory I/O cannot fail");
         }
         let counts = |counts: ByteCounts| (counts.received, counts.sent);
         assert_eq!(counts(traffic.of(&a)), (5, 3), "both connections");

@@ -52,7 +52,7 @@ impl Twins {
         }
         match mdns::tokio::Behaviour::new(self.settings.clone(), PeerId::random()) {
             Ok(ears) => self.ears = Some((ears, until)),
-            Err(error) => tracing::debug!(%error, "cannot listen for nodes with our identity"),
+            Err(error) => tracing::debug!(%error, "cannot start duplicate peer ID detection"),
         }
     }
 }

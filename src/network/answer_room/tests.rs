@@ -117,7 +117,7 @@ fn p13_sixteen_non_reading_peers_do_not_exhaust_the_budget() {
         }
     }
     let (made, cut) = serve(&mut room, 0, 18);
-    assert_eq!((made.len(), cut.len()), (16, 0), "one each");
+    assert_eq!((made.len(), cut.len()), (16, 0), "one response per peer");
     for round in 0..100 {
         let tickets = [ask(&mut room, 99, BLOCKS), ask(&mut room, 99, BLOCKS)];
         for ticket in tickets {
@@ -212,7 +212,7 @@ fn small_responses_have_a_separate_allowance() {
         }
     }
     let (made, cut) = serve(&mut room, 0, 40);
-    assert_eq!((made.len(), cut), (80, vec![]), "the third waits");
+    assert_eq!((made.len(), cut), (80, vec![]), "each peer's third request is queued");
     assert_eq!(held(&room), HALF);
     // Three stalled peers are disconnected for the three queued large responses.
     let (made, cut) = serve(&mut room, 1_000_000, 40);
@@ -240,7 +240,7 @@ fn cancelled_responses_count_until_built() {
     assert_eq!(held(&room), HALF / LARGEST.most * LARGEST.most);
     for step in making {
         let Step::Make { ticket, bytes } = step else {
-            panic!("nobody is cut: {step:?}");
+            panic!("unexpected disconnect: {step:?}");
         };
         assert!(!room.made(0, ticket, bytes));
     }
@@ -269,7 +269,7 @@ fn concurrent_builds_are_limited() {
     let steps: Vec<_> = std::iter::from_fn(|| room.next(0, 20)).collect();
     assert_eq!(steps.len(), MAX_ANSWERS_MADE);
     let Step::Make { ticket, bytes } = steps[0] else {
-        panic!("nobody is cut: {steps:?}");
+        panic!("unexpected disconnect: {steps:?}");
     };
     assert!(room.made(0, ticket, bytes));
     assert!(room.next(0, 20).is_some() && room.next(0, 20).is_none());

@@ -62,7 +62,7 @@ async fn trap05_denied_connection_leaves_no_gossipsub_state() {
         };
         tokio::time::timeout(LIMIT, attempt)
             .await
-            .expect("it is refused");
+            .expect("the connection is denied");
     }
     assert_eq!(node.behaviour().gossip.all_peers().count(), 0);
 
@@ -79,7 +79,7 @@ async fn trap05_denied_connection_leaves_no_gossipsub_state() {
     };
     tokio::time::timeout(LIMIT, attempt)
         .await
-        .expect("it is taken");
+        .expect("the connection is accepted");
 }
 
 fn request(protocol: Protocol) -> Request {
@@ -178,7 +178,7 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
         }
     };
     let result = tokio::time::timeout(LIMIT, exchange).await;
-    assert!(result.is_ok(), "arrived: {arrived:?}, answered: {answered}");
+    assert!(result.is_ok(), "requests: {arrived:?}, responses: {responses}");
     assert!(
         arrived
             .iter()

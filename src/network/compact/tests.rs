@@ -55,7 +55,7 @@ fn block(first: u32, count: u32) -> Block {
 fn announce(block: &Block) -> CompactBlock {
     match BlockGossip::announce(block, Some(9)) {
         BlockGossip::Compact(compact) => compact,
-        other => panic!("not {other:?}"),
+        other => panic!("unexpected {other:?}"),
     }
 }
 
@@ -103,7 +103,7 @@ fn put_together(compact: &mut Compact, action: Option<Action>) -> Option<Action>
             assert!(compact.is_filling(&fill.block));
             compact.assembled(0, fill, assemble(header, &transactions).map(Arc::new))
         }
-        other => panic!("not {other:?}"),
+        other => panic!("unexpected {other:?}"),
     }
 }
 
@@ -129,7 +129,7 @@ proptest! {
         }
         match put_together(&mut compact, action) {
             Some(Action::Take { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
-            other => prop_assert!(false, "not {:?}", other),
+            other => prop_assert!(false, "unexpected {:?}", other),
         }
         prop_assert!(!compact.is_filling(&hash));
         prop_assert_eq!(compact.judged(&hash).map(|whole| whole.hash()), Some(hash));
@@ -208,7 +208,7 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     let forger = PeerKey(6);
     let Some(Action::Match { fill: at, .. }) = compact.announced(0, forger, copied.clone(), true)
     else {
-        panic!("it cannot be told from a right one");
+        panic!("a forged compact block is indistinguishable at this stage");
     };
     let asked = compact.matched(0, at, Vec::new());
     assert!(matches!(asked, Some(Action::Ask { fill, .. }) if fill == at));
@@ -218,7 +218,7 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     let action = compact.matched(1, fill(&block), matches(&block, |_| true));
     match put_together(&mut compact, action) {
         Some(Action::Take { announce, .. }) => assert!(announce),
-        other => panic!("not {other:?}"),
+        other => panic!("unexpected {other:?}"),
     }
     assert!(compact.tick(10_000).is_empty());
     assert!(compact.unanswered(10_000, at).is_none());

@@ -70,7 +70,7 @@ impl Numbers {
             Direction::Outbound => MAX_PENDING_OUTBOUND,
         };
         if number(self.pending.values().filter(|other| **other == way)) >= limit {
-            return Err(Refused("too many connections are being made"));
+            return Err(Refused("too many pending connections"));
         }
         self.pending.insert(id, way);
         Ok(())
@@ -93,7 +93,7 @@ impl Numbers {
         };
         let all = self.established.values();
         if number(all.clone().filter(|(_, other)| *other == way)) >= limit {
-            return Err(Refused("no free place"));
+            return Err(Refused("no free connection slot"));
         }
         if number(all.filter(|(other, _)| other == peer)) >= MAX_PER_PEER {
             return Err(Refused("too many connections with this peer"));

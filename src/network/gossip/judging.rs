@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(
             (judging.all, judging.of.len()),
             (62, 5),
-            "nothing is left of it"
+            "the first peer leaves no state"
         );
     }
 
@@ -107,6 +107,6 @@ mod tests {
             few.begin(Some(neighbours[0]), 1);
             count += 1;
         }
-        assert_eq!(count, 1_024, "none costs nothing");
+        assert_eq!(count, 1_024, "every batch has a minimum cost");
     }
 }

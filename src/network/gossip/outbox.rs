@@ -79,7 +79,7 @@ impl Outbox {
     pub(in crate::network) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
         let bytes = transaction.encoded_len();
         if bytes > MAX_TRANSACTION_MESSAGE - FRAME {
-            tracing::warn!(bytes, "a transaction is too large to be gossiped");
+            tracing::warn!(bytes, "transaction is too large to gossip");
             return;
         }
         if self.batch_bytes + bytes > BATCH_TARGET_BYTES {

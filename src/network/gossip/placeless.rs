@@ -161,7 +161,7 @@ mod tests {
         let peer = crowd(&mut bare);
         assert!(
             bare.peer_score(&peer).unwrap() < 0.0,
-            "this is how it shows"
+            "the colocation penalty applies without the wrapper"
         );
         let mut placeless = Placeless(minding_addresses());
         let peer = crowd(&mut placeless);

@@ -61,7 +61,7 @@ async fn trap03_message_burst_breaks_no_connection() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("they meet");
+    tokio::time::timeout(LIMIT, meet).await.expect("the peers connect and subscribe");
 
     for number in 0..MESSAGES {
         // The burst overflows the send queues; dropped messages are announced by IHAVE.
@@ -126,12 +126,12 @@ async fn messages_queued_during_a_stall_are_delivered() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("they meet");
+    tokio::time::timeout(LIMIT, meet).await.expect("the peers connect and subscribe");
     for number in 0..WAITING {
         let mut data = vec![0; 100_000];
         data[..4].copy_from_slice(&number.to_be_bytes());
         let published = publisher.behaviour_mut().publish(topic.hash(), data);
-        published.expect("it can wait");
+        published.expect("the send queue has capacity");
     }
     // Stall the connection by not polling the peer.
     let mut end = std::pin::pin!(tokio::time::sleep(Duration::from_secs(6)));

@@ -53,13 +53,13 @@ impl Route {
         if input.len() > MAX_INPUT {
             return Err(AddressError {
                 input: input.chars().take(80).collect(),
-                reason: "longer than any address".into(),
+                reason: "too long".into(),
             });
         }
         if input.starts_with('/') {
             let address: Multiaddr = input
                 .parse()
-                .map_err(|error| fail(format!("not a multiaddress: {error}")))?;
+                .map_err(|error| fail(format!("not a multiaddr: {error}")))?;
             return Self::from_multiaddr(&address).map_err(|reason| fail(reason.into()));
         }
         if let Ok(address) = input.parse::<SocketAddr>() {
@@ -75,10 +75,10 @@ impl Route {
             .parse()
             .ok()
             .filter(|port| *port != 0)
-            .ok_or_else(|| fail(format!("'{port}' is no port from 1 to 65535")))?;
+            .ok_or_else(|| fail(format!("invalid port '{port}': expected 1 to 65535")))?;
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
         if host.is_empty() || host.len() > 253 || !host.chars().all(allowed) {
-            return Err(fail(format!("'{host}' is no host name")));
+            return Err(fail(format!("invalid host name '{host}'")));
         }
         Ok(Self::Name {
             host: host.into(),
@@ -112,7 +112,7 @@ impl Route {
                 peer,
             }),
             Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)) if by_quic => {
-                Err("names are dialled by TCP: /tcp/<port> must follow one")
+                Err("a DNS name must be followed by /tcp/<port>")
             }
             Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) => {
                 Ok(Self::Name {
@@ -121,7 +121,7 @@ impl Route {
                     peer,
                 })
             }
-            _ => Err("it must begin with /ip4, /ip6, /dns, /dns4 or /dns6"),
+            _ => Err("a multiaddr must begin with /ip4, /ip6, /dns, /dns4 or /dns6"),
         }
     }
 }
@@ -257,7 +257,7 @@ mod tests {
     #[test]
     fn overlong_address_is_rejected() {
         let text = format!("/p2p/{}", "A".repeat(1 << 20));
-        let error = Route::parse(&text).expect_err("none");
+        let error = Route::parse(&text).expect_err("the input is too long");
         assert!(error.input.len() <= 80, "{error}");
     }
 

@@ -58,7 +58,7 @@ impl AddressBook {
             Ok(Some(file)) => file,
             Ok(None) => File::default(),
             Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "the file of known peers is damaged; beginning a new one");
+                tracing::warn!(path = %path.display(), %error, "the peers file is corrupt; starting with an empty one");
                 let _ = fs::rename(path, path.with_extension("json.damaged"));
                 File::default()
             }
@@ -172,7 +172,7 @@ fn read(path: &Path) -> io::Result<Option<File>> {
         Err(error) => return Err(error),
     };
     if length > MAX_FILE {
-        return Err(io::Error::other("larger than any we write"));
+        return Err(io::Error::other("the file is too large"));
     }
     let mut file: File = serde_json::from_slice(&fs::read(path)?)?;
     file.bans.truncate();
@@ -215,7 +215,7 @@ mod tests {
             times: 1,
         };
         assert_eq!(book.bans(1_001), [(BanTarget::Peer(old), ban)]);
-        assert!(book.bans(4_600).is_empty(), "it has ended");
+        assert!(book.bans(4_600).is_empty(), "the ban has expired");
     }
 
     /// P14: a full address book and ban list stay below the file size limit.

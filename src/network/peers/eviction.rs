@@ -111,7 +111,7 @@ mod tests {
                 }
                 let is_honest = time % 2 == 0;
                 let group = if is_honest { time } else { time / 2 % 4 };
-                let gone = evict(&chance, callers.clone()).expect("somebody goes");
+                let gone = evict(&chance, callers.clone()).expect("a peer is evicted");
                 callers.retain(|old| old.peer != gone);
                 callers.push(caller(time, group, now));
             }
@@ -132,12 +132,12 @@ mod tests {
             .collect();
         callers.push(caller(10, 2, 10));
         callers.push(caller(11, 1, 11));
-        let gone = evict(&chance, callers.clone()).expect("there are many");
-        assert!(gone != 10, "the small group has one only");
+        let gone = evict(&chance, callers.clone()).expect("not all peers are protected");
+        assert!(gone != 10, "the small netgroup is not chosen");
         for virtue in 0..3 {
             let mut better = callers.clone();
             let of_it = better.iter_mut().find(|one| one.peer == gone);
-            let of_it = of_it.expect("it is there");
+            let of_it = of_it.expect("the evicted peer is a candidate");
             match virtue {
                 0 => of_it.latency = Some(1),
                 1 => of_it.block = Some(1),

@@ -48,7 +48,7 @@ fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
     };
     // libp2p's error message is about unsupported key types and would confuse the user.
     let key = Keypair::from_protobuf_encoding(&bytes)
-        .map_err(|_| damaged("it is not a node's key".into()))?;
+        .map_err(|_| damaged("not a libp2p identity key".into()))?;
     match key.key_type() {
         KeyType::Ed25519 => Ok(Some(key)),
         _ => Err(damaged("not an Ed25519 key".into())),
@@ -110,7 +110,7 @@ mod tests {
         for content in [&b"not a key"[..], &[8, 0, 18, 1, 0][..]] {
             fs::write(&path, content).unwrap();
             let error = check_identity(&path).unwrap_err().to_string();
-            assert!(error.contains("(it is not a node's key)"), "{error}");
+            assert!(error.contains("(not a libp2p identity key)"), "{error}");
         }
         fs::write(&path, b"not a key").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"not a key");

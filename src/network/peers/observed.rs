@@ -86,7 +86,7 @@ mod tests {
         let mut note = |witness: &str| observed.note(&ours, witness.parse().unwrap()).is_some();
         assert!(!note("9.9.1.1") && !note("9.9.2.2") && !note("9.9.3.3"));
         assert!(!note("9.8.1.1") && note("9.7.1.1"));
-        assert!(!note("9.6.1.1"), "once is enough");
+        assert!(!note("9.6.1.1"), "an address is confirmed only once");
         let local: Multiaddr = "/ip4/10.0.0.1/tcp/7667".parse().unwrap();
         for i in 0..9 {
             let witness = IpAddr::from([20 + i, 1, 1, 1]);

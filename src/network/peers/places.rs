@@ -89,7 +89,7 @@ mod tests {
             assert!(outbound * 4 >= inbound + outbound, "{inbound} {outbound}");
             outbound = outbound.max(OUTBOUND_TARGET + places.extra);
         }
-        assert_eq!(inbound, MAX_INBOUND as usize, "all places are used");
+        assert_eq!(inbound, MAX_INBOUND as usize, "all inbound slots are used");
         assert!(outbound < MAX_OUTBOUND as usize);
         // A node with few outbound peers gets the inbound limit for eight.
         assert_eq!(Places::new(24, 3).inbound, 24);
@@ -126,7 +126,7 @@ mod tests {
         let room = MAX_OUTBOUND as usize - SPARE;
         let mut outbound: Vec<_> = (0..MAX_OUTBOUND).map(|peer| (peer, Group::Local)).collect();
         for _ in 0..SPARE {
-            let peer = spare(OUTBOUND_TARGET, &chance, &outbound).expect("there are too many");
+            let peer = spare(OUTBOUND_TARGET, &chance, &outbound).expect("there is a surplus");
             outbound.retain(|(other, _)| *other != peer);
         }
         assert_eq!(outbound.len(), room);

@@ -135,7 +135,7 @@ impl Service {
             && let Some(Believed { instead_of }) = self.own_addresses.seen(&ours, witness)
         {
             if self.log_budget.allows(now) {
-                tracing::info!(address = %ours, "several peers see us at this address");
+                tracing::info!(address = %ours, "external address confirmed by several peers");
             }
             if let Some(outdated) = instead_of {
                 self.swarm.remove_external_address(&outdated);

@@ -213,7 +213,7 @@ mod tests {
             assert!(size.least == block && size.most >= block);
             assert!(size.most + 1_000 <= Protocol::Blocks.max_response());
         }
-        let parts = BlockTransactionsRequest::new(hash, vec![0]).expect("one place");
+        let parts = BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
         let size = Wanted::Parts(parts).size(block, None);
         assert!(size.most <= Protocol::BlockTransactions.max_response());
     }
@@ -226,7 +226,7 @@ mod tests {
         let block = chain.extend(1).remove(0);
         let parts = |places| {
             let request = BlockTransactionsRequest::new(block.hash(), places);
-            Wanted::Parts(request.expect("they ascend"))
+            Wanted::Parts(request.expect("the indexes ascend"))
         };
         let coinbase = block.transactions[0].encoded_len();
         let size = |places| parts(places).size(MAX_BLOCK_BYTES, Some(&block));

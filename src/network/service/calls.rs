@@ -58,7 +58,7 @@ pub(super) async fn judge_headers(
     let (stored, weighing) = match tokio::task::spawn_blocking(weigh).await {
         Ok(Ok(weighed)) => (Ok(weighed.store), weighed.weighing),
         Ok(Err(error)) => {
-            tracing::debug!(?peer, %error, "headers are not stored");
+            tracing::debug!(?peer, %error, "headers rejected before storage");
             (Err(weighing_verdict(error)), None)
         }
         Err(error) => return Done::ChainGone(error.to_string()),

@@ -22,7 +22,7 @@ impl Service {
             },
             // Events are hints here: the next reading of chain and mempool has everything.
             Err(Lagged { missed }) => {
-                tracing::debug!(missed, "events were missed");
+                tracing::debug!(missed, "event subscription lagged");
                 self.refresh_facts();
                 self.tell_status();
                 self.clock.repeat_soon(self.now());
@@ -72,7 +72,7 @@ impl Service {
                     ?peer,
                     ?verdict,
                     best = facts.best_header_height,
-                    "headers judged"
+                    "headers validated"
                 );
                 self.sync_event(SyncEvent::HeadersJudged {
                     peer,
@@ -86,7 +86,7 @@ impl Service {
                 tracing::debug!(
                     blocks = verdicts.len(),
                     tip = facts.tip_height,
-                    "blocks judged"
+                    "blocks validated"
                 );
                 self.sync_event(SyncEvent::BlocksJudged { verdicts, facts });
             }
@@ -173,7 +173,7 @@ impl Service {
             Done::Resolved { target, addresses } => self.on_resolved(target, addresses),
             Done::BookSaved(result) => {
                 if let Err(error) = result {
-                    tracing::warn!(%error, "cannot write the file of known peers");
+                    tracing::warn!(%error, "cannot write the peers file");
                 }
             }
             Done::ChainGone(reason) => return Err(NetworkError::Chain(reason)),

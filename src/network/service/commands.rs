@@ -94,7 +94,7 @@ impl Service {
             }
         }
         if self.dialer.add(source, route, now).is_none() {
-            tracing::warn!("too many known peers to add another one");
+            tracing::warn!("cannot add the peer: too many dial targets");
         }
     }
 
@@ -189,7 +189,7 @@ impl Service {
         if let BanTarget::Peer(peer) = &target {
             self.dialer.bar(now, peer, millis);
         }
-        tracing::info!(%target, until, disconnected = banned.len(), "banned by hand");
+        tracing::info!(%target, until, disconnected = banned.len(), "manual ban added");
         for peer in banned {
             self.disconnect(peer);
         }
@@ -197,7 +197,7 @@ impl Service {
     }
 
     fn set_active(&mut self, active: bool) {
-        tracing::info!(active, "the network was switched by hand");
+        tracing::info!(active, "network activity changed");
         self.swarm.behaviour_mut().gate.set_closed(!active);
         if !active {
             let connected: Vec<PeerId> = self.swarm.connected_peers().copied().collect();

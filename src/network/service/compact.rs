@@ -39,7 +39,7 @@ impl Service {
                 let hash = fill.block;
                 match self.peers.by_key(fill.peer) {
                     Some(peer) => {
-                        tracing::debug!(%peer, block = %hash, missing = request.places().len(), "asking for transactions of a block");
+                        tracing::debug!(%peer, block = %hash, missing = request.places().len(), "requesting missing transactions of a compact block");
                         let purpose = Outgoing::BlockTransactions(fill);
                         self.send_request(peer, Request::BlockTransactions(request), purpose);
                     }
@@ -68,7 +68,7 @@ impl Service {
             }
             Some(Action::FetchWhole { peer, header }) => {
                 let hash = header.hash();
-                tracing::debug!(block = %hash, "an announced block is fetched whole");
+                tracing::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
                 self.serve_waiting(&hash);
                 if let Some(source) = self.peers.by_key(peer) {
                     self.take_gossip_header(source, header);

@@ -42,7 +42,7 @@ impl Service {
         let is_cut_off = matches!(error, ListenError::Transport(_));
         if is_closed && is_cut_off && self.clock.is_time_to_hint(now) {
             tracing::warn!(
-                "a caller did not get through the handshake; if it is one of your nodes, it needs the same --network-key-file (told once in 10 min)"
+                "an inbound connection failed the handshake; if it is one of your nodes, give it the same --network-key-file (logged at most every 10 min)"
             );
         }
     }
@@ -117,7 +117,7 @@ impl Service {
 
     /// Disconnects a peer to free its slot.
     pub(super) fn let_go(&mut self, id: PeerId) {
-        tracing::debug!(peer = %id, "let go: there are enough others");
+        tracing::debug!(peer = %id, "evicting peer to free a slot");
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.spared = true;
         }
@@ -136,7 +136,7 @@ impl Service {
         let peers = self.peers.iter().filter(|(_, peer)| returned(peer));
         let returned: Vec<_> = peers.map(|(id, _)| *id).collect();
         for id in returned {
-            tracing::debug!(peer = %id, "connected again: it was restarted; starting afresh");
+            tracing::debug!(peer = %id, "peer has restarted; closing its connections");
             self.disconnect(id);
         }
     }
@@ -199,7 +199,7 @@ impl Service {
     /// Handles a peer's status, from the handshake or from a poll by either side.
     pub(super) fn on_status(&mut self, id: PeerId, status: Status) {
         if !self.network.is_of(&status) {
-            self.drop_stranger(id, "it is on another network");
+            self.drop_stranger(id, "the peer is on another network");
             return;
         }
         let now = self.now();
@@ -219,7 +219,7 @@ impl Service {
         };
         if peer.status.is_none() {
             // The node's event logger logs the connection at a higher level.
-            tracing::debug!(peer = %id, agent = %status.agent, height = status.best_height, "greeted");
+            tracing::debug!(peer = %id, agent = %status.agent, height = status.best_height, "status handshake completed");
             self.chain
                 .events()
                 .publish(NodeEvent::Peer(PeerEvent::Connected {
@@ -263,11 +263,11 @@ impl Service {
         let address = self.peers.get(&id).and_then(|peer| peer.address().cloned());
         if reserved {
             if self.own_log_budget.allows(now) {
-                tracing::warn!(peer = %id, ?address, reason, "a peer given by hand cannot be used");
+                tracing::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
         } else {
             if self.log_budget.allows(now) {
-                tracing::info!(peer = %id, ?address, reason, "stranger; left alone for an hour");
+                tracing::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
             }
             let gate = &mut self.swarm.behaviour_mut().gate;
             gate.refuse_peer(id, STRANGER_TIME);
@@ -289,10 +289,10 @@ impl Service {
                 .find(|p| p.as_ref().starts_with("/quarry/") && p.as_ref().ends_with("/status/1"));
             match theirs {
                 Some(theirs) => {
-                    let reason = format!("it is on another network: it speaks {theirs}, we {ours}");
+                    let reason = format!("the peer is on another network: its protocol is {theirs}, ours is {ours}");
                     self.drop_stranger(peer_id, &reason);
                 }
-                None => self.drop_stranger(peer_id, "it is no Quarry node"),
+                None => self.drop_stranger(peer_id, "the peer is not a Quarry node"),
             }
             return;
         }
@@ -311,7 +311,7 @@ impl Service {
                 }
             }
             Err(error) => {
-                tracing::debug!(peer = %event.peer, %error, "the link is dead");
+                tracing::debug!(peer = %event.peer, %error, "ping failed; closing the connection");
                 self.swarm.close_connection(event.connection);
             }
         }
@@ -327,7 +327,7 @@ impl Service {
         }
         let now = self.now();
         let verdict = self.scores.punish(now, id, fault);
-        tracing::debug!(peer = %id, ?fault, score = self.scores.get(now, &id), "misbehaviour");
+        tracing::debug!(peer = %id, ?fault, score = self.scores.get(now, &id), "peer misbehaved");
         if verdict == Verdict::Tolerate {
             return;
         }
@@ -337,7 +337,7 @@ impl Service {
         if culprit.is_spared {
             if let Some(peer) = self.peers.get_mut(&id) {
                 if !peer.warned && self.log_budget.allows(now) {
-                    tracing::warn!(peer = %id, ?fault, "a local or reserved peer misbehaves; not banned, and not told again of this connection");
+                    tracing::warn!(peer = %id, ?fault, "local or manual peer is misbehaving; not banning it (logged once per connection)");
                 }
                 peer.warned = true;
             }

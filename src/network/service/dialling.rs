@@ -146,7 +146,7 @@ impl Service {
     fn tell_failure(&mut self, target: TargetId, reason: &str) {
         let now = self.now();
         if let Some(name) = self.dialer.failure_to_tell(now, target) {
-            tracing::warn!("peer {name} cannot be reached ({reason}); it is tried again");
+            tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
         }
     }
 
@@ -159,7 +159,7 @@ impl Service {
         let mut addresses: Vec<Multiaddr> = match result {
             Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
             Err(error) => {
-                tracing::debug!(%error, "a name cannot be resolved");
+                tracing::debug!(%error, "DNS lookup failed");
                 self.dial_failed(target, peer);
                 self.tell_failure(target, &error.to_string());
                 return;
@@ -183,7 +183,7 @@ impl Service {
         error: DialError,
     ) {
         let now = self.now();
-        tracing::debug!(?peer, %error, "a dial failed");
+        tracing::debug!(?peer, %error, "dial failed");
         let nobody_answers = matches!(error, DialError::Transport(_));
         let target = match self.dials.remove(&connection) {
             Some(Dial {
@@ -229,7 +229,7 @@ impl Service {
                 if self.own_addresses.note_answer(&address) && !is_listener {
                     let key = self.config.identity_file.display();
                     tracing::warn!(
-                        "a node with our own identity answers at {address}: unless that is this very node, one data folder is a copy of the other, and the two never connect; stop one of them, delete its node.key (here {key}), and start it again"
+                        "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
                     );
                 }
             }
@@ -293,7 +293,7 @@ impl Service {
             *mdns = Toggle::from(None);
             tracing::warn!(
                 known,
-                "mDNS told of too many nodes: until its next start this node looks for none on the local network, nor is it found there"
+                "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
             );
         }
     }
@@ -331,11 +331,11 @@ fn why_unreachable(error: &DialError) -> Option<String> {
                     | io::ErrorKind::TimedOut,
                 ) => reason,
                 Some(_) | None => {
-                    format!("{reason}, or its network is closed by another --network-key-file")
+                    format!("{reason}, or the peer uses a different --network-key-file")
                 }
             })
         }
-        DialError::WrongPeerId { obtained, .. } => Some(format!("{obtained} answers there")),
+        DialError::WrongPeerId { obtained, .. } => Some(format!("the node there has peer ID {obtained}")),
         DialError::LocalPeerId { .. }
         | DialError::NoAddresses
         | DialError::DialPeerConditionFalse(_)
@@ -378,7 +378,7 @@ mod tests {
             // Transports wrap the underlying error.
             let error = TransportError::Other(io::Error::other(error));
             let address = socket_address(([127, 0, 0, 1], 1).into());
-            why_unreachable(&DialError::Transport(vec![(address, error)])).expect("a reason")
+            why_unreachable(&DialError::Transport(vec![(address, error)])).expect("transport errors have a reason")
         };
         let refused = reason(io::ErrorKind::ConnectionRefused.into());
         assert_eq!(refused, "connection refused");
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn local_dial_errors_are_not_attributed_to_the_peer() {
-        let cause = ConnectionDenied::new(io::Error::other("no place"));
+        let cause = ConnectionDenied::new(io::Error::other("no free slot"));
         let condition = PeerCondition::DisconnectedAndNotDialing;
         assert!(!is_theirs(&DialError::Denied { cause }));
         assert!(!is_theirs(&DialError::DialPeerConditionFalse(condition)));

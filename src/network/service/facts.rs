@@ -295,7 +295,7 @@ mod tests {
                     has,
                     ..
                 } => (verdict, weighing.is_some(), has),
-                other => panic!("not {other:?}"),
+                other => panic!("unexpected {other:?}"),
             }
         };
         let accepted = HeadersVerdict::Accepted;

@@ -119,10 +119,10 @@ impl Service {
             }
             gossipsub::Event::Unsubscribed { .. } => {}
             gossipsub::Event::GossipsubNotSupported { peer_id } => {
-                tracing::debug!(peer = %peer_id, "no gossip with this peer");
+                tracing::debug!(peer = %peer_id, "peer does not support gossipsub");
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
-                tracing::debug!(peer = %peer_id, "a peer is too slow for gossip");
+                tracing::debug!(peer = %peer_id, "peer is too slow for gossip");
                 // The peer may have missed a block announcement.
                 self.poll_soon(peer_id);
             }
@@ -189,7 +189,7 @@ impl Service {
         if let Some(peer) = self.peers.get_mut(&source)
             && !peer.quotas.ignored.take(now, 1)
         {
-            tracing::debug!(peer = %source, "too much of its gossip is of no use: connecting anew");
+            tracing::debug!(peer = %source, "too many ignored gossip messages; disconnecting");
             // Reset the quota, so that this does not repeat while the connection closes.
             peer.quotas.ignored = ignored_quota();
             self.disconnect(source);
@@ -312,7 +312,7 @@ impl Service {
             // The node's event logger reports the rejection. The merkle root was checked, so
             // `Mutated` here means a 64-byte coinbase, which honest peers relay.
             BlockVerdict::Invalid | BlockVerdict::Mutated => {
-                tracing::debug!(peer = %source, "a gossiped block is invalid");
+                tracing::debug!(peer = %source, "gossiped block is invalid");
             }
             BlockVerdict::UnknownParent => self.ask_for_chain(source),
         }
@@ -349,7 +349,7 @@ impl Service {
                     self.clock.repeat_soon(self.now());
                 }
             },
-            Err(error) => tracing::error!(%error, "cannot publish"),
+            Err(error) => tracing::error!(%error, "cannot publish gossip message"),
         }
     }
 
@@ -391,7 +391,7 @@ mod tests {
         for now in (0..60_000).flat_map(|now| [now; 2]) {
             if gossip.within_quota(now, Relay::Accept) == Relay::Accept {
                 relayed += 1;
-                assert!(neighbour.take(now, 1), "it hangs up after {relayed}");
+                assert!(neighbour.take(now, 1), "the peer disconnects after {relayed} batches");
             }
         }
         assert!(relayed > 20_000, "{relayed}");
@@ -425,7 +425,7 @@ mod tests {
         assert!(times.iter().all(|told| told.len() == MAX_REPEATED));
         let all: HashSet<u32> = times.into_iter().flatten().collect();
         assert_eq!(all.len(), own.len());
-        assert_eq!(repeat(&own[..3]), [0, 1, 2], "in their order");
+        assert_eq!(repeat(&own[..3]), [0, 1, 2], "the order is preserved");
         assert!(repeat(&[]).is_empty());
     }
 }

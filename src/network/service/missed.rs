@@ -59,7 +59,7 @@ impl Service {
         new: Vec<Arc<Transaction>>,
         next: Option<Bookmark>,
     ) {
-        tracing::debug!(peer = %id, new = new.len(), more = next.is_some(), "told what waits");
+        tracing::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
         if let Some(fault) = fault {
             self.punish(id, fault);
             return;

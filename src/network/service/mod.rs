@@ -234,14 +234,14 @@ impl Service {
                 self.publish_status();
             }
             SwarmEvent::ListenerClosed { reason, .. } => {
-                tracing::error!(?reason, "a listener has closed");
+                tracing::error!(?reason, "listener closed");
                 self.publish_status();
             }
             SwarmEvent::ListenerError { error, .. } => {
-                tracing::warn!(%error, "a listener has trouble");
+                tracing::warn!(%error, "listener error");
             }
             SwarmEvent::IncomingConnectionError { error, .. } => {
-                tracing::debug!(%error, "an inbound connection failed");
+                tracing::debug!(%error, "inbound connection failed");
                 self.hint_at_network_key(&error);
             }
             // Others tell of steps whose results come as events of their own.

@@ -62,7 +62,7 @@ impl Service {
                     request: Err(reason),
                     ..
                 } => {
-                    tracing::debug!(%peer, reason, "a request cannot be read");
+                    tracing::debug!(%peer, reason, "malformed request");
                     self.punish(peer, Fault::BadRequest);
                 }
                 Message::Response {
@@ -142,7 +142,7 @@ impl Service {
     }
 
     fn on_request_failed(&mut self, peer: PeerId, purpose: Outgoing, error: &OutboundFailure) {
-        tracing::debug!(%peer, ?purpose, %error, "a request failed");
+        tracing::debug!(%peer, ?purpose, %error, "request failed");
         match purpose {
             Outgoing::Status => {
                 let Some(state) = self.peers.get_mut(&peer) else {
@@ -150,7 +150,7 @@ impl Service {
                 };
                 state.polling = false;
                 if matches!(error, OutboundFailure::UnsupportedProtocols) {
-                    self.drop_stranger(peer, "it does not speak the protocol of this network");
+                    self.drop_stranger(peer, "the peer does not support this network's protocol");
                 } else if matches!(error, OutboundFailure::Io(e) if is_malformed_io(e)) {
                     self.punish(peer, Fault::BadRequest);
                 }

@@ -192,7 +192,7 @@ impl Service {
         self.forget_serving(id, key);
         let now = self.now();
         if self.log_budget.allows(now) {
-            tracing::info!(peer = %id, "it has not read its answers for 10 s, and others wait for the room: disconnected");
+            tracing::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
         }
         self.disconnect(id);
     }
@@ -221,7 +221,7 @@ impl Service {
         }
         let behaviour = self.swarm.behaviour_mut().requests(protocol);
         if behaviour.send_response(channel, response).is_err() {
-            tracing::debug!(%peer, "an answer came too late");
+            tracing::debug!(%peer, "request ended before its response was sent");
         }
     }
 
@@ -314,9 +314,9 @@ mod tests {
             again: false,
         };
         peers.connect(id, connection, false);
-        let peer = peers.get_mut(&id).expect("it is connected");
+        let peer = peers.get_mut(&id).expect("the peer is connected");
         let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
-        assert!(!admit(peer, 0, &request), "it has not greeted");
+        assert!(!admit(peer, 0, &request), "no requests before the handshake");
         peer.status = Some(Status {
             chain_id: ChainId::from_bytes([0; 32]),
             genesis: BlockHash::default(),
@@ -338,10 +338,10 @@ mod tests {
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
         let served = |room| {
             let answer =
-                calls::serve_blocks(chain.reader(), &hashes, room).expect("they are there");
+                calls::serve_blocks(chain.reader(), &hashes, room).expect("the blocks are stored");
             match &answer {
                 Response::RawBlocks(list) => (list.len(), answer_bytes(&answer)),
-                other => panic!("not {other:?}"),
+                other => panic!("unexpected {other:?}"),
             }
         };
         assert_eq!(served(0), (1, sizes[0]));

@@ -122,7 +122,7 @@ pub fn spawn(
 
     let mut salt = [0; 32];
     getrandom::fill(&mut salt).map_err(|error| NetworkError::Setup {
-        part: "the system's randomness",
+        part: "the random number generator",
         reason: error.to_string(),
     })?;
     let address_salt = salt
@@ -171,8 +171,8 @@ pub fn spawn(
                 peers: RandomState::new(),
             },
             traffic,
-            log_budget: LogBudget::about("misbehaving and foreign peers", STRANGER_LINES),
-            own_log_budget: LogBudget::about("peers given by hand that cannot be used", OWN_LINES),
+            log_budget: LogBudget::about("misbehaving and incompatible peers", STRANGER_LINES),
+            own_log_budget: LogBudget::about("incompatible manual peers", OWN_LINES),
             outgoing: HashMap::new(),
             answering: Answering::default(),
             syncing: Syncing::new(facts, source),
@@ -205,10 +205,10 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
             peer: None,
         } = route
         else {
-            return Err(refused("it has a name or an id".into()));
+            return Err(refused("DNS names and peer IDs are not allowed".into()));
         };
         if !addresses.iter().all(is_dialable) {
-            return Err(refused("nobody can connect to that".into()));
+            return Err(refused("the address is not dialable".into()));
         }
         all.extend(addresses);
     }

@@ -159,7 +159,7 @@ impl Service {
         match self.peers.by_key(peer) {
             Some(peer) => self.send_request(peer, message, Outgoing::Sync(request)),
             // The peer has disconnected. Sync drops its requests on `PeerGone`.
-            None => tracing::debug!(?peer, "a request for a peer that is gone"),
+            None => tracing::debug!(?peer, "dropping request to a disconnected peer"),
         }
     }
 
@@ -197,7 +197,7 @@ impl Service {
         let (best, tip) = (reader.best_header().height, reader.tip());
         let behind = best.saturating_sub(tip.height) > 1 && self.syncing.machine.is_downloading();
         if behind || self.gossip.recent_blocks.contains(&hash) || tip.hash != hash {
-            tracing::debug!(height = tip.height, best, "a block is not announced");
+            tracing::debug!(height = tip.height, best, "not announcing block");
             return;
         }
         self.publish_block(hash, Arc::clone(block));

@@ -79,7 +79,7 @@ impl Service {
             .map(|(id, _)| *id)
             .collect();
         for id in late {
-            tracing::debug!(peer = %id, "no handshake in time");
+            tracing::debug!(peer = %id, "status handshake timed out");
             self.disconnect(id);
         }
     }
@@ -144,7 +144,7 @@ impl Service {
             if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
                 // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
                 if self.log_budget.allows(now) {
-                    tracing::warn!(peer = %id, "its gossip does not arrive; connecting anew");
+                    tracing::warn!(peer = %id, "peer delivers no block gossip; reconnecting");
                 }
                 self.gossip.silent_links += 1;
                 self.disconnect(id);
@@ -185,7 +185,7 @@ impl Service {
     async fn end_tasks(&mut self) {
         while let Some(done) = self.tasks.join_next().await {
             if let Ok(Done::BookSaved(Err(error))) = done {
-                tracing::warn!(%error, "cannot write the file of known peers");
+                tracing::warn!(%error, "cannot write the peers file");
             }
         }
     }

@@ -91,7 +91,7 @@ fn judged(
             Err(error) => {
                 whole = false;
                 if error.is_senders_fault() {
-                    tracing::debug!(%error, "a batch holds an invalid transaction");
+                    tracing::debug!(%error, "batch contains an invalid transaction");
                     fault = Some(Fault::InvalidTransaction);
                 }
             }
@@ -201,7 +201,7 @@ mod tests {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         match runtime.block_on(own_transactions(mempool.clone())) {
             Done::OwnTransactions(own) => assert_eq!(own, [Arc::new(ours)]),
-            other => panic!("not {other:?}"),
+            other => panic!("unexpected {other:?}"),
         }
     }
 }

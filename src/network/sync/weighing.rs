@@ -71,16 +71,16 @@ enum Pass {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WeighingError {
     /// A header does not connect to the previous one.
-    #[error("the headers do not follow those before")]
+    #[error("the headers do not connect to the previous ones")]
     Unconnected,
     /// A header violates a consensus rule.
     #[error(transparent)]
     Rule(#[from] RuleError),
     /// The redownloaded headers do not match the commitments.
-    #[error("the headers are not those that were sent at first")]
+    #[error("the redownloaded headers do not match the presync commitments")]
     OtherChain,
     /// The chain exceeds the maximum number of commitments.
-    #[error("the chain is too long for the work that it shows")]
+    #[error("the header chain is too long for its work")]
     TooLong,
 }
 

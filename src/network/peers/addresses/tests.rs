@@ -47,7 +47,7 @@ fn p14_address_flood_is_limited_per_source() {
             .count()
     };
     assert_eq!(told(&mut table, "9.9.0.1"), MAX_PER_SOURCE);
-    assert_eq!(told(&mut table, "9.9.255.1"), 0, "the same group");
+    assert_eq!(told(&mut table, "9.9.255.1"), 0, "same source netgroup");
     assert_eq!(told(&mut table, "9.8.0.1"), MAX_PER_SOURCE);
 }
 
@@ -114,7 +114,7 @@ fn p14_private_addresses_stay_within_their_scope() {
         ("30.1.1.1", [224, 0, 0, 1], false),
     ] {
         let mut table = AddressTable::default();
-        assert_eq!(hear(&mut table, told, source), taken, "{source} {told:?}");
+        assert_eq!(hear(&mut table, told, source), taken, "{source} {advertised:?}");
         // An accepted address is shared only with peers in its scope.
         let given = |to| table.give(0, 64, ip(to), &PeerId::random()).len() == 1;
         assert_eq!(given(source), taken);
@@ -141,8 +141,8 @@ fn lan_of_five_hundred_nodes_fits() {
     let told = |salt, to| table.give(salt, 64, ip("10.0.9.9"), to);
     assert_eq!(told(7, &one).len(), 64);
     assert_eq!(told(7, &one), told(7, &one));
-    assert_ne!(told(7, &one), told(8, &one), "the salt decides");
-    assert_ne!(told(7, &one), told(7, &another), "and who asks");
+    assert_ne!(told(7, &one), told(8, &one), "the sample depends on the salt");
+    assert_ne!(told(7, &one), told(7, &another), "the sample depends on the requester");
 }
 
 /// P14: requests under different peer IDs must not reveal the whole book.
@@ -169,7 +169,7 @@ fn newest_tcp_address_is_shared() {
         given[0].1.clone()
     };
     table.reached(peer, &quic, NOW);
-    assert_eq!(shown(&table), quic, "better than nothing");
+    assert_eq!(shown(&table), quic, "QUIC is used if there is no TCP address");
     for last in 1..=2_u8 {
         let place = address([40, 1, 1, last]);
         table.reached(peer, &place, NOW);
@@ -245,7 +245,7 @@ fn failing_addresses_are_removed() {
     table.reached(reached, &address([41, 1, 1, 1]), NOW);
     for failure in 0..20 {
         let candidates = table.candidates(NOW + failure, 0, 8, |_| false);
-        assert_eq!(candidates.len(), usize::from(failure == 0), "it rests");
+        assert_eq!(candidates.len(), usize::from(failure == 0), "a failed peer is not retried at once");
         table.failed(&heard, NOW + failure);
         table.failed(&reached, NOW + failure);
     }

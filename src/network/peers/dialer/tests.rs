@@ -79,7 +79,7 @@ fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
     for now in (0..3_600_000).step_by(100) {
         for (id, route) in dialer.due(now, OUTBOUND_TARGET, &[], is_near) {
             dialer.failed(now, id);
-            dialled.push((now, route.peer().expect("its id")));
+            dialled.push((now, route.peer().expect("the route has a peer ID")));
         }
     }
     assert_eq!(dialled.len(), 29, "one in two minutes");
@@ -119,12 +119,12 @@ fn fake_mdns_peers_do_not_starve_other_targets() {
 #[test]
 fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
-    let given = Route::parse("127.0.0.1:1").expect("an address");
-    let id = dialer.add(Source::Reserved, given, 0).expect("room");
+    let given = Route::parse("127.0.0.1:1").expect("a valid address");
+    let id = dialer.add(Source::Reserved, given, 0).expect("the target list is not full");
     let mut told = Vec::new();
     for now in (0..1_500_000).step_by(100) {
         for (id, _) in dialer.due(now, 0, &[], |_| false) {
-            assert_eq!(dialer.failure_to_tell(now, id), None, "it is under way");
+            assert_eq!(dialer.failure_to_tell(now, id), None, "the dial is in flight");
             dialer.failed(now, id);
             told.extend(dialer.failure_to_tell(now, id).map(|name| (now, name)));
         }
@@ -134,10 +134,10 @@ fn unreachable_manual_peer_is_logged_periodically() {
     dialer.connected(2_000_000, id, PeerId::random());
     assert_eq!(dialer.failure_to_tell(2_000_001, id), None);
 
-    let found = Route::parse("127.0.0.1:2").expect("an address");
-    let id = dialer.add(Source::Known, found, 0).expect("room");
+    let found = Route::parse("127.0.0.1:2").expect("a valid address");
+    let id = dialer.add(Source::Known, found, 0).expect("the target list is not full");
     dialer.failed(0, id);
-    assert_eq!(dialer.failure_to_tell(0, id), None, "nobody asked for it");
+    assert_eq!(dialer.failure_to_tell(0, id), None, "discovered peers are not logged");
 }
 
 #[test]
@@ -188,11 +188,11 @@ fn one_shot_target_is_dialed_once_without_a_slot() {
             .due(999_999, OUTBOUND_TARGET, &[], |_| false)
             .is_empty()
     );
-    assert!(dialer.route(id).is_none(), "it is forgotten");
+    assert!(dialer.route(id).is_none(), "the target is removed");
     let id = dialer.add(Source::Once, route(1), 0).unwrap();
     dialer.connected(0, id, PeerId::random());
     dialer.failed(0, id);
-    assert!(dialer.route(id).is_some(), "it is known now");
+    assert!(dialer.route(id).is_some(), "the target is kept after connecting");
 }
 
 /// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.

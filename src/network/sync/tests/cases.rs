@@ -23,7 +23,7 @@ fn ibd_downloads_from_all_peers() {
         assert!(sim.asked[&key] > 1_000, "{:?}", sim.asked);
     }
     let asked: usize = sim.asked.values().sum();
-    assert_eq!(asked, 5_000, "each block is asked for once");
+    assert_eq!(asked, 5_000, "each block is requested once");
     assert!(sim.most_in_flight <= 10);
     // At most 512 blocks under validation, plus one response.
     assert!(
@@ -488,7 +488,7 @@ fn blocks_are_retried_after_many_peers_fail() {
     }
     sim.run(10_000);
     let asked: usize = sim.asked.values().sum();
-    assert!((36..2_000).contains(&asked), "{asked} blocks asked for");
+    assert!((36..2_000).contains(&asked), "{requested} blocks requested");
     sim.peers.get_mut(&PeerKey(4)).unwrap().manner = Manner::Honest;
     sim.run(20_000);
     assert_eq!(sim.tip().0, 3);

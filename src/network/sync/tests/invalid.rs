@@ -55,7 +55,7 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
     }
     assert_eq!(sim.tip().0, 40);
     let answers = sim.peers[&peer].headers_sent / 500;
-    assert!((2..=14).contains(&answers), "{answers} in five minutes");
+    assert!((2..=14).contains(&answers), "{responses} responses in five minutes");
 }
 
 /// The work of the peer's old, now invalid chain must not be the threshold for its new chain.
@@ -78,7 +78,7 @@ fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
     let status = sender.status(&flat());
     sim.event(Event::PeerStatus { peer, status });
     sim.run(sim.now + 70_000);
-    assert_eq!(sim.tip().0, 100, "it has less work");
+    assert_eq!(sim.tip().0, 100, "the peer's new chain has less work");
     sim.invalidate(old[49].hash());
     sim.event(Event::PeerStatus { peer, status });
     sim.run(sim.now + 6_000);

@@ -35,7 +35,7 @@ fn flood() -> Vec<BlockHeader> {
 /// Runs until `peer` has sent the flood.
 fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
     while sim.peers[&peer].headers_sent < FLOOD {
-        assert!(sim.now < 3_600_000, "the flood never came");
+        assert!(sim.now < 3_600_000, "the flood was not sent in time");
         sim.run(sim.now + 10_000);
     }
 }
@@ -141,7 +141,7 @@ fn most_work_chain_wins_across_many_responses() {
     let peer = sim.connect(1, heavier.clone(), Manner::Honest);
     sim.run(60_000);
     assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
-    assert!(sim.most_weighing > 0, "its first answers showed too little");
+    assert!(sim.most_weighing > 0, "the chain needed a presync");
     // The headers needed to prove the work are sent twice, and the rest once.
     assert_eq!(sim.peers[&peer].headers_sent, 4_000 + 7_000);
     assert!(sim.faults.is_empty(), "{:?}", sim.faults);

@@ -419,7 +419,7 @@ impl Simulation {
             let hash = block.header.hash();
             let parent = block.header.prev_block;
             let follows = parent == self.node.genesis || self.node.bodies.contains(&parent);
-            assert!(follows || self.failed, "a block before its parent");
+            assert!(follows || self.failed, "block submitted before its parent");
             let verdict = if !follows {
                 BlockVerdict::UnknownParent
             } else if !block.transactions.is_empty() {
