@@ -37,8 +37,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    limits::{MAX_ANSWERS_MADE, MAX_SERVING_BYTES, SMALL_ANSWERS, UNREAD_TIME},
-    peers::Group,
+    limits::{MAX_CONCURRENT_BUILDS, MAX_SERVING_BYTES, SMALL_RESPONSE_BYTES, UNREAD_TIMEOUT},
+    peers::NetGroup,
     sync::PeerKey,
 };
 use crate::wire::limits::MAX_BLOCK_BYTES;
@@ -48,7 +48,7 @@ const HALF: usize = MAX_SERVING_BYTES / 2;
 /// Limit for one peer, and for one public netgroup.
 const QUARTER: usize = MAX_SERVING_BYTES / 4;
 /// Limit for one unproven peer, regardless of arrival order.
-const UNPROVEN: usize = HALF / 20;
+const UNPROVEN_PER_PEER: usize = HALF / 20;
 
 // The minimum size of any response must fit, or its request would be queued forever.
 const _: () = assert!(MAX_BLOCK_BYTES <= QUARTER);
@@ -59,47 +59,45 @@ pub(super) struct Ticket(u64);
 
 /// Size bounds of a response, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Size {
+pub(super) struct SizeRange {
     /// The smallest reservation with which the response can be built.
-    pub(super) least: usize,
+    pub(super) min: usize,
     /// The largest possible size; at least `min`.
-    pub(super) most: usize,
+    pub(super) max: usize,
 }
 
-impl Size {
+impl SizeRange {
     /// Bounds for a response that cannot be truncated.
-    pub(super) const fn whole(bytes: usize) -> Self {
+    pub(super) const fn exact(bytes: usize) -> Self {
         Self {
-            least: bytes,
-            most: bytes,
+            min: bytes,
+            max: bytes,
         }
     }
 }
 
 /// An action that the caller must perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum BudgetAction {
     /// Build the response for a reservation.
-    Make {
+    Build {
         ticket: Ticket,
         /// Maximum size of the response.
         bytes: usize,
     },
     /// Disconnect a peer that does not read its responses. Its reservations are released.
-    Cut {
-        peer: PeerKey,
-    },
+    Disconnect { peer: PeerKey },
 }
 
 #[derive(Debug, Clone, Copy)]
 enum State {
-    Waiting,
+    Queued,
     /// Being built, with this many bytes reserved.
-    Making {
+    Building {
         bytes: usize,
     },
     /// Cancelled while being built.
-    Abandoned {
+    Cancelled {
         bytes: usize,
     },
     /// Handed to libp2p at `since`, and not yet known to have been read.
@@ -110,38 +108,38 @@ enum State {
 }
 
 #[derive(Debug)]
-struct Answer {
+struct Reservation {
     peer: PeerKey,
-    group: Group,
-    size: Size,
+    group: NetGroup,
+    size: SizeRange,
     state: State,
 }
 
-impl Answer {
+impl Reservation {
     fn is_small(&self) -> bool {
-        self.size.most <= SMALL_ANSWERS
+        self.size.max <= SMALL_RESPONSE_BYTES
     }
 
-    fn is_being_made(&self) -> bool {
-        matches!(self.state, State::Making { .. } | State::Abandoned { .. })
+    fn is_building(&self) -> bool {
+        matches!(self.state, State::Building { .. } | State::Cancelled { .. })
     }
 
     /// Cancels the response. Returns true if it is being built and must stay reserved until then.
-    fn abandon(&mut self) -> bool {
+    fn cancel(&mut self) -> bool {
         match self.state {
-            State::Making { bytes } | State::Abandoned { bytes } => {
-                self.state = State::Abandoned { bytes };
+            State::Building { bytes } | State::Cancelled { bytes } => {
+                self.state = State::Cancelled { bytes };
                 true
             }
-            State::Waiting | State::Unread { .. } => false,
+            State::Queued | State::Unread { .. } => false,
         }
     }
 }
 
 /// Memory reserved for one peer.
 #[derive(Debug, Clone, Copy)]
-struct Holding {
-    group: Group,
+struct PeerUsage {
+    group: NetGroup,
     /// Bytes of large responses.
     bytes: usize,
     /// When the oldest unread large response was sent.
@@ -150,224 +148,225 @@ struct Holding {
     small: usize,
 }
 
-impl Holding {
+impl PeerUsage {
     fn is_stalled(&self, now: u64) -> bool {
         self.unread_since
-            .is_some_and(|since| now.saturating_sub(since) >= UNREAD_TIME)
+            .is_some_and(|since| now.saturating_sub(since) >= UNREAD_TIMEOUT)
     }
 }
 
-type Holdings = BTreeMap<PeerKey, Holding>;
+type UsageByPeer = BTreeMap<PeerKey, PeerUsage>;
 
 /// Decides which responses may be built, how large, and which non-reading peers to disconnect.
 #[derive(Debug, Default)]
-pub(super) struct AnswerRoom {
-    answers: BTreeMap<Ticket, Answer>,
+pub(super) struct ResponseBudget {
+    reservations: BTreeMap<Ticket, Reservation>,
     tickets: u64,
     /// Peers that have read a large response and have not failed to read any response since.
-    readers: BTreeSet<PeerKey>,
+    proven: BTreeSet<PeerKey>,
 }
 
-impl AnswerRoom {
+impl ResponseBudget {
     /// Queues a reservation for a response to `peer`.
-    pub(super) fn ask(&mut self, peer: PeerKey, group: Group, size: Size) -> Ticket {
+    pub(super) fn request(&mut self, peer: PeerKey, group: NetGroup, size: SizeRange) -> Ticket {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        let answer = Answer {
+        let reservation = Reservation {
             peer,
             group,
             size,
-            state: State::Waiting,
+            state: State::Queued,
         };
-        self.answers.insert(ticket, answer);
+        self.reservations.insert(ticket, reservation);
         ticket
     }
 
     /// Returns the next action, if any. `peers` is the number of connected peers.
-    pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<Step> {
+    pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<BudgetAction> {
         let step = self.choose(now, peers)?;
         match step {
-            Step::Make { ticket, bytes } => {
-                if let Some(answer) = self.answers.get_mut(&ticket) {
-                    answer.state = State::Making { bytes };
+            BudgetAction::Build { ticket, bytes } => {
+                if let Some(reservation) = self.reservations.get_mut(&ticket) {
+                    reservation.state = State::Building { bytes };
                 }
             }
-            Step::Cut { peer } => self.gone(peer),
+            BudgetAction::Disconnect { peer } => self.remove_peer(peer),
         }
         Some(step)
     }
 
     /// Records that a response of `bytes` was built. Returns false if it was cancelled meanwhile.
-    pub(super) fn made(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
-        let Some(answer) = self.answers.get_mut(&ticket) else {
+    pub(super) fn built(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
+        let Some(reservation) = self.reservations.get_mut(&ticket) else {
             return false;
         };
-        if matches!(answer.state, State::Abandoned { .. }) {
-            self.answers.remove(&ticket);
+        if matches!(reservation.state, State::Cancelled { .. }) {
+            self.reservations.remove(&ticket);
             return false;
         }
-        answer.state = State::Unread { bytes, since: now };
+        reservation.state = State::Unread { bytes, since: now };
         true
     }
 
     /// Releases a reservation; `read` is whether the peer read the response. Unknown tickets are
     /// ignored.
-    pub(super) fn end(&mut self, ticket: Ticket, read: bool) {
-        if self.answers.get_mut(&ticket).is_some_and(Answer::abandon) {
+    pub(super) fn finish(&mut self, ticket: Ticket, read: bool) {
+        if self
+            .reservations
+            .get_mut(&ticket)
+            .is_some_and(Reservation::cancel)
+        {
             return;
         }
-        let Some(answer) = self.answers.remove(&ticket) else {
+        let Some(reservation) = self.reservations.remove(&ticket) else {
             return;
         };
-        if let State::Unread { bytes, .. } = answer.state {
+        if let State::Unread { bytes, .. } = reservation.state {
             if !read {
-                self.readers.remove(&answer.peer);
-            } else if bytes > SMALL_ANSWERS {
+                self.proven.remove(&reservation.peer);
+            } else if bytes > SMALL_RESPONSE_BYTES {
                 // A smaller response fits in transport buffers, so it does not prove reading.
-                self.readers.insert(answer.peer);
+                self.proven.insert(reservation.peer);
             }
         }
     }
 
     /// Cancels all reservations of a disconnected peer.
-    pub(super) fn gone(&mut self, peer: PeerKey) {
-        self.answers
-            .retain(|_, answer| answer.peer != peer || answer.abandon());
-        self.readers.remove(&peer);
+    pub(super) fn remove_peer(&mut self, peer: PeerKey) {
+        self.reservations
+            .retain(|_, reservation| reservation.peer != peer || reservation.cancel());
+        self.proven.remove(&peer);
     }
 
-    fn choose(&self, now: u64, peers: usize) -> Option<Step> {
-        let being_made = self
-            .answers
+    fn choose(&self, now: u64, peers: usize) -> Option<BudgetAction> {
+        let building = self
+            .reservations
             .values()
-            .filter(|answer| answer.is_being_made());
-        if being_made.count() >= MAX_ANSWERS_MADE {
+            .filter(|reservation| reservation.is_building());
+        if building.count() >= MAX_CONCURRENT_BUILDS {
             return None;
         }
-        let holdings = self.holdings();
-        let is_new = |peer: &PeerKey| !self.readers.contains(peer);
-        let used = bytes_of(&holdings, |_, _| true);
-        let used_by_newcomers = bytes_of(&holdings, |peer, _| is_new(peer));
-        for (ticket, answer, held) in self.waiting(&holdings) {
-            let Size { least, most } = answer.size;
-            if answer.is_small() {
-                if held.small + most <= SMALL_ANSWERS {
-                    return Some(Step::Make {
-                        ticket,
-                        bytes: most,
-                    });
+        let usage = self.usage();
+        let is_unproven = |peer: &PeerKey| !self.proven.contains(peer);
+        let used = bytes_of(&usage, |_, _| true);
+        let used_by_unproven = bytes_of(&usage, |peer, _| is_unproven(peer));
+        for (ticket, reservation, held) in self.queued(&usage) {
+            let SizeRange { min, max } = reservation.size;
+            if reservation.is_small() {
+                if held.small + max <= SMALL_RESPONSE_BYTES {
+                    return Some(BudgetAction::Build { ticket, bytes: max });
                 }
                 // Stays queued until the peer has read earlier responses.
                 continue;
             }
-            let is_newcomer = is_new(&answer.peer);
-            let limit = if is_newcomer {
-                UNPROVEN
+            let peer_is_unproven = is_unproven(&reservation.peer);
+            let limit = if peer_is_unproven {
+                UNPROVEN_PER_PEER
             } else if used > HALF || held.is_stalled(now) {
                 HALF / peers.max(2)
             } else {
                 QUARTER
             };
-            let own = limit.max(least).saturating_sub(held.bytes);
-            if own < least {
+            let own = limit.max(min).saturating_sub(held.bytes);
+            if own < min {
                 // The peer is at its own limit and must read earlier responses first.
                 continue;
             }
-            let of_network = match answer.group {
+            let netgroup_left = match reservation.group {
                 // Local addresses have no netgroup limit.
-                Group::Local => usize::MAX,
-                group @ (Group::V4(_) | Group::V6(_)) => {
-                    QUARTER.saturating_sub(bytes_of(&holdings, |_, other| other.group == group))
+                NetGroup::Local => usize::MAX,
+                group @ (NetGroup::V4(_) | NetGroup::V6(_)) => {
+                    QUARTER.saturating_sub(bytes_of(&usage, |_, other| other.group == group))
                 }
             };
-            let of_newcomers = if is_newcomer {
-                HALF.saturating_sub(used_by_newcomers)
+            let unproven_left = if peer_is_unproven {
+                HALF.saturating_sub(used_by_unproven)
             } else {
                 usize::MAX
             };
-            let of_all = MAX_SERVING_BYTES.saturating_sub(used);
-            let left = of_network.min(of_newcomers).min(of_all);
-            if left >= least {
-                let bytes = own.min(left).min(most);
-                return Some(Step::Make { ticket, bytes });
+            let total_left = MAX_SERVING_BYTES.saturating_sub(used);
+            let left = netgroup_left.min(unproven_left).min(total_left);
+            if left >= min {
+                let bytes = own.min(left).min(max);
+                return Some(BudgetAction::Build { ticket, bytes });
             }
-            let is_in_the_way = |peer: &PeerKey, other: &Holding| {
-                let shares = if of_network < least {
-                    other.group == answer.group
+            let is_blocking = |peer: &PeerKey, other: &PeerUsage| {
+                let shares = if netgroup_left < min {
+                    other.group == reservation.group
                 } else {
-                    of_newcomers >= least || is_new(peer)
+                    unproven_left >= min || is_unproven(peer)
                 };
-                shares && *peer != answer.peer
+                shares && *peer != reservation.peer
             };
-            if let Some(peer) = longest_unread(now, &holdings, is_in_the_way) {
-                return Some(Step::Cut { peer });
+            if let Some(peer) = longest_unread(now, &usage, is_blocking) {
+                return Some(BudgetAction::Disconnect { peer });
             }
         }
         None
     }
 
     /// Current usage of each peer that has a reservation.
-    fn holdings(&self) -> Holdings {
-        let mut holdings = Holdings::new();
-        for answer in self.answers.values() {
-            let holding = holdings.entry(answer.peer).or_insert(Holding {
-                group: answer.group,
+    fn usage(&self) -> UsageByPeer {
+        let mut usage = UsageByPeer::new();
+        for reservation in self.reservations.values() {
+            let peer_usage = usage.entry(reservation.peer).or_insert(PeerUsage {
+                group: reservation.group,
                 bytes: 0,
                 unread_since: None,
                 small: 0,
             });
-            let (bytes, since) = match answer.state {
-                State::Waiting => (0, None),
-                State::Making { bytes } | State::Abandoned { bytes } => (bytes, None),
+            let (bytes, since) = match reservation.state {
+                State::Queued => (0, None),
+                State::Building { bytes } | State::Cancelled { bytes } => (bytes, None),
                 State::Unread { bytes, since } => (bytes, Some(since)),
             };
-            if answer.is_small() {
-                holding.small += bytes;
+            if reservation.is_small() {
+                peer_usage.small += bytes;
             } else {
-                holding.bytes += bytes;
-                let both = [holding.unread_since, since];
-                holding.unread_since = both.into_iter().flatten().min();
+                peer_usage.bytes += bytes;
+                let both = [peer_usage.unread_since, since];
+                peer_usage.unread_since = both.into_iter().flatten().min();
             }
         }
-        holdings
+        usage
     }
 
     /// Queued reservations in service order, each with its peer's usage.
-    fn waiting(&self, holdings: &Holdings) -> Vec<(Ticket, &Answer, Holding)> {
-        let mut waiting: Vec<_> = self
-            .answers
+    fn queued(&self, usage: &UsageByPeer) -> Vec<(Ticket, &Reservation, PeerUsage)> {
+        let mut queued: Vec<_> = self
+            .reservations
             .iter()
-            .filter(|(_, answer)| matches!(answer.state, State::Waiting))
-            .filter_map(|(ticket, answer)| {
-                let held = holdings.get(&answer.peer)?;
-                Some((*ticket, answer, *held))
+            .filter(|(_, reservation)| matches!(reservation.state, State::Queued))
+            .filter_map(|(ticket, reservation)| {
+                let held = usage.get(&reservation.peer)?;
+                Some((*ticket, reservation, *held))
             })
             .collect();
-        waiting.sort_by_key(|(ticket, _, held)| (held.bytes, *ticket));
-        waiting
+        queued.sort_by_key(|(ticket, _, held)| (held.bytes, *ticket));
+        queued
     }
 }
 
 /// Total bytes of large responses over the peers that match `counts`.
-fn bytes_of(holdings: &Holdings, counts: impl Fn(&PeerKey, &Holding) -> bool) -> usize {
-    let counted = holdings
+fn bytes_of(usage: &UsageByPeer, counts: impl Fn(&PeerKey, &PeerUsage) -> bool) -> usize {
+    let counted = usage
         .iter()
-        .filter(|&(peer, holding)| counts(peer, holding));
-    counted.map(|(_, holding)| holding.bytes).sum()
+        .filter(|&(peer, peer_usage)| counts(peer, peer_usage));
+    counted.map(|(_, peer_usage)| peer_usage.bytes).sum()
 }
 
 /// Among the stalled peers that match `counts`, the peer with the oldest unread response.
 fn longest_unread(
     now: u64,
-    holdings: &Holdings,
-    counts: impl Fn(&PeerKey, &Holding) -> bool,
+    usage: &UsageByPeer,
+    counts: impl Fn(&PeerKey, &PeerUsage) -> bool,
 ) -> Option<PeerKey> {
-    holdings
+    usage
         .iter()
         // Disconnecting a peer whose responses are empty would free nothing.
-        .filter(|&(_, holding)| holding.bytes > 0 && holding.is_stalled(now))
-        .filter(|&(peer, holding)| counts(peer, holding))
-        .min_by_key(|&(peer, holding)| (holding.unread_since, *peer))
+        .filter(|&(_, peer_usage)| peer_usage.bytes > 0 && peer_usage.is_stalled(now))
+        .filter(|&(peer, peer_usage)| counts(peer, peer_usage))
+        .min_by_key(|&(peer, peer_usage)| (peer_usage.unread_since, *peer))
         .map(|(peer, _)| *peer)
 }
 

@@ -16,17 +16,17 @@ use libp2p::{
 use super::{
     NetworkConfig, NetworkError,
     codec::Codec,
-    gate::Gate,
-    gossip::{self, MeshSize, Placeless, Topics},
+    gate::ConnectionGate,
+    gossip::{self, MeshSize, NoIpTracking, Topics},
     kademlia::Kademlia,
     limits::{
         DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
         max_streams, request_timeout,
     },
     network_key::NetworkKey,
-    traffic::Traffic,
+    traffic::Bandwidth,
     transport,
-    twins::Twins,
+    twins::DuplicateIdDetector,
 };
 use crate::{primitives::ChainId, wire::Protocol};
 
@@ -37,7 +37,7 @@ use crate::{primitives::ChainId, wire::Protocol};
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
     /// Enforces bans and connection limits.
-    pub(super) gate: Gate,
+    pub(super) gate: ConnectionGate,
     /// Exchanges listen addresses and supported protocols.
     pub(super) identify: identify::Behaviour,
     /// Measures latency and detects dead connections.
@@ -45,7 +45,7 @@ pub(super) struct Behaviour {
     /// Discovers peers on the LAN.
     pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
     /// Detects LAN nodes that use our peer ID.
-    pub(super) twins: Toggle<Twins>,
+    pub(super) duplicate_id: Toggle<DuplicateIdDetector>,
     /// Discovers peers in large networks.
     pub(super) kademlia: Toggle<Kademlia>,
     /// Status handshake and periodic status polls.
@@ -61,7 +61,7 @@ pub(super) struct Behaviour {
     /// Peer address exchange.
     pub(super) addresses: request_response::Behaviour<Codec>,
     /// Relay of new blocks and transactions.
-    pub(super) gossip: Placeless,
+    pub(super) gossip: NoIpTracking,
 }
 
 impl Behaviour {
@@ -119,7 +119,7 @@ fn behaviour(
             reason: error.to_string(),
         })?;
     Ok(Behaviour {
-        gate: Gate::default(),
+        gate: ConnectionGate::default(),
         identify: identify::Behaviour::new(
             identify::Config::new("/quarry/1".into(), key.public())
                 .with_agent_version(config.agent.clone())
@@ -127,7 +127,11 @@ fn behaviour(
         ),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
         mdns: Toggle::from(mdns),
-        twins: Toggle::from(config.mdns.then(|| Twins::new(local, settings))),
+        duplicate_id: Toggle::from(
+            config
+                .mdns
+                .then(|| DuplicateIdDetector::new(local, settings)),
+        ),
         kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
         status: requests(chain, Protocol::Status),
         headers: requests(chain, Protocol::Headers),
@@ -135,7 +139,7 @@ fn behaviour(
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),
-        gossip: Placeless(gossip::build(&Topics::new(chain), mesh)?),
+        gossip: NoIpTracking(gossip::build(&Topics::new(chain), mesh)?),
     })
 }
 
@@ -146,10 +150,10 @@ pub(super) fn build(
     key: Keypair,
     network_key: Option<&NetworkKey>,
     mesh: MeshSize,
-    traffic: Traffic,
+    bandwidth: Bandwidth,
 ) -> Result<Swarm<Behaviour>, NetworkError> {
     let behaviour = behaviour(config, chain, &key, mesh)?;
-    let transport = transport::build(&key, network_key, config.quic, traffic)?;
+    let transport = transport::build(&key, network_key, config.quic, bandwidth)?;
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()
         .with_other_transport(|_| transport)

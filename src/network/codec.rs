@@ -37,7 +37,9 @@ where
     io.read_exact(&mut prefix).await?;
     let length = u32::from_be_bytes(prefix) as usize;
     if length > limit {
-        return Err(invalid(format!("incoming message of {length} bytes exceeds the limit of {limit}")));
+        return Err(invalid(format!(
+            "incoming message of {length} bytes exceeds the limit of {limit}"
+        )));
     }
     let mut frame = Vec::new();
     while frame.len() < length {
@@ -49,11 +51,11 @@ where
 }
 
 /// Writes a message given in chunks, freeing each once written, because the peer may read slowly.
-async fn write_frame<T>(io: &mut T, pieces: Vec<Vec<u8>>, limit: usize) -> io::Result<()>
+async fn write_frame<T>(io: &mut T, chunks: Vec<Vec<u8>>, limit: usize) -> io::Result<()>
 where
     T: AsyncWrite + Unpin + Send,
 {
-    let bytes: usize = pieces.iter().map(Vec::len).sum();
+    let bytes: usize = chunks.iter().map(Vec::len).sum();
     if bytes > limit {
         return Err(invalid(format!(
             "outgoing message of {bytes} bytes exceeds the limit of {limit}"
@@ -61,8 +63,8 @@ where
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
     io.write_all(&length.to_be_bytes()).await?;
-    for piece in pieces {
-        io.write_all(&piece).await?;
+    for chunk in chunks {
+        io.write_all(&chunk).await?;
     }
     io.flush().await
 }
@@ -114,8 +116,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let pieces = vec![request.map_err(invalid)?.encode()];
-        write_frame(io, pieces, self.protocol.max_request()).await
+        let chunks = vec![request.map_err(invalid)?.encode()];
+        write_frame(io, chunks, self.protocol.max_request()).await
     }
 
     async fn write_response<T>(
@@ -127,8 +129,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let pieces = response.into_pieces(self.protocol);
-        write_frame(io, pieces, self.protocol.max_response()).await
+        let chunks = response.into_pieces(self.protocol);
+        write_frame(io, chunks, self.protocol.max_response()).await
     }
 }
 
@@ -142,8 +144,8 @@ mod tests {
         for length in [0, 1, STEP - 1, STEP, STEP + 1, 5 * STEP] {
             let frame: Vec<u8> = (0..length).map(|i| i as u8).collect();
             let mut stream = Cursor::new(Vec::new());
-            let pieces = frame.chunks(STEP + 7).map(<[u8]>::to_vec).collect();
-            write_frame(&mut stream, pieces, 5 * STEP).await.unwrap();
+            let chunks = frame.chunks(STEP + 7).map(<[u8]>::to_vec).collect();
+            write_frame(&mut stream, chunks, 5 * STEP).await.unwrap();
             stream.set_position(0);
             assert_eq!(read_frame(&mut stream, 5 * STEP).await.unwrap(), frame);
         }

@@ -41,9 +41,7 @@ pub enum NetworkError {
     #[error(transparent)]
     NetworkKey(#[from] super::NetworkKeyError),
     /// QUIC was enabled in a private network, but libp2p supports pre-shared keys only over TCP.
-    #[error(
-        "--quic cannot be combined with --network-key-file: private networks support only TCP"
-    )]
+    #[error("--quic cannot be combined with --network-key-file: private networks support only TCP")]
     QuicInClosedNetwork,
     /// The address of a manual peer or bootnode is invalid.
     #[error(transparent)]

@@ -16,7 +16,7 @@ use libp2p::{
 };
 
 /// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
-const HEAD: usize = 12;
+const HEADER_LEN: usize = 12;
 /// Type of a data frame, whose length field is the size of its body.
 const DATA: u8 = 0;
 /// Type of a GoAway frame, whose length field is an error code; 0 means normal termination.
@@ -36,47 +36,47 @@ impl UpgradeInfo for Yamux {
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Yamux {
-    type Output = yamux::Muxer<Farewell<C>>;
+    type Output = yamux::Muxer<CloseOnGoAway<C>>;
     type Error = io::Error;
     type Future = Ready<Result<Self::Output, io::Error>>;
 
     fn upgrade_inbound(self, io: C, name: Self::Info) -> Self::Future {
-        self.0.upgrade_inbound(Farewell::new(io), name)
+        self.0.upgrade_inbound(CloseOnGoAway::new(io), name)
     }
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Yamux {
-    type Output = yamux::Muxer<Farewell<C>>;
+    type Output = yamux::Muxer<CloseOnGoAway<C>>;
     type Error = io::Error;
     type Future = Ready<Result<Self::Output, io::Error>>;
 
     fn upgrade_outbound(self, io: C, name: Self::Info) -> Self::Future {
-        self.0.upgrade_outbound(Farewell::new(io), name)
+        self.0.upgrade_outbound(CloseOnGoAway::new(io), name)
     }
 }
 
 /// Watches outgoing Yamux frames, and reports EOF on reads after a GoAway with an error code.
-pub(super) struct Farewell<C> {
+pub(super) struct CloseOnGoAway<C> {
     inner: C,
-    frames: Frames,
+    frames: FrameParser,
 }
 
-impl<C> Farewell<C> {
+impl<C> CloseOnGoAway<C> {
     fn new(inner: C) -> Self {
         Self {
             inner,
-            frames: Frames::default(),
+            frames: FrameParser::default(),
         }
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for Farewell<C> {
+impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for CloseOnGoAway<C> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        if self.frames.is_farewell_said {
+        if self.frames.go_away_sent {
             // Flush first, so that the peer can receive the GoAway frame.
             ready!(Pin::new(&mut self.inner).poll_flush(context))?;
             return Poll::Ready(Ok(0));
@@ -85,14 +85,14 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for Farewell<C> {
     }
 }
 
-impl<C: AsyncWrite + Unpin> AsyncWrite for Farewell<C> {
+impl<C: AsyncWrite + Unpin> AsyncWrite for CloseOnGoAway<C> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let count = ready!(Pin::new(&mut self.inner).poll_write(context, bytes))?;
-        self.frames.pass(bytes.get(..count).unwrap_or(bytes));
+        self.frames.feed(bytes.get(..count).unwrap_or(bytes));
         Poll::Ready(Ok(count))
     }
 
@@ -107,17 +107,17 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Farewell<C> {
 
 /// Incremental parser of Yamux frame boundaries.
 #[derive(Debug, Default)]
-struct Frames {
-    head: [u8; HEAD],
+struct FrameParser {
+    header: [u8; HEADER_LEN],
     /// Header bytes parsed so far.
     seen: usize,
     /// Body bytes remaining in the current frame.
     body: usize,
-    is_farewell_said: bool,
+    go_away_sent: bool,
 }
 
-impl Frames {
-    fn pass(&mut self, mut bytes: &[u8]) {
+impl FrameParser {
+    fn feed(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {
             if self.body > 0 {
                 let skipped = self.body.min(bytes.len());
@@ -125,23 +125,23 @@ impl Frames {
                 bytes = &bytes[skipped..];
                 continue;
             }
-            self.head[self.seen] = *first;
+            self.header[self.seen] = *first;
             self.seen += 1;
             bytes = rest;
-            if self.seen == HEAD {
+            if self.seen == HEADER_LEN {
                 self.seen = 0;
-                self.end_head();
+                self.end_header();
             }
         }
     }
 
-    fn end_head(&mut self) {
-        let [_, kind, .., a, b, c, d] = self.head;
+    fn end_header(&mut self) {
+        let [_, kind, .., a, b, c, d] = self.header;
         let length = u32::from_be_bytes([a, b, c, d]);
         if kind == DATA {
             self.body = usize::try_from(length).unwrap_or(usize::MAX);
         }
-        self.is_farewell_said |= kind == GO_AWAY && length != 0;
+        self.go_away_sent |= kind == GO_AWAY && length != 0;
     }
 }
 
@@ -150,8 +150,8 @@ mod tests {
     use super::*;
 
     fn frame(kind: u8, length: u32, body: &[u8]) -> Vec<u8> {
-        let head = [&[0, kind, 0, 0, 0, 0, 0, 1][..], &length.to_be_bytes()].concat();
-        [&head[..], body].concat()
+        let header = [&[0, kind, 0, 0, 0, 0, 0, 1][..], &length.to_be_bytes()].concat();
+        [&header[..], body].concat()
     }
 
     #[test]
@@ -166,18 +166,21 @@ mod tests {
         ]
         .concat();
         let all = [&before[..], &frame(GO_AWAY, 1, &[])].concat();
-        for piece in [1, 5, 12, 13, all.len()] {
-            let mut frames = Frames::default();
+        for chunk in [1, 5, 12, 13, all.len()] {
+            let mut frames = FrameParser::default();
             let mut passed = 0;
-            for bytes in all.chunks(piece) {
-                assert!(!frames.is_farewell_said, "after {passed} bytes in chunks of {piece}");
-                frames.pass(bytes);
+            for bytes in all.chunks(chunk) {
+                assert!(
+                    !frames.go_away_sent,
+                    "after {passed} bytes in chunks of {chunk}"
+                );
+                frames.feed(bytes);
                 passed += bytes.len();
             }
-            assert!(frames.is_farewell_said);
-            let mut frames = Frames::default();
-            before.chunks(piece).for_each(|bytes| frames.pass(bytes));
-            assert!(!frames.is_farewell_said);
+            assert!(frames.go_away_sent);
+            let mut frames = FrameParser::default();
+            before.chunks(chunk).for_each(|bytes| frames.feed(bytes));
+            assert!(!frames.go_away_sent);
         }
     }
 }

@@ -25,22 +25,22 @@ use libp2p::{
 
 use super::{
     limits::{MAX_PER_IP, MAX_PER_SUBNET},
-    peers::{BanTarget, Places, Subnet, ip_of, is_local},
+    peers::{BanTarget, Slots, Subnet, ip_of, is_local},
 };
 use crate::primitives::unix_now;
-use numbers::{Direction, Numbers};
+use numbers::{ConnectionCounts, Direction};
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
-const MAX_REFUSED: usize = 1_000;
+const MAX_BLOCKED: usize = 1_000;
 
 /// The reason for denying a connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Refused(&'static str);
+struct Denied(&'static str);
 
 /// Enforces bans, per-IP limits and connection slots.
 #[derive(Debug, Default)]
-pub(super) struct Gate {
+pub(super) struct ConnectionGate {
     /// Whether all connections are denied (`setnetworkactive false`).
     closed: bool,
     /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
@@ -50,10 +50,10 @@ pub(super) struct Gate {
     inbound: HashMap<ConnectionId, IpAddr>,
     /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
     bans: HashMap<Subnet, usize>,
-    numbers: Numbers,
+    counts: ConnectionCounts,
 }
 
-impl Gate {
+impl ConnectionGate {
     /// Starts or stops denying all connections.
     pub(super) fn set_closed(&mut self, closed: bool) {
         self.closed = closed;
@@ -65,35 +65,35 @@ impl Gate {
     }
 
     /// Updates the inbound connection limit.
-    pub(super) fn set_places(&mut self, places: Places) {
-        self.numbers.set_places(places);
+    pub(super) fn set_slots(&mut self, slots: Slots) {
+        self.counts.set_slots(slots);
     }
 
     /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
-    pub(super) fn keep(&mut self, peer: &PeerId) {
-        self.forgive_peer(peer);
-        self.numbers.set_kept(peer, true);
+    pub(super) fn add_manual(&mut self, peer: &PeerId) {
+        self.unblock_peer(peer);
+        self.counts.set_manual(peer, true);
     }
 
     /// Makes a former manual peer subject to slot limits again.
-    pub(super) fn keep_no_more(&mut self, peer: &PeerId) {
-        self.numbers.set_kept(peer, false);
+    pub(super) fn remove_manual(&mut self, peer: &PeerId) {
+        self.counts.set_manual(peer, false);
     }
 
     /// Denies connections with `peer` for `time`.
-    pub(super) fn refuse_peer(&mut self, peer: PeerId, time: Duration) {
+    pub(super) fn block_peer(&mut self, peer: PeerId, time: Duration) {
         insert_bounded(&mut self.peers, peer, time);
     }
 
     /// Lifts the block on `peer`.
-    pub(super) fn forgive_peer(&mut self, peer: &PeerId) {
+    pub(super) fn unblock_peer(&mut self, peer: &PeerId) {
         self.peers.remove(peer);
     }
 
     /// Denies connections with a peer or subnet for `time`.
-    pub(super) fn refuse(&mut self, target: BanTarget, time: Duration) {
+    pub(super) fn block(&mut self, target: BanTarget, time: Duration) {
         match target {
-            BanTarget::Peer(peer) => self.refuse_peer(peer, time),
+            BanTarget::Peer(peer) => self.block_peer(peer, time),
             BanTarget::Subnet(subnet) => {
                 insert_bounded(&mut self.subnets, subnet, time);
             }
@@ -101,9 +101,9 @@ impl Gate {
     }
 
     /// Lifts a block set by [`Self::block`].
-    pub(super) fn forgive(&mut self, target: &BanTarget) {
+    pub(super) fn unblock(&mut self, target: &BanTarget) {
         match target {
-            BanTarget::Peer(peer) => self.forgive_peer(peer),
+            BanTarget::Peer(peer) => self.unblock_peer(peer),
             BanTarget::Subnet(subnet) => {
                 self.subnets.remove(subnet);
             }
@@ -111,7 +111,7 @@ impl Gate {
     }
 
     /// Whether `ip` is in a blocked subnet.
-    pub(super) fn refuses_ip(&self, ip: IpAddr) -> bool {
+    pub(super) fn is_ip_blocked(&self, ip: IpAddr) -> bool {
         let now = unix_now();
         let mut subnets = self.subnets.iter();
         subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
@@ -120,7 +120,7 @@ impl Gate {
     /// Records the ban of a peer at `ip`. Returns its IPv4 address or IPv6 /64, and the number of
     /// bans recorded there.
     pub(super) fn count_ban(&mut self, ip: IpAddr) -> (Subnet, usize) {
-        if self.bans.len() >= MAX_REFUSED {
+        if self.bans.len() >= MAX_BLOCKED {
             self.bans.clear();
         }
         let owned = Subnet::of_owner(ip);
@@ -130,7 +130,7 @@ impl Gate {
     }
 
     /// Whether `peer` is blocked.
-    pub(super) fn refuses(&self, peer: &PeerId) -> bool {
+    pub(super) fn is_blocked(&self, peer: &PeerId) -> bool {
         self.peers
             .get(peer)
             .is_some_and(|until| *until > unix_now())
@@ -138,18 +138,18 @@ impl Gate {
 
     /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
     /// them. Returns the unblocked peers.
-    pub(super) fn take_ended(&mut self, unix: u64) -> Vec<PeerId> {
+    pub(super) fn take_expired(&mut self, unix: u64) -> Vec<PeerId> {
         self.subnets.retain(|_, until| *until > unix);
         let ended = self.peers.extract_if(|_, until| *until <= unix);
         ended.map(|(peer, _)| peer).collect()
     }
 
-    fn check_ban(&self, peer: &PeerId) -> Result<(), Refused> {
+    fn check_ban(&self, peer: &PeerId) -> Result<(), Denied> {
         if self.closed {
-            return Err(Refused("networking is disabled"));
+            return Err(Denied("networking is disabled"));
         }
-        if self.refuses(peer) {
-            return Err(Refused("the peer is banned or incompatible"));
+        if self.is_blocked(peer) {
+            return Err(Denied("the peer is banned or incompatible"));
         }
         Ok(())
     }
@@ -158,19 +158,19 @@ impl Gate {
         &mut self,
         id: ConnectionId,
         peer: &PeerId,
-        way: Direction,
+        direction: Direction,
     ) -> Result<(), ConnectionDenied> {
         let allowed = self.check_ban(peer);
-        let allowed = allowed.and_then(|()| self.numbers.check(id, peer, way));
+        let allowed = allowed.and_then(|()| self.counts.check(id, peer, direction));
         allowed.map_err(ConnectionDenied::new)
     }
 
-    fn check_ip(&self, ip: IpAddr) -> Result<(), Refused> {
+    fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
         if self.closed {
-            return Err(Refused("networking is disabled"));
+            return Err(Denied("networking is disabled"));
         }
-        if self.refuses_ip(ip) {
-            return Err(Refused("the address is banned"));
+        if self.is_ip_blocked(ip) {
+            return Err(Denied("the address is banned"));
         }
         if is_local(ip) {
             return Ok(());
@@ -183,10 +183,10 @@ impl Gate {
                 .count()
         };
         if same(HOST) >= MAX_PER_IP {
-            return Err(Refused("too many connections from this IP"));
+            return Err(Denied("too many connections from this IP"));
         }
         if same(SUBNET) >= MAX_PER_SUBNET {
-            return Err(Refused("too many connections from this subnet"));
+            return Err(Denied("too many connections from this subnet"));
         }
         Ok(())
     }
@@ -209,7 +209,7 @@ fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
     key: K,
     time: Duration,
 ) {
-    if map.len() >= MAX_REFUSED
+    if map.len() >= MAX_BLOCKED
         && !map.contains_key(&key)
         && let Some(first) = map
             .iter()
@@ -221,7 +221,7 @@ fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
     map.insert(key, unix_now().saturating_add(time.as_secs()));
 }
 
-impl NetworkBehaviour for Gate {
+impl NetworkBehaviour for ConnectionGate {
     type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Infallible;
 
@@ -235,7 +235,7 @@ impl NetworkBehaviour for Gate {
             self.check_ip(ip).map_err(ConnectionDenied::new)?;
             self.inbound.insert(connection_id, ip);
         }
-        let begun = self.numbers.begin(connection_id, Direction::Inbound);
+        let begun = self.counts.begin(connection_id, Direction::Inbound);
         begun.map_err(ConnectionDenied::new)
     }
 
@@ -260,8 +260,8 @@ impl NetworkBehaviour for Gate {
         if let Some(peer) = peer {
             self.check_ban(&peer).map_err(ConnectionDenied::new)?;
         }
-        if !peer.is_some_and(|peer| self.numbers.is_kept(&peer)) {
-            let begun = self.numbers.begin(id, Direction::Outbound);
+        if !peer.is_some_and(|peer| self.counts.is_manual(&peer)) {
+            let begun = self.counts.begin(id, Direction::Outbound);
             begun.map_err(ConnectionDenied::new)?;
         }
         Ok(Vec::new())
@@ -282,12 +282,12 @@ impl NetworkBehaviour for Gate {
     fn on_swarm_event(&mut self, event: FromSwarm) {
         let ended = match event {
             FromSwarm::ConnectionEstablished(new) => {
-                let way = match new.endpoint {
+                let direction = match new.endpoint {
                     ConnectedPoint::Listener { .. } => Direction::Inbound,
                     ConnectedPoint::Dialer { .. } => Direction::Outbound,
                 };
-                self.numbers
-                    .established(new.connection_id, new.peer_id, way);
+                self.counts
+                    .established(new.connection_id, new.peer_id, direction);
                 return;
             }
             FromSwarm::ConnectionClosed(closed) => closed.connection_id,
@@ -296,7 +296,7 @@ impl NetworkBehaviour for Gate {
             _ => return,
         };
         self.inbound.remove(&ended);
-        self.numbers.ended(&ended);
+        self.counts.ended(&ended);
     }
 
     fn on_connection_handler_event(
@@ -317,40 +317,40 @@ impl NetworkBehaviour for Gate {
 mod tests {
     use super::*;
 
-    fn knock(gate: &mut Gate, id: usize, ip: &str) -> bool {
+    fn try_connect(gate: &mut ConnectionGate, id: usize, ip: &str) -> bool {
         let remote: Multiaddr = format!("{ip}/tcp/1").parse().unwrap();
         let id = ConnectionId::new_unchecked(id);
         let comes_in = gate.handle_pending_inbound_connection(id, &Multiaddr::empty(), &remote);
         // These tests do not cover the limit on pending handshakes.
-        gate.numbers.ended(&id);
+        gate.counts.ended(&id);
         comes_in.is_ok()
     }
 
     /// P8: one IP address cannot take all inbound slots.
     #[test]
     fn p08_per_ip_limits_apply_only_to_public_addresses() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let same: Vec<_> = (0..6)
-            .map(|i| knock(&mut gate, i, "/ip4/9.9.9.9"))
+            .map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9"))
             .collect();
         assert_eq!(same, [true, true, true, true, false, false]);
         let subnet: Vec<_> = (10..20)
-            .map(|i| knock(&mut gate, i, &format!("/ip4/9.9.9.{i}")))
+            .map(|i| try_connect(&mut gate, i, &format!("/ip4/9.9.9.{i}")))
             .collect();
         assert_eq!(subnet.iter().filter(|ok| **ok).count(), 4);
-        assert!((100..200).all(|i| knock(&mut gate, i, "/ip4/192.168.0.7")));
-        assert!((200..300).all(|i| knock(&mut gate, i, "/ip4/127.0.0.1")));
+        assert!((100..200).all(|i| try_connect(&mut gate, i, "/ip4/192.168.0.7")));
+        assert!((200..300).all(|i| try_connect(&mut gate, i, "/ip4/127.0.0.1")));
     }
 
     /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
     /// their slots, and a freed slot is reused.
     #[test]
     fn p08_connections_are_limited_per_subnet() {
-        let mut gate = Gate::default();
-        assert!(knock(&mut gate, 0, "/ip4/8.8.8.8"));
+        let mut gate = ConnectionGate::default();
+        assert!(try_connect(&mut gate, 0, "/ip4/8.8.8.8"));
         let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
         let taken: Vec<_> = (1..=10_000)
-            .filter(|i| knock(&mut gate, *i, &from(*i)))
+            .filter(|i| try_connect(&mut gate, *i, &from(*i)))
             .collect();
         assert_eq!(taken.len(), 40 * MAX_PER_SUBNET);
         assert_eq!(
@@ -359,37 +359,37 @@ mod tests {
             "denied connections leave no state"
         );
         gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
-        assert!(knock(&mut gate, 20_000, &from(taken[0])));
-        assert!(!knock(&mut gate, 20_001, &from(taken[0])));
+        assert!(try_connect(&mut gate, 20_000, &from(taken[0])));
+        assert!(!try_connect(&mut gate, 20_001, &from(taken[0])));
     }
 
     /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
     #[test]
     fn p20_ban_applies_to_ipv4_mapped_addresses() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let banned = BanTarget::Subnet(Subnet::host("9.9.9.9".parse().unwrap()));
-        gate.refuse(banned, Duration::from_secs(60));
-        assert!(!knock(&mut gate, 1, "/ip4/9.9.9.9"));
-        assert!(!knock(&mut gate, 2, "/ip6/::ffff:9.9.9.9"));
-        assert!(knock(&mut gate, 3, "/ip4/9.9.9.8"));
-        gate.forgive(&banned);
-        assert!(knock(&mut gate, 4, "/ip4/9.9.9.9"));
+        gate.block(banned, Duration::from_secs(60));
+        assert!(!try_connect(&mut gate, 1, "/ip4/9.9.9.9"));
+        assert!(!try_connect(&mut gate, 2, "/ip6/::ffff:9.9.9.9"));
+        assert!(try_connect(&mut gate, 3, "/ip4/9.9.9.8"));
+        gate.unblock(&banned);
+        assert!(try_connect(&mut gate, 4, "/ip4/9.9.9.9"));
     }
 
     /// Bans persist across restarts, but must not stop a connection to a `--peer`.
     #[test]
     fn manual_peer_is_exempt_from_bans_and_limits() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let peer = PeerId::random();
-        gate.refuse_peer(peer, Duration::from_secs(60));
-        gate.keep(&peer);
-        assert!(!gate.refuses(&peer) && gate.numbers.is_kept(&peer));
+        gate.block_peer(peer, Duration::from_secs(60));
+        gate.add_manual(&peer);
+        assert!(!gate.is_blocked(&peer) && gate.counts.is_manual(&peer));
     }
 
     /// An IPv6 attacker has 2^64 addresses and could use a new one after each ban.
     #[test]
     fn bans_are_counted_per_ipv4_address_or_ipv6_prefix() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let ip = |text: &str| -> IpAddr { text.parse().unwrap() };
         let mut count = |text: &str| gate.count_ban(ip(text));
         assert_eq!((count("9.9.9.9").1, count("9.9.9.8").1), (1, 1));
@@ -401,43 +401,43 @@ mod tests {
 
     #[test]
     fn blocks_can_be_lifted_and_are_bounded() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let peer = PeerId::random();
-        gate.refuse_peer(peer, Duration::from_secs(60));
-        assert!(gate.refuses(&peer));
-        gate.forgive_peer(&peer);
-        assert!(!gate.refuses(&peer));
-        for _ in 0..2 * MAX_REFUSED {
-            gate.refuse_peer(PeerId::random(), Duration::from_secs(60));
+        gate.block_peer(peer, Duration::from_secs(60));
+        assert!(gate.is_blocked(&peer));
+        gate.unblock_peer(&peer);
+        assert!(!gate.is_blocked(&peer));
+        for _ in 0..2 * MAX_BLOCKED {
+            gate.block_peer(PeerId::random(), Duration::from_secs(60));
         }
-        assert_eq!(gate.peers.len(), MAX_REFUSED);
+        assert_eq!(gate.peers.len(), MAX_BLOCKED);
     }
 
     /// A ban that expires during system suspend must end in the gate as it does in `listbanned`.
     #[test]
     fn blocks_expire_by_wall_clock() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let peer = PeerId::random();
-        gate.refuse_peer(peer, Duration::from_secs(3_600));
+        gate.block_peer(peer, Duration::from_secs(3_600));
         let ip = IpAddr::from([203, 0, 113, 5]);
         let subnet = ip.to_string().parse().unwrap();
-        gate.refuse(subnet, Duration::from_secs(3_600));
-        assert!(gate.take_ended(unix_now()).is_empty());
-        assert!(gate.refuses(&peer) && gate.refuses_ip(ip));
+        gate.block(subnet, Duration::from_secs(3_600));
+        assert!(gate.take_expired(unix_now()).is_empty());
+        assert!(gate.is_blocked(&peer) && gate.is_ip_blocked(ip));
         let morning = unix_now() + 8 * 3_600;
-        assert_eq!(gate.take_ended(morning), [peer]);
-        assert!(!gate.refuses(&peer) && !gate.refuses_ip(ip));
+        assert_eq!(gate.take_expired(morning), [peer]);
+        assert!(!gate.is_blocked(&peer) && !gate.is_ip_blocked(ip));
     }
 
     /// A manual ban can have any duration, so computing its expiry must not overflow.
     #[test]
     fn unlimited_block_duration_does_not_overflow() {
-        let mut gate = Gate::default();
+        let mut gate = ConnectionGate::default();
         let peer = PeerId::random();
-        gate.refuse_peer(peer, Duration::MAX);
-        assert!(gate.refuses(&peer));
+        gate.block_peer(peer, Duration::MAX);
+        assert!(gate.is_blocked(&peer));
         let ip = "9.9.9.9".parse().unwrap();
-        gate.refuse(BanTarget::Subnet(Subnet::host(ip)), Duration::MAX);
-        assert!(gate.refuses_ip(ip));
+        gate.block(BanTarget::Subnet(Subnet::host(ip)), Duration::MAX);
+        assert!(gate.is_ip_blocked(ip));
     }
 }

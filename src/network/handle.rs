@@ -6,7 +6,7 @@ use super::{
     error::AddressError,
     info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo},
     peers::{BanTarget, Route},
-    traffic::{ByteCounts, Traffic},
+    traffic::{Bandwidth, ByteCounts},
 };
 
 /// A command from a [`NetworkHandle`] to the network task.
@@ -66,7 +66,7 @@ pub struct NetworkHandle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) status: watch::Receiver<NetworkStatus>,
     pub(super) local_peer_id: String,
-    pub(super) traffic: Traffic,
+    pub(super) bandwidth: Bandwidth,
 }
 
 impl NetworkHandle {
@@ -178,7 +178,7 @@ impl NetworkHandle {
 
     /// Returns the bytes transferred over all connections since startup.
     pub fn traffic(&self) -> ByteCounts {
-        self.traffic.total()
+        self.bandwidth.total()
     }
 
     /// Returns our listen multiaddrs, including our peer ID.

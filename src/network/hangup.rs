@@ -14,24 +14,24 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use tokio::time::Sleep;
 
 /// A muxer whose `poll_close` gives up after `timeout`.
-pub(super) struct Hangup<M> {
+pub(super) struct CloseTimeout<M> {
     inner: M,
-    patience: Duration,
+    timeout: Duration,
     /// Set when closing starts.
-    end: Option<Pin<Box<Sleep>>>,
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<M> Hangup<M> {
-    pub(super) fn new(inner: M, patience: Duration) -> Self {
+impl<M> CloseTimeout<M> {
+    pub(super) fn new(inner: M, timeout: Duration) -> Self {
         Self {
             inner,
-            patience,
-            end: None,
+            timeout,
+            deadline: None,
         }
     }
 }
 
-impl<M> StreamMuxer for Hangup<M>
+impl<M> StreamMuxer for CloseTimeout<M>
 where
     M: StreamMuxer + Unpin,
     M::Error: Send + Sync + 'static,
@@ -59,11 +59,11 @@ where
         if let Poll::Ready(closed) = Pin::new(&mut self.inner).poll_close(context) {
             return Poll::Ready(closed.map_err(io::Error::other));
         }
-        let patience = self.patience;
-        let end = self
-            .end
-            .get_or_insert_with(|| Box::pin(tokio::time::sleep(patience)));
-        ready!(end.as_mut().poll(context));
+        let timeout = self.timeout;
+        let deadline = self
+            .deadline
+            .get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
+        ready!(deadline.as_mut().poll(context));
         // Report a normal local close; the caller then drops the connection.
         Poll::Ready(Ok(()))
     }
@@ -125,17 +125,17 @@ mod tests {
     #[tokio::test]
     async fn close_times_out_when_the_peer_does_not_read() {
         let start = Instant::now();
-        let patience = Duration::from_millis(50);
-        let closed = Hangup::new(Silent { closes: false }, patience).close();
+        let timeout = Duration::from_millis(50);
+        let closed = CloseTimeout::new(Silent { closes: false }, timeout).close();
         // An error would be reported as the disconnect reason, hiding that we closed it.
         closed.await.expect("a close timeout is not an error");
-        assert!(start.elapsed() >= patience);
+        assert!(start.elapsed() >= timeout);
     }
 
     #[tokio::test]
     async fn prompt_close_does_not_wait_for_the_timeout() {
-        let patience = Duration::from_secs(3_600);
-        let closed = Hangup::new(Silent { closes: true }, patience).close();
+        let timeout = Duration::from_secs(3_600);
+        let closed = CloseTimeout::new(Silent { closes: true }, timeout).close();
         closed.await.expect("the connection closes");
     }
 }

@@ -27,13 +27,13 @@ use crate::primitives::ChainId;
 /// Maximum duration of a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum response size: enough for 20 peers with a few addresses each.
-const MAX_ANSWER: usize = 16 * 1_024;
+const MAX_RESPONSE_BYTES: usize = 16 * 1_024;
 
 type Inner = kad::Behaviour<MemoryStore>;
 
 /// A peer named in a Kademlia response.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct DiscoveredPeer {
     pub(super) peer: PeerId,
     /// Unverified addresses of the peer.
     pub(super) addresses: Vec<Multiaddr>,
@@ -57,7 +57,7 @@ impl Kademlia {
         let mut config = kad::Config::new(protocol_id(chain));
         config
             .set_query_timeout(QUERY_TIMEOUT)
-            .set_max_packet_size(MAX_ANSWER)
+            .set_max_packet_size(MAX_RESPONSE_BYTES)
             .set_kbucket_inserts(kad::BucketInserts::Manual)
             // Records and providers are stored only on approval, which we never give.
             .set_record_filtering(kad::StoreInserts::FilterBoth)
@@ -82,15 +82,15 @@ impl Kademlia {
                 self.inner.remove_peer(peer);
             }
         }
-        let mut is_news = false;
+        let mut changed = false;
         for (peer, address) in &members {
             if self.members.get(peer) != Some(address) {
-                is_news = true;
+                changed = true;
                 self.inner.add_address(peer, address.clone());
             }
         }
         self.members = members;
-        is_news
+        changed
     }
 
     /// Whether there is a peer to query.
@@ -104,7 +104,7 @@ impl Kademlia {
     }
 
     /// Fails a dial that Kademlia requested, and returns the addresses that it would have used.
-    fn decline(&mut self, peer: PeerId, connection: ConnectionId) -> Told {
+    fn decline(&mut self, peer: PeerId, connection: ConnectionId) -> DiscoveredPeer {
         let addresses = self.inner.handle_pending_outbound_connection(
             connection,
             Some(peer),
@@ -118,7 +118,7 @@ impl Kademlia {
                 error: &error,
                 connection_id: connection,
             }));
-        Told {
+        DiscoveredPeer {
             peer,
             addresses: addresses.unwrap_or_default(),
         }
@@ -127,7 +127,7 @@ impl Kademlia {
 
 impl NetworkBehaviour for Kademlia {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
-    type ToSwarm = Told;
+    type ToSwarm = DiscoveredPeer;
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -175,8 +175,8 @@ impl NetworkBehaviour for Kademlia {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(ToSwarm::Dial { opts }) => {
                     if let Some(peer) = opts.get_peer_id() {
-                        let told = self.decline(peer, opts.connection_id());
-                        return Poll::Ready(ToSwarm::GenerateEvent(told));
+                        let discovered = self.decline(peer, opts.connection_id());
+                        return Poll::Ready(ToSwarm::GenerateEvent(discovered));
                     }
                 }
                 // Query progress is irrelevant: discovered peers arrive as the dials above.
@@ -203,21 +203,27 @@ mod tests {
             let text = format!("/ip4/40.1.1.{last}/tcp/7667");
             text.parse().expect("a valid address")
         };
-        let told = |kademlia: &mut Kademlia, peer: PeerId| {
+        let discovered = |kademlia: &mut Kademlia, peer: PeerId| {
             let id = ConnectionId::new_unchecked(1);
             kademlia.decline(peer, id).addresses
         };
-        let with_id = |last, peer| vec![at(last).with_p2p(peer).expect("the address has no peer ID yet")];
+        let with_id = |last, peer| {
+            vec![
+                at(last)
+                    .with_p2p(peer)
+                    .expect("the address has no peer ID yet"),
+            ]
+        };
         let first = HashMap::from([(stays, at(1)), (moves, at(2)), (leaves, at(3))]);
         assert!(!kademlia.has_members());
         assert!(kademlia.set_members(first.clone()) && kademlia.has_members());
         assert!(!kademlia.set_members(first), "the members are unchanged");
-        assert_eq!(told(&mut kademlia, leaves), with_id(3, leaves));
+        assert_eq!(discovered(&mut kademlia, leaves), with_id(3, leaves));
         let second = HashMap::from([(stays, at(1)), (moves, at(4))]);
         assert!(kademlia.set_members(second));
-        assert_eq!(told(&mut kademlia, stays), with_id(1, stays));
-        assert_eq!(told(&mut kademlia, moves), with_id(4, moves));
-        assert!(told(&mut kademlia, leaves).is_empty());
+        assert_eq!(discovered(&mut kademlia, stays), with_id(1, stays));
+        assert_eq!(discovered(&mut kademlia, moves), with_id(4, moves));
+        assert!(discovered(&mut kademlia, leaves).is_empty());
         assert!(!kademlia.set_members(HashMap::new()) && !kademlia.has_members());
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::quota::Quota;
+use super::quota::TokenBucket;
 use crate::wire::{Protocol, limits::MAX_BLOCKS};
 
 /// Target number of automatic outbound connections. Manual and recently lost peers are extra.
@@ -18,7 +18,7 @@ pub(super) const MAX_OUTBOUND: u32 = 16;
 /// Upper bound on inbound slots. `peers::slots` computes the current limit.
 pub(super) const MAX_INBOUND: u32 = 40;
 /// Inbound connections briefly allowed over the limit, until eviction has picked a peer.
-pub(super) const NEWCOMERS: u32 = 4;
+pub(super) const INBOUND_OVERFLOW: u32 = 4;
 /// Maximum connections per peer. Both sides may dial at once, and a restarted peer may reconnect
 /// before we notice that its old connection is dead.
 pub(super) const MAX_PER_PEER: u32 = 2;
@@ -44,7 +44,7 @@ pub(super) const PING: Duration = Duration::from_secs(10);
 /// forever for a non-reading peer, keeping its buffers and its slot.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long we avoid a peer that is on another chain or is not a Quarry node.
-pub(super) const STRANGER_TIME: Duration = Duration::from_secs(3_600);
+pub(super) const INCOMPATIBLE_PEER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Maximum Yamux streams per connection: twice what all protocols need. A peer can send 256 KiB of
 /// unread data per stream, so this is the only bound on those buffers (16 MiB).
@@ -63,7 +63,7 @@ pub(super) const EVENT_BUFFER: usize = 64;
 pub(super) const MDNS_QUERY: Duration = Duration::from_secs(5);
 /// mDNS is disabled above this many discovered peers, because senders control both the number and
 /// the lifetime of records.
-pub(super) const MAX_NEIGHBOURS: usize = 10_000;
+pub(super) const MAX_MDNS_PEERS: usize = 10_000;
 /// Lifetime of an mDNS record that is not refreshed.
 pub(super) const MDNS_TTL: Duration = Duration::from_secs(120);
 
@@ -71,30 +71,30 @@ pub(super) const MDNS_TTL: Duration = Duration::from_secs(120);
 /// are rejected; otherwise a peer could queue one per stream.
 pub(super) const MAX_SERVING_PER_PEER: usize = 4;
 /// Maximum responses built concurrently. Building one can take several times its size in memory.
-pub(super) const MAX_ANSWERS_MADE: usize = 8;
+pub(super) const MAX_CONCURRENT_BUILDS: usize = 8;
 /// Total memory for large responses that are being built or are unread (see `req_resp::budget`).
 /// This bounds the memory that non-reading peers can pin. Half of it holds a 1 MB block for each of
 /// 20 unproven peers.
 pub(super) const MAX_SERVING_BYTES: usize = 40 << 20;
 /// Size up to which a response is small, and also each peer's separate allowance for small
 /// responses. It fits two full headers responses, so that headers never wait for blocks.
-pub(super) const SMALL_ANSWERS: usize = 320 << 10;
+pub(super) const SMALL_RESPONSE_BYTES: usize = 320 << 10;
 /// A peer that leaves a response unread this long may be disconnected to free memory. This is the
 /// time for two full responses at 8.3 Mbit/s.
-pub(super) const UNREAD_TIME: u64 = 10_000;
+pub(super) const UNREAD_TIMEOUT: u64 = 10_000;
 /// Maximum gossiped blocks under validation, shared through `gossip::ValidationQuota`. Further
 /// messages are ignored, and we request headers from their sender instead.
-pub(super) const MAX_BLOCK_CALLS: usize = 128;
+pub(super) const MAX_BLOCK_VALIDATIONS: usize = 128;
 /// Maximum bytes of gossiped transaction batches under validation; they accumulate while the
 /// mempool processes a large block. Further batches are ignored and recovered by mempool sync.
 pub(super) const MAX_TRANSACTION_BYTES: usize = 8 << 20;
 /// Minimum bytes charged per batch, because each batch occupies a task.
-pub(super) const LEAST_BATCH: usize = 4 << 10;
+pub(super) const MIN_BATCH_COST: usize = 4 << 10;
 /// Log lines per hour about misbehaving or incompatible peers. Without a limit, an attacker cycling
 /// through peer IDs could fill the disk.
-pub(super) const STRANGER_LINES: u32 = 60;
+pub(super) const UNTRUSTED_LOG_LINES: u32 = 60;
 /// Log lines per hour about incompatible manual peers, which are redialed indefinitely.
-pub(super) const OWN_LINES: u32 = 6;
+pub(super) const MANUAL_PEER_LOG_LINES: u32 = 6;
 /// Capacity of the command channel from handles to the network task.
 pub(super) const COMMAND_BUFFER: usize = 32;
 /// Block download window: two full requests to each of four peers. Sync also limits the window in
@@ -102,14 +102,14 @@ pub(super) const COMMAND_BUFFER: usize = 32;
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
 /// Per-peer quota for status requests.
-pub(super) fn status_quota() -> Quota {
-    Quota::new(5, 15_000)
+pub(super) fn status_quota() -> TokenBucket {
+    TokenBucket::new(5, 15_000)
 }
 
 /// Per-peer quota for serving headers and blocks, in bytes. A quota by block count would make a
 /// month of empty blocks take minutes, although they are no larger than a few full blocks.
-pub(super) fn chain_quota() -> Quota {
-    Quota::new(64 << 20, 10_000)
+pub(super) fn chain_quota() -> TokenBucket {
+    TokenBucket::new(64 << 20, 10_000)
 }
 
 /// Bytes charged to [`chain_quota`] per request, so that a request with an empty response is not
@@ -124,19 +124,19 @@ pub(super) const fn blocks_request_cost(blocks: usize) -> u64 {
 }
 
 /// Per-peer quota for requests for missing transactions of compact blocks.
-pub(super) fn block_transactions_quota() -> Quota {
-    Quota::new(16, 10_000)
+pub(super) fn block_transactions_quota() -> TokenBucket {
+    TokenBucket::new(16, 10_000)
 }
 
 /// Per-peer quota for mempool pages, which are up to 1 MB each.
-pub(super) fn mempool_quota() -> Quota {
-    Quota::new(10, 10_000)
+pub(super) fn mempool_quota() -> TokenBucket {
+    TokenBucket::new(10, 10_000)
 }
 
 /// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods
 /// and scraping of the address book.
-pub(super) fn addresses_quota() -> Quota {
-    Quota::new(1, ADDRESSES_PERIOD)
+pub(super) fn addresses_quota() -> TokenBucket {
+    TokenBucket::new(1, ADDRESSES_PERIOD)
 }
 
 /// Per-peer quota for gossip messages that we ignore as redundant or unverifiable.
@@ -145,15 +145,15 @@ pub(super) fn addresses_quota() -> Quota {
 /// about 20 MB. Normal traffic has at most about ten ignored messages per second, from re-batched
 /// and rebroadcast transactions. Honest peers send hundreds while an attacker submits each
 /// transaction to many nodes in different batches, but never relay more than 80% of this quota.
-pub(super) fn ignored_quota() -> Quota {
-    Quota::new(4_000, 10_000)
+pub(super) fn ignored_quota() -> TokenBucket {
+    TokenBucket::new(4_000, 10_000)
 }
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
 /// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to
 /// mine, and every node would store each of them forever.
-pub(super) fn side_blocks_quota() -> Quota {
-    Quota::new(64 << 20, 3_600_000)
+pub(super) fn side_blocks_quota() -> TokenBucket {
+    TokenBucket::new(64 << 20, 3_600_000)
 }
 
 /// Period of [`addresses_quota`].

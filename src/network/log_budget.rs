@@ -5,8 +5,8 @@ const WINDOW: u64 = 3_600_000;
 
 /// Allows a fixed number of log lines per hour. The caller supplies the time.
 #[derive(Debug)]
-pub struct LogBudget {
-    about: &'static str,
+pub struct LogLimiter {
+    subject: &'static str,
     /// Lines allowed per [`WINDOW`].
     lines: u32,
     /// End of the current window.
@@ -14,11 +14,11 @@ pub struct LogBudget {
     used: u32,
 }
 
-impl LogBudget {
+impl LogLimiter {
     /// Allows `lines` lines per hour. `subject` names them in the warning about suppression.
-    pub const fn about(about: &'static str, lines: u32) -> Self {
+    pub const fn new(subject: &'static str, lines: u32) -> Self {
         Self {
-            about,
+            subject,
             lines,
             until: 0,
             used: 0,
@@ -37,7 +37,7 @@ impl LogBudget {
             tracing::warn!(
                 "logged {} lines about {} within an hour; suppressing more until the hour ends",
                 self.lines,
-                self.about
+                self.subject
             );
         }
         self.used <= self.lines
@@ -50,10 +50,10 @@ mod tests {
 
     #[test]
     fn p19_log_lines_are_limited_per_hour() {
-        let mut budget = LogBudget::about("nothing", 60);
-        let written = (0..1_000_000).filter(|_| budget.allows(5)).count();
+        let mut limiter = LogLimiter::new("nothing", 60);
+        let written = (0..1_000_000).filter(|_| limiter.allows(5)).count();
         assert_eq!(written, 60);
-        assert!(!budget.allows(5 + WINDOW - 1));
-        assert!(budget.allows(5 + WINDOW));
+        assert!(!limiter.allows(5 + WINDOW - 1));
+        assert!(limiter.allows(5 + WINDOW));
     }
 }

@@ -7,88 +7,88 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{limits::mempool_quota, quota::Quota, sync::PeerKey};
+use super::{limits::mempool_quota, quota::TokenBucket, sync::PeerKey};
 use crate::wire::Bookmark;
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
-const FEW: u64 = 4;
+const PEERS_PER_PERIOD: u64 = 4;
 const PERIOD: u64 = 600_000;
 /// Maximum pages per download (64 MB), so that a peer cannot prolong it forever.
-const MAX_PORTIONS: u32 = 64;
+const MAX_PAGES: u32 = 64;
 /// After we drop a peer's transactions, its mempool is requested once none has been dropped for
 /// this long.
-const CALM: u64 = 2_000;
+const QUIET_PERIOD: u64 = 2_000;
 /// Extra delay before retrying a request that timed out. An immediate retry would saturate a slow
 /// link forever.
-const SLOW: u64 = 150_000;
+const TIMEOUT_BACKOFF: u64 = 150_000;
 
 /// Progress of the download of one peer's mempool.
 #[derive(Debug)]
-struct Asked {
-    portions: u32,
+struct Download {
+    pages: u32,
     /// The cursor of the next page to request, if any. `Some(None)` is the first page.
     next: Option<Option<Bookmark>>,
     /// Keeps our requests within the peer's quota.
-    quota: Quota,
+    quota: TokenBucket,
 }
 
-impl Asked {
+impl Download {
     /// A download that starts at the first page.
     fn new() -> Self {
         Self {
-            portions: 0,
+            pages: 0,
             next: Some(None),
-            quota: mempool_quota().own_share(),
+            quota: mempool_quota().with_margin(),
         }
     }
 
     /// Restarts from the first page.
-    fn begin_anew(&mut self) {
-        self.portions = 0;
+    fn restart(&mut self) {
+        self.pages = 0;
         self.next = Some(None);
     }
 }
 
 /// Schedules mempool downloads from peers.
 #[derive(Debug)]
-pub(super) struct Missed {
-    few: Quota,
-    asked: BTreeMap<PeerKey, Asked>,
+pub(super) struct MempoolSync {
+    new_peers: TokenBucket,
+    downloads: BTreeMap<PeerKey, Download>,
     /// Peers whose transactions we dropped, with the time of the latest drop.
-    lost: BTreeMap<PeerKey, u64>,
+    dropped: BTreeMap<PeerKey, u64>,
 }
 
-impl Default for Missed {
+impl Default for MempoolSync {
     fn default() -> Self {
         Self {
-            few: Quota::new(FEW, PERIOD),
-            asked: BTreeMap::new(),
-            lost: BTreeMap::new(),
+            new_peers: TokenBucket::new(PEERS_PER_PERIOD, PERIOD),
+            downloads: BTreeMap::new(),
+            dropped: BTreeMap::new(),
         }
     }
 }
 
-impl Missed {
+impl MempoolSync {
     /// Starts over after IBD, when any peer may have transactions that we lack.
-    pub(super) fn begin(&mut self) {
+    pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
 
     /// Forgets a disconnected peer.
-    pub(super) fn gone(&mut self, peer: PeerKey) {
-        self.asked.remove(&peer);
-        self.lost.remove(&peer);
+    pub(super) fn remove_peer(&mut self, peer: PeerKey) {
+        self.downloads.remove(&peer);
+        self.dropped.remove(&peer);
     }
 
     /// Records that we dropped transactions from `peer`. They will not be resent, so its mempool is
     /// downloaded regardless of [`PEERS_PER_PERIOD`].
-    pub(super) fn lost(&mut self, now: u64, peer: PeerKey) {
-        self.lost.insert(peer, now);
+    pub(super) fn on_dropped(&mut self, now: u64, peer: PeerKey) {
+        self.dropped.insert(peer, now);
     }
 
     /// Records that a request to `peer` timed out.
-    pub(super) fn unanswered(&mut self, now: u64, peer: PeerKey) {
-        self.lost.entry(peer).or_insert(now + SLOW);
+    pub(super) fn on_timeout(&mut self, now: u64, peer: PeerKey) {
+        self.dropped.entry(peer).or_insert(now + TIMEOUT_BACKOFF);
     }
 
     /// Returns the peers to query now, each with its cursor. `synced` are the peers that have our
@@ -96,40 +96,43 @@ impl Missed {
     pub(super) fn due(
         &mut self,
         now: u64,
-        level: impl Iterator<Item = PeerKey>,
+        synced: impl Iterator<Item = PeerKey>,
     ) -> Vec<(PeerKey, Option<Bookmark>)> {
-        let level: BTreeSet<_> = level.collect();
-        let asked = &mut self.asked;
-        self.lost.retain(|peer, last| {
-            let is_over = now >= last.saturating_add(CALM) && level.contains(peer);
+        let synced: BTreeSet<_> = synced.collect();
+        let downloads = &mut self.downloads;
+        self.dropped.retain(|peer, last| {
+            let is_over = now >= last.saturating_add(QUIET_PERIOD) && synced.contains(peer);
             if is_over {
-                asked.entry(*peer).or_insert_with(Asked::new).begin_anew();
+                downloads
+                    .entry(*peer)
+                    .or_insert_with(Download::new)
+                    .restart();
             }
             !is_over
         });
-        for peer in level.into_iter().rev() {
-            if !self.asked.contains_key(&peer) && self.few.take(now, 1) {
-                self.asked.insert(peer, Asked::new());
+        for peer in synced.into_iter().rev() {
+            if !self.downloads.contains_key(&peer) && self.new_peers.try_acquire(now, 1) {
+                self.downloads.insert(peer, Download::new());
             }
         }
         let mut due = Vec::new();
-        for (peer, asked) in self.asked.iter_mut().rev() {
-            if asked.next.is_some() && asked.quota.take(now, 1) {
-                asked.portions += 1;
-                due.extend(asked.next.take().map(|from| (*peer, from)));
+        for (peer, download) in self.downloads.iter_mut().rev() {
+            if download.next.is_some() && download.quota.try_acquire(now, 1) {
+                download.pages += 1;
+                due.extend(download.next.take().map(|from| (*peer, from)));
             }
         }
         due
     }
 
     /// Records a received page, with the cursor of the following page if there is one.
-    pub(super) fn told(&mut self, peer: PeerKey, next: Option<Bookmark>) {
+    pub(super) fn on_page(&mut self, peer: PeerKey, next: Option<Bookmark>) {
         // A pending restart takes precedence over the cursor.
-        if let Some(asked) = self.asked.get_mut(&peer)
-            && asked.portions < MAX_PORTIONS
-            && asked.next.is_none()
+        if let Some(download) = self.downloads.get_mut(&peer)
+            && download.pages < MAX_PAGES
+            && download.next.is_none()
         {
-            asked.next = next.map(Some);
+            download.next = next.map(Some);
         }
     }
 }
@@ -140,77 +143,88 @@ mod tests {
 
     #[test]
     fn few_peers_are_queried_and_each_page_once() {
-        let mut missed = Missed::default();
-        let level = || (1..=8).map(PeerKey);
-        let first = missed.due(0, level());
+        let mut sync = MempoolSync::default();
+        let synced = || (1..=8).map(PeerKey);
+        let first = sync.due(0, synced());
         assert_eq!(first, [8, 7, 6, 5].map(|peer| (PeerKey(peer), None)));
-        assert_eq!(missed.due(1_000, level()), []);
-        missed.told(PeerKey(7), Some([1; 32]));
-        missed.told(PeerKey(8), None);
-        assert_eq!(missed.due(2_000, level()), [(PeerKey(7), Some([1; 32]))]);
-        assert_eq!(missed.due(3_000, level()), []);
+        assert_eq!(sync.due(1_000, synced()), []);
+        sync.on_page(PeerKey(7), Some([1; 32]));
+        sync.on_page(PeerKey(8), None);
+        assert_eq!(sync.due(2_000, synced()), [(PeerKey(7), Some([1; 32]))]);
+        assert_eq!(sync.due(3_000, synced()), []);
         // The remaining peers are queried in the next period. A reset starts over.
-        assert_eq!(missed.due(PERIOD, level()).len(), 4);
-        missed.begin();
-        assert_eq!(missed.due(PERIOD, level()), first);
+        assert_eq!(sync.due(PERIOD, synced()).len(), 4);
+        sync.reset();
+        assert_eq!(sync.due(PERIOD, synced()), first);
         // A reconnected peer has a new key.
-        missed.gone(PeerKey(8));
-        assert_eq!(missed.due(2 * PERIOD, [PeerKey(9)].into_iter()).len(), 1);
+        sync.remove_peer(PeerKey(8));
+        assert_eq!(sync.due(2 * PERIOD, [PeerKey(9)].into_iter()).len(), 1);
     }
 
     /// Transactions that a busy node ignores are not gossiped again.
     #[test]
     fn peer_is_queried_again_after_its_gossip_was_dropped() {
-        let mut missed = Missed::default();
-        let level = || [1, 2].map(PeerKey).into_iter();
-        assert_eq!(missed.due(0, level()).len(), 2);
-        missed.lost(5_000, PeerKey(1));
-        missed.lost(6_000, PeerKey(1));
-        assert_eq!(missed.due(7_999, level()), [], "more transactions may still be dropped");
-        assert_eq!(missed.due(8_000, level()), [(PeerKey(1), None)]);
-        assert_eq!(missed.due(9_000, level()), []);
-        missed.lost(9_000, PeerKey(2));
-        missed.gone(PeerKey(2));
-        assert!(missed.lost.is_empty());
+        let mut sync = MempoolSync::default();
+        let synced = || [1, 2].map(PeerKey).into_iter();
+        assert_eq!(sync.due(0, synced()).len(), 2);
+        sync.on_dropped(5_000, PeerKey(1));
+        sync.on_dropped(6_000, PeerKey(1));
+        assert_eq!(
+            sync.due(7_999, synced()),
+            [],
+            "more transactions may still be dropped"
+        );
+        assert_eq!(sync.due(8_000, synced()), [(PeerKey(1), None)]);
+        assert_eq!(sync.due(9_000, synced()), []);
+        sync.on_dropped(9_000, PeerKey(2));
+        sync.remove_peer(PeerKey(2));
+        assert!(sync.dropped.is_empty());
     }
 
     /// The downloads at startup use up the per-period limit, which must not delay recovery.
     #[test]
     fn recovery_bypasses_the_peer_limit() {
-        let mut missed = Missed::default();
-        let level = || (1..=6).map(PeerKey);
-        assert_eq!(missed.due(0, level()).len(), 4);
-        missed.lost(1_000, PeerKey(1));
-        missed.lost(1_000, PeerKey(3));
-        let due = missed.due(3_000, level());
+        let mut sync = MempoolSync::default();
+        let synced = || (1..=6).map(PeerKey);
+        assert_eq!(sync.due(0, synced()).len(), 4);
+        sync.on_dropped(1_000, PeerKey(1));
+        sync.on_dropped(1_000, PeerKey(3));
+        let due = sync.due(3_000, synced());
         assert_eq!(due, [3, 1].map(|peer| (PeerKey(peer), None)));
     }
 
     #[test]
     fn timed_out_request_is_retried_after_a_delay() {
-        let mut missed = Missed::default();
-        let level = || [1].map(PeerKey).into_iter();
-        assert_eq!(missed.due(0, level()).len(), 1);
-        missed.unanswered(10_000, PeerKey(1));
-        assert_eq!(missed.due(10_000 + SLOW, level()), []);
-        assert_eq!(missed.due(10_000 + SLOW + CALM, level()).len(), 1);
+        let mut sync = MempoolSync::default();
+        let synced = || [1].map(PeerKey).into_iter();
+        assert_eq!(sync.due(0, synced()).len(), 1);
+        sync.on_timeout(10_000, PeerKey(1));
+        assert_eq!(sync.due(10_000 + TIMEOUT_BACKOFF, synced()), []);
+        assert_eq!(
+            sync.due(10_000 + TIMEOUT_BACKOFF + QUIET_PERIOD, synced())
+                .len(),
+            1
+        );
     }
 
     /// A peer that always returns another cursor is cut off, and our requests stay within its
     /// quota.
     #[test]
     fn endless_mempool_download_is_bounded() {
-        let mut missed = Missed::default();
+        let mut sync = MempoolSync::default();
         let peer = PeerKey(1);
         let mut times = Vec::new();
         for now in (0..600_000).step_by(500) {
-            for _ in missed.due(now, [peer].into_iter()) {
+            for _ in sync.due(now, [peer].into_iter()) {
                 times.push(now);
-                missed.told(peer, Some([1; 32]));
+                sync.on_page(peer, Some([1; 32]));
             }
         }
-        assert_eq!(times.len(), MAX_PORTIONS as usize);
+        assert_eq!(times.len(), MAX_PAGES as usize);
         let mut served = mempool_quota();
-        assert!(times.iter().all(|now| served.take(*now, 1)), "{times:?}");
+        assert!(
+            times.iter().all(|now| served.try_acquire(*now, 1)),
+            "{times:?}"
+        );
     }
 }

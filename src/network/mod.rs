@@ -25,6 +25,7 @@ mod answer_room;
 mod behaviour;
 mod codec;
 mod compact;
+mod compat;
 mod config;
 mod error;
 mod farewell;
@@ -47,12 +48,14 @@ mod traffic;
 mod transport;
 mod twins;
 
+#[allow(deprecated)]
+pub use compat::*;
 pub use config::{LinkTimes, NetworkConfig};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
-pub use log_budget::LogBudget;
+
 pub use network_key::{NetworkKeyError, check_network_key, create_network_key};
-pub use peers::{BanTarget, Fault, Scores, Verdict, check_identity, check_peers_file};
+pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity, check_peers_file};
 pub use service::{check_external_address, check_free, check_peer_address, spawn};
 pub use traffic::ByteCounts;

@@ -184,8 +184,8 @@ mod tests {
 
     #[test]
     fn key_is_created_once_in_libp2p_format() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("network.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("network.key");
         create_network_key(&path).unwrap();
         let text = fs::read_to_string(&path).unwrap();
         let key = NetworkKey::load(&path).unwrap();
@@ -194,7 +194,7 @@ mod tests {
         let error = create_network_key(&path).unwrap_err();
         assert!(matches!(error, NetworkKeyError::Exists(_)));
         assert_eq!(fs::read_to_string(&path).unwrap(), text);
-        let other = folder.path().join("other.key");
+        let other = dir.path().join("other.key");
         create_network_key(&other).unwrap();
         assert_ne!(fs::read_to_string(&other).unwrap(), text);
         assert!(!format!("{key:?}").contains(text.lines().nth(2).unwrap()));
@@ -202,8 +202,8 @@ mod tests {
 
     #[test]
     fn malformed_key_is_rejected_without_leaking_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("network.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("network.key");
         create_network_key(&path).unwrap();
         let good = fs::read_to_string(&path).unwrap();
         let digits = good.lines().nth(2).unwrap();
@@ -231,12 +231,12 @@ mod tests {
     #[test]
     fn symlink_and_loose_permissions_are_rejected() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("network.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("network.key");
         create_network_key(&path).unwrap();
         let mode = fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o7777, 0o600);
-        let link = folder.path().join("link");
+        let link = dir.path().join("link");
         std::os::unix::fs::symlink(&path, &link).unwrap();
         let error = NetworkKey::load(&link).unwrap_err();
         assert!(matches!(error, NetworkKeyError::NotAFile(_)));

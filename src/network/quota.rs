@@ -2,7 +2,7 @@
 
 /// Allows bursts of up to `capacity` tokens, and refills `capacity` tokens per `period`.
 #[derive(Debug, Clone)]
-pub(super) struct Quota {
+pub(super) struct TokenBucket {
     capacity: u64,
     period: u64,
     /// Available tokens multiplied by the period in milliseconds, so that each millisecond adds
@@ -11,7 +11,7 @@ pub(super) struct Quota {
     updated: u64,
 }
 
-impl Quota {
+impl TokenBucket {
     /// Creates a full bucket.
     pub(super) fn new(capacity: u64, period: u64) -> Self {
         let period = period.max(1);
@@ -25,12 +25,12 @@ impl Quota {
 
     /// Returns a full bucket with 80% of this capacity. A client uses it to stay safely within a
     /// limit that the server enforces.
-    pub(super) fn own_share(&self) -> Self {
+    pub(super) fn with_margin(&self) -> Self {
         Self::new((self.capacity * 4 / 5).max(1), self.period)
     }
 
     /// Refills the bucket up to `now` and returns the available tokens.
-    pub(super) fn left(&mut self, now: u64) -> u64 {
+    pub(super) fn available(&mut self, now: u64) -> u64 {
         let elapsed = now.saturating_sub(self.updated);
         let refill = scaled(self.capacity, elapsed);
         let full = scaled(self.capacity, self.period);
@@ -41,23 +41,23 @@ impl Quota {
 
     /// Acquires `tokens` if they are available. Acquiring more than the capacity needs a full
     /// bucket.
-    pub(super) fn take(&mut self, now: u64, units: u64) -> bool {
-        if self.left(now) < units.min(self.capacity) {
+    pub(super) fn try_acquire(&mut self, now: u64, tokens: u64) -> bool {
+        if self.available(now) < tokens.min(self.capacity) {
             return false;
         }
-        self.charge(units);
+        self.charge(tokens);
         true
     }
 
     /// Deducts `tokens` unconditionally. Any shortfall becomes debt that refills must pay off
     /// first.
-    pub(super) fn charge(&mut self, units: u64) {
-        self.scaled = self.scaled.saturating_sub(scaled(units, self.period));
+    pub(super) fn charge(&mut self, tokens: u64) {
+        self.scaled = self.scaled.saturating_sub(scaled(tokens, self.period));
     }
 }
 
-fn scaled(units: u64, times: u64) -> i64 {
-    i64::try_from(units.saturating_mul(times)).unwrap_or(i64::MAX)
+fn scaled(tokens: u64, times: u64) -> i64 {
+    i64::try_from(tokens.saturating_mul(times)).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
@@ -66,20 +66,22 @@ mod tests {
 
     #[test]
     fn long_run_rate_is_capacity_per_period() {
-        let mut quota = Quota::new(10, 1_000);
-        let taken = (0..60_000).filter(|now| quota.take(*now, 1)).count();
+        let mut bucket = TokenBucket::new(10, 1_000);
+        let taken = (0..60_000)
+            .filter(|now| bucket.try_acquire(*now, 1))
+            .count();
         assert!((600..=611).contains(&taken), "{taken} tokens in 60 periods");
     }
 
     #[test]
     fn bucket_refills_only_as_time_advances() {
-        let mut quota = Quota::new(5, 10_000);
-        assert!(quota.take(0, 5));
-        assert!(!quota.take(0, 1));
-        assert!(!quota.take(1_999, 1));
-        assert!(quota.take(2_000, 1));
+        let mut bucket = TokenBucket::new(5, 10_000);
+        assert!(bucket.try_acquire(0, 5));
+        assert!(!bucket.try_acquire(0, 1));
+        assert!(!bucket.try_acquire(1_999, 1));
+        assert!(bucket.try_acquire(2_000, 1));
         assert!(
-            !quota.take(1_000, 1),
+            !bucket.try_acquire(1_000, 1),
             "a clock going backwards adds no tokens"
         );
     }
@@ -88,11 +90,11 @@ mod tests {
     /// overdraw again every millisecond.
     #[test]
     fn p13_overdraft_is_carried_as_debt() {
-        let mut quota = Quota::new(100, 1_000);
+        let mut bucket = TokenBucket::new(100, 1_000);
         let mut spent = 0;
         for now in 0..60_000 {
-            if quota.take(now, 1) {
-                quota.charge(999);
+            if bucket.try_acquire(now, 1) {
+                bucket.charge(999);
                 spent += 1_000;
             }
         }
@@ -101,9 +103,11 @@ mod tests {
 
     #[test]
     fn slow_refill_is_not_lost_to_rounding() {
-        let mut quota = Quota::new(1, 300_000);
-        assert!(quota.take(0, 1));
-        let granted = (1..=600).filter(|s| quota.take(s * 1_000, 1)).count();
+        let mut bucket = TokenBucket::new(1, 300_000);
+        assert!(bucket.try_acquire(0, 1));
+        let granted = (1..=600)
+            .filter(|s| bucket.try_acquire(s * 1_000, 1))
+            .count();
         assert_eq!(granted, 2);
     }
 }

@@ -59,12 +59,12 @@ impl Counter {
 ///
 /// A peer's counter is dropped with its last connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Traffic {
+pub(super) struct Bandwidth {
     total: Arc<Counter>,
     peers: Arc<Mutex<HashMap<PeerId, Weak<Counter>>>>,
 }
 
-impl Traffic {
+impl Bandwidth {
     /// Bytes transferred since startup.
     pub(super) fn total(&self) -> ByteCounts {
         self.total.read()
@@ -263,34 +263,37 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_are_counted_per_peer_and_in_total() {
-        let traffic = Traffic::default();
+        let bandwidth = Bandwidth::default();
         let (a, b) = (PeerId::random(), PeerId::random());
-        let mut first = traffic.count(a, StreamMuxerBox::new(Five));
-        let mut second = traffic.count(a, StreamMuxerBox::new(Five));
-        let mut other = traffic.count(b, StreamMuxerBox::new(Five));
+        let mut first = bandwidth.count(a, StreamMuxerBox::new(Five));
+        let mut second = bandwidth.count(a, StreamMuxerBox::new(Five));
+        let mut other = bandwidth.count(b, StreamMuxerBox::new(Five));
         let mut read = Vec::new();
         let received = stream(&mut first).await.read_to_end(&mut read).await;
         assert_eq!(received.expect("in-memory I/O cannot fail"), 5);
         for connection in [&mut second, &mut other] {
             let mut stream = stream(connection).await;
-            stream.write_all(&[1; 3]).await.expect("in-memory I/O cannot fail");
+            stream
+                .write_all(&[1; 3])
+                .await
+                .expect("in-memory I/O cannot fail");
         }
         let counts = |counts: ByteCounts| (counts.received, counts.sent);
-        assert_eq!(counts(traffic.of(&a)), (5, 3), "both connections");
-        assert_eq!(counts(traffic.of(&b)), (0, 3));
-        assert_eq!(counts(traffic.total()), (5, 6));
-        assert!(traffic.of(&a).last_received > 0 && traffic.of(&b).last_received == 0);
+        assert_eq!(counts(bandwidth.of(&a)), (5, 3), "both connections");
+        assert_eq!(counts(bandwidth.of(&b)), (0, 3));
+        assert_eq!(counts(bandwidth.total()), (5, 6));
+        assert!(bandwidth.of(&a).last_received > 0 && bandwidth.of(&b).last_received == 0);
         drop((first, second));
-        assert_eq!(traffic.of(&a), ByteCounts::default());
-        assert_eq!(counts(traffic.total()), (5, 6));
+        assert_eq!(bandwidth.of(&a), ByteCounts::default());
+        assert_eq!(counts(bandwidth.total()), (5, 6));
     }
 
     #[tokio::test]
     async fn counters_of_disconnected_peers_are_pruned() {
-        let traffic = Traffic::default();
+        let bandwidth = Bandwidth::default();
         for _ in 0..1_000 {
-            drop(traffic.count(PeerId::random(), StreamMuxerBox::new(Five)));
+            drop(bandwidth.count(PeerId::random(), StreamMuxerBox::new(Five)));
         }
-        assert_eq!(traffic.lock().len(), 1);
+        assert_eq!(bandwidth.lock().len(), 1);
     }
 }

@@ -14,12 +14,12 @@ use libp2p::{
 use super::{
     NetworkError,
     farewell::Yamux,
-    hangup::Hangup,
+    hangup::CloseTimeout,
     limits::{
         CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
     },
     network_key::NetworkKey,
-    traffic::Traffic,
+    traffic::Bandwidth,
 };
 
 /// Builds the transport. Must be called inside a tokio runtime.
@@ -30,7 +30,7 @@ pub(super) fn build(
     key: &Keypair,
     network_key: Option<&NetworkKey>,
     with_quic: bool,
-    traffic: Traffic,
+    bandwidth: Bandwidth,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
     if with_quic && network_key.is_some() {
         return Err(NetworkError::QuicInClosedNetwork);
@@ -53,7 +53,7 @@ pub(super) fn build(
         .authenticate(noise)
         .multiplex(Yamux(muxer))
         .map(|(peer, connection), _| {
-            let connection = Hangup::new(connection, CLOSE_TIMEOUT);
+            let connection = CloseTimeout::new(connection, CLOSE_TIMEOUT);
             (peer, StreamMuxerBox::new(connection))
         });
     let transport = if with_quic {
@@ -67,7 +67,7 @@ pub(super) fn build(
     };
     // Count at this one layer, so that TCP and QUIC are measured alike.
     let counted = transport.map(move |(peer, connection), _| {
-        let counted = traffic.count(peer, connection);
+        let counted = bandwidth.count(peer, connection);
         (peer, StreamMuxerBox::new(counted))
     });
     Ok(counted.boxed())
@@ -89,12 +89,12 @@ mod tests {
 
     #[tokio::test]
     async fn quic_is_rejected_in_a_private_network() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("network.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("network.key");
         create_network_key(&path).unwrap();
         let network_key = NetworkKey::load(&path).unwrap();
         let identity = Keypair::generate_ed25519();
-        let build = |key, quic| build(&identity, key, quic, Traffic::default());
+        let build = |key, quic| build(&identity, key, quic, Bandwidth::default());
         let refused = build(Some(&network_key), true);
         assert!(matches!(refused, Err(NetworkError::QuicInClosedNetwork)));
         assert!(build(Some(&network_key), false).is_ok() && build(None, true).is_ok());

@@ -24,40 +24,40 @@ use libp2p::{
 use super::peers::ip_of;
 
 /// How long to listen. Listening permanently would double the mDNS responses on the LAN.
-const LISTENING: Duration = Duration::from_secs(60);
+const LISTEN_TIME: Duration = Duration::from_secs(60);
 
 /// Emits the addresses at which our peer ID is announced, including our own addresses.
-pub(super) struct Twins {
+pub(super) struct DuplicateIdDetector {
     local: PeerId,
     settings: mdns::Config,
     /// The second mDNS instance and its deadline.
-    ears: Option<(mdns::tokio::Behaviour, Instant)>,
+    listener: Option<(mdns::tokio::Behaviour, Instant)>,
 }
 
-impl Twins {
+impl DuplicateIdDetector {
     /// Creates a detector for the peer ID `local`, with the node's mDNS settings.
     pub(super) fn new(local: PeerId, settings: mdns::Config) -> Self {
         Self {
             local,
             settings,
-            ears: None,
+            listener: None,
         }
     }
 
     fn listen(&mut self) {
-        let until = Instant::now() + LISTENING;
-        if let Some((_, end)) = &mut self.ears {
+        let until = Instant::now() + LISTEN_TIME;
+        if let Some((_, end)) = &mut self.listener {
             *end = until;
             return;
         }
         match mdns::tokio::Behaviour::new(self.settings.clone(), PeerId::random()) {
-            Ok(ears) => self.ears = Some((ears, until)),
+            Ok(listener) => self.listener = Some((listener, until)),
             Err(error) => tracing::debug!(%error, "cannot start duplicate peer ID detection"),
         }
     }
 }
 
-impl NetworkBehaviour for Twins {
+impl NetworkBehaviour for DuplicateIdDetector {
     type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Vec<Multiaddr>;
 
@@ -106,11 +106,11 @@ impl NetworkBehaviour for Twins {
     ) -> Poll<ToSwarm<Vec<Multiaddr>, THandlerInEvent<Self>>> {
         // The swarm is polled several times per second, so the deadline needs no timer.
         let now = Instant::now();
-        let Some((ears, _)) = self.ears.as_mut().filter(|(_, end)| now < *end) else {
-            self.ears = None;
+        let Some((listener, _)) = self.listener.as_mut().filter(|(_, end)| now < *end) else {
+            self.listener = None;
             return Poll::Pending;
         };
-        while let Poll::Ready(event) = ears.poll(context) {
+        while let Poll::Ready(event) = listener.poll(context) {
             // The regular mDNS behaviour reports all other peers.
             if let ToSwarm::GenerateEvent(mdns::Event::Discovered(list)) = event {
                 let ours = list.into_iter().filter(|(peer, _)| *peer == self.local);

@@ -13,18 +13,18 @@ use libp2p::{
 use super::{Behaviour, BehaviourEvent, build};
 use crate::{
     network::{
-        NetworkConfig, gossip::MeshSize, limits::max_streams, testing::listen, traffic::Traffic,
+        NetworkConfig, gossip::MeshSize, limits::max_streams, testing::listen, traffic::Bandwidth,
     },
     primitives::{BlockHash, ChainId},
     wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response},
 };
 
 /// Upper bound on every wait, to turn a hang into a failure.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn swarm() -> Swarm<Behaviour> {
-    let folder = tempfile::tempdir().unwrap();
-    let mut config = NetworkConfig::new(folder.path(), Vec::new());
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = NetworkConfig::new(dir.path(), Vec::new());
     config.mdns = false;
     let chain = ChainId::from_bytes([7; 32]);
     build(
@@ -33,7 +33,7 @@ fn swarm() -> Swarm<Behaviour> {
         Keypair::generate_ed25519(),
         None,
         MeshSize::Small,
-        Traffic::default(),
+        Bandwidth::default(),
     )
     .unwrap()
 }
@@ -44,40 +44,40 @@ async fn trap05_denied_connection_leaves_no_gossipsub_state() {
     let mut node = swarm();
     let address = listen(&mut node).await;
     for _ in 0..5 {
-        let mut refused = swarm();
-        let id = *refused.local_peer_id();
-        node.behaviour_mut().gate.refuse_peer(id, LIMIT);
-        refused.dial(address.clone()).unwrap();
+        let mut denied = swarm();
+        let id = *denied.local_peer_id();
+        node.behaviour_mut().gate.block_peer(id, TIMEOUT);
+        denied.dial(address.clone()).unwrap();
         let attempt = async {
-            let mut is_refused = false;
-            while !is_refused {
+            let mut is_denied = false;
+            while !is_denied {
                 tokio::select! {
                     event = node.select_next_some() => {
-                        is_refused = matches!(event, SwarmEvent::IncomingConnectionError { .. });
+                        is_denied = matches!(event, SwarmEvent::IncomingConnectionError { .. });
                         assert!(!matches!(event, SwarmEvent::ConnectionEstablished { .. }));
                     }
-                    _ = refused.select_next_some() => {}
+                    _ = denied.select_next_some() => {}
                 }
             }
         };
-        tokio::time::timeout(LIMIT, attempt)
+        tokio::time::timeout(TIMEOUT, attempt)
             .await
             .expect("the connection is denied");
     }
     assert_eq!(node.behaviour().gossip.all_peers().count(), 0);
 
     // Control: gossipsub does track a peer that is allowed to connect.
-    let mut welcome = swarm();
-    welcome.dial(address).unwrap();
+    let mut allowed = swarm();
+    allowed.dial(address).unwrap();
     let attempt = async {
         while node.behaviour().gossip.all_peers().count() == 0 {
             tokio::select! {
                 _ = node.select_next_some() => {}
-                _ = welcome.select_next_some() => {}
+                _ = allowed.select_next_some() => {}
             }
         }
     };
-    tokio::time::timeout(LIMIT, attempt)
+    tokio::time::timeout(TIMEOUT, attempt)
         .await
         .expect("the connection is accepted");
 }
@@ -117,10 +117,10 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
     let (a_id, b_id) = (*a.local_peer_id(), *b.local_peer_id());
     let at_once = |protocol| max_streams(protocol) / 2;
     let mut arrived = HashMap::new();
-    let mut waiting = Vec::new();
-    let mut answered = 0;
+    let mut pending = Vec::new();
+    let mut responses = 0;
     let expected = 2 * Protocol::ALL.map(at_once).iter().sum::<usize>();
-    let ask = |swarm: &mut Swarm<Behaviour>, peer: PeerId| {
+    let send_requests = |swarm: &mut Swarm<Behaviour>, peer: PeerId| {
         for protocol in Protocol::ALL {
             for _ in 0..at_once(protocol) {
                 let behaviour = swarm.behaviour_mut().requests(protocol);
@@ -129,18 +129,18 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
         }
     };
     let exchange = async {
-        while answered < expected {
+        while responses < expected {
             let (at_a, event) = tokio::select! {
                 event = a.select_next_some() => (true, event),
                 event = b.select_next_some() => (false, event),
             };
             let (protocol, event) = match event {
                 SwarmEvent::ConnectionEstablished { .. } if at_a => {
-                    ask(&mut a, b_id);
+                    send_requests(&mut a, b_id);
                     continue;
                 }
                 SwarmEvent::ConnectionEstablished { .. } => {
-                    ask(&mut b, a_id);
+                    send_requests(&mut b, a_id);
                     continue;
                 }
                 SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => (Protocol::Status, event),
@@ -159,15 +159,15 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
                 RequestEvent::Message { message, .. } => match message {
                     Message::Request { channel, .. } => {
                         *arrived.entry((at_a, protocol)).or_insert(0) += 1;
-                        waiting.push((at_a, protocol, channel));
+                        pending.push((at_a, protocol, channel));
                     }
-                    Message::Response { .. } => answered += 1,
+                    Message::Response { .. } => responses += 1,
                 },
                 RequestEvent::ResponseSent { .. } => {}
                 failed => panic!("{failed:?}"),
             }
             if arrived.values().sum::<usize>() == expected {
-                for (at_a, protocol, channel) in waiting.drain(..) {
+                for (at_a, protocol, channel) in pending.drain(..) {
                     let swarm = if at_a { &mut a } else { &mut b };
                     let behaviour = swarm.behaviour_mut().requests(protocol);
                     behaviour
@@ -177,8 +177,11 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
             }
         }
     };
-    let result = tokio::time::timeout(LIMIT, exchange).await;
-    assert!(result.is_ok(), "requests: {arrived:?}, responses: {responses}");
+    let result = tokio::time::timeout(TIMEOUT, exchange).await;
+    assert!(
+        result.is_ok(),
+        "requests: {arrived:?}, responses: {responses}"
+    );
     assert!(
         arrived
             .iter()

@@ -9,10 +9,7 @@ use crate::{
 };
 
 /// Builds the block, or returns `None` if it is oversized, mutated or has the wrong merkle root.
-pub(in crate::network) fn assemble(
-    header: BlockHeader,
-    transactions: &[Arc<Transaction>],
-) -> Option<Block> {
+pub(crate) fn assemble(header: BlockHeader, transactions: &[Arc<Transaction>]) -> Option<Block> {
     // Check the size before cloning: a forged compact block can reference too many transactions.
     let bytes: usize = transactions.iter().map(|tx| tx.encoded_len()).sum();
     if bytes > MAX_BLOCK_BYTES {
@@ -28,12 +25,12 @@ pub(in crate::network) fn assemble(
 }
 
 /// Returns the transactions at `indexes`, or an empty list if any index is out of range.
-pub(in crate::network) fn pick(block: &Block, places: &[u32]) -> Vec<Transaction> {
-    let at = |place: &u32| {
-        let place = usize::try_from(*place).ok()?;
-        block.transactions.get(place).cloned()
+pub(crate) fn pick(block: &Block, indexes: &[u32]) -> Vec<Transaction> {
+    let at = |index: &u32| {
+        let index = usize::try_from(*index).ok()?;
+        block.transactions.get(index).cloned()
     };
-    places
+    indexes
         .iter()
         .map(at)
         .collect::<Option<_>>()

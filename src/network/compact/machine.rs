@@ -8,7 +8,7 @@ use std::{
 use crate::{
     network::{
         limits::{block_transactions_quota, max_streams},
-        quota::Quota,
+        quota::TokenBucket,
         sync::PeerKey,
     },
     primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction},
@@ -17,48 +17,48 @@ use crate::{
 
 /// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are
 /// downloaded in full.
-const MAX_FILLED: usize = 8;
+const MAX_RECONSTRUCTIONS: usize = 8;
 /// Maximum concurrent reconstructions of one block. More than one is needed because a forged
 /// compact block with a copied header often arrives first.
-const MAX_FILLED_OF_BLOCK: usize = 3;
+const MAX_RECONSTRUCTIONS_PER_BLOCK: usize = 3;
 /// Maximum concurrent requests to one peer: half of the streams, which both directions share.
-pub(super) const MAX_ASKED_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
+pub(super) const MAX_REQUESTS_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
 /// Time for the announcing peer to send missing transactions. Also how long a failed reconstruction
 /// defers to other reconstructions of the same block.
-const PATIENCE: u64 = 2_000;
+const RESPONSE_TIMEOUT: u64 = 2_000;
 
 /// Identifies a reconstruction by block and announcing peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::network) struct Fill {
-    pub(in crate::network) block: BlockHash,
-    pub(in crate::network) peer: PeerKey,
+pub(crate) struct ReconstructionId {
+    pub(crate) block: BlockHash,
+    pub(crate) peer: PeerKey,
 }
 
 /// An action that the caller must perform.
 #[derive(Debug)]
-pub(in crate::network) enum Action {
+pub(crate) enum Action {
     /// Look up short IDs in the mempool.
     Match {
-        fill: Fill,
+        fill: ReconstructionId,
         /// The key from which the short IDs were derived.
         key: ShortIdKey,
         /// Contains no duplicates.
         ids: Vec<ShortId>,
     },
     /// Request missing transactions from the announcing peer.
-    Ask {
-        fill: Fill,
+    Request {
+        fill: ReconstructionId,
         request: BlockTransactionsRequest,
     },
     /// Assemble the block and check its merkle root.
     Assemble {
-        fill: Fill,
+        fill: ReconstructionId,
         header: BlockHeader,
         /// Candidate transactions, in block order.
         transactions: Vec<Arc<Transaction>>,
     },
     /// Submit the reconstructed block to the chain.
-    Take {
+    Submit {
         /// The announcing peer.
         peer: PeerKey,
         /// The block, with a verified merkle root.
@@ -68,7 +68,7 @@ pub(in crate::network) enum Action {
         announce: bool,
     },
     /// Submit the header, so that sync downloads the full block.
-    FetchWhole {
+    FetchFull {
         /// The announcing peer.
         peer: PeerKey,
         header: BlockHeader,
@@ -81,7 +81,7 @@ enum State {
     /// Waiting for the mempool lookup.
     Matching(CompactBlock),
     /// Waiting for the peer to send missing transactions.
-    Asking {
+    Requesting {
         header: BlockHeader,
         /// The block's transactions in order; `None` where missing.
         found: Vec<Option<Arc<Transaction>>>,
@@ -92,11 +92,11 @@ enum State {
     /// Waiting for a background task to assemble the block.
     Assembling(BlockHeader),
     /// The chain is validating the block. Its transactions can already be served to peers.
-    Judged(Arc<Block>),
+    Validating(Arc<Block>),
 }
 
 #[derive(Debug)]
-struct Filled {
+struct Reconstruction {
     state: State,
     /// Whether we relayed this peer's compact block.
     relayed: bool,
@@ -106,16 +106,16 @@ struct Filled {
 
 /// Tracks all compact blocks under reconstruction.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Compact {
-    fills: HashMap<Fill, Filled>,
+pub(crate) struct CompactBlocks {
+    entries: HashMap<ReconstructionId, Reconstruction>,
     /// Per-peer rate limit on reconstructions. Each one scans the mempool and may need a request,
     /// so the limit is 80% of the peer's quota for such requests.
-    begun: HashMap<PeerKey, Quota>,
+    quotas: HashMap<PeerKey, TokenBucket>,
 }
 
-impl Compact {
+impl CompactBlocks {
     /// Handles a compact block with a valid header. `relayed` is whether we relayed this message.
-    pub(in crate::network) fn announced(
+    pub(crate) fn announced(
         &mut self,
         now: u64,
         peer: PeerKey,
@@ -124,48 +124,49 @@ impl Compact {
     ) -> Option<Action> {
         let header = compact.header;
         let block = header.hash();
-        let fill = Fill { block, peer };
-        let (count, is_whole) = self.fills_of(&block);
-        if is_whole || count >= MAX_FILLED_OF_BLOCK || self.fills.contains_key(&fill) {
+        let fill = ReconstructionId { block, peer };
+        let (count, is_complete) = self.progress_of(&block);
+        if is_complete || count >= MAX_RECONSTRUCTIONS_PER_BLOCK || self.entries.contains_key(&fill)
+        {
             return None;
         }
         let different: HashSet<_> = compact.short_ids.iter().collect();
         let is_ambiguous = different.len() < compact.short_ids.len();
-        if is_ambiguous || self.fills.len() >= MAX_FILLED || !self.may_begin(now, peer) {
-            return (count == 0).then_some(Action::FetchWhole { peer, header });
+        if is_ambiguous || self.entries.len() >= MAX_RECONSTRUCTIONS || !self.may_begin(now, peer) {
+            return (count == 0).then_some(Action::FetchFull { peer, header });
         }
         let (key, ids) = (compact.key(), compact.short_ids.clone());
-        let filled = Filled {
+        let entry = Reconstruction {
             state: State::Matching(compact),
             relayed,
-            since: self.filled_since(&block).unwrap_or(now),
+            since: self.started_at(&block).unwrap_or(now),
         };
-        self.fills.insert(fill, filled);
+        self.entries.insert(fill, entry);
         Some(Action::Match { fill, key, ids })
     }
 
     /// Returns the number of reconstructions of a block, and whether one has completed.
-    fn fills_of(&self, block: &BlockHash) -> (usize, bool) {
-        let fills = self.fills.iter().filter(|(fill, _)| fill.block == *block);
-        fills.fold((0, false), |(count, is_whole), (_, filled)| {
-            let judged = matches!(filled.state, State::Judged(_));
-            (count + 1, is_whole || judged)
+    fn progress_of(&self, block: &BlockHash) -> (usize, bool) {
+        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
+        entries.fold((0, false), |(count, is_complete), (_, entry)| {
+            let validating = matches!(entry.state, State::Validating(_));
+            (count + 1, is_complete || validating)
         })
     }
 
-    fn filled_since(&self, block: &BlockHash) -> Option<u64> {
-        let fills = self.fills.iter().filter(|(fill, _)| fill.block == *block);
-        fills.map(|(_, filled)| filled.since).min()
+    fn started_at(&self, block: &BlockHash) -> Option<u64> {
+        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
+        entries.map(|(_, entry)| entry.since).min()
     }
 
     /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
-    pub(in crate::network) fn matched(
+    pub(crate) fn matched(
         &mut self,
         now: u64,
-        fill: Fill,
+        fill: ReconstructionId,
         matches: Vec<Option<Arc<Transaction>>>,
     ) -> Option<Action> {
-        let State::Matching(compact) = &self.fills.get(&fill)?.state else {
+        let State::Matching(compact) = &self.entries.get(&fill)?.state else {
             return None;
         };
         let (header, count) = (compact.header, compact.short_ids.len());
@@ -175,59 +176,59 @@ impl Compact {
             .chain(matches.take(count))
             .collect();
         let missing = (0..).zip(&found).filter(|(_, tx)| tx.is_none());
-        let places: Vec<u32> = missing.map(|(place, _)| place).collect();
-        if places.is_empty() {
+        let indexes: Vec<u32> = missing.map(|(index, _)| index).collect();
+        if indexes.is_empty() {
             return self.assemble(fill, header, found.into_iter().flatten().collect());
         }
-        let missing = places.len();
-        match BlockTransactionsRequest::new(fill.block, places) {
-            Some(request) if self.may_ask(fill.peer) => {
-                self.fills.get_mut(&fill)?.state = State::Asking {
+        let missing = indexes.len();
+        match BlockTransactionsRequest::new(fill.block, indexes) {
+            Some(request) if self.may_request(fill.peer) => {
+                self.entries.get_mut(&fill)?.state = State::Requesting {
                     header,
                     found,
                     missing,
-                    until: now + PATIENCE,
+                    until: now + RESPONSE_TIMEOUT,
                 };
-                Some(Action::Ask { fill, request })
+                Some(Action::Request { fill, request })
             }
-            Some(_) | None => self.give_up(now, fill, header),
+            Some(_) | None => self.abandon(now, fill, header),
         }
     }
 
     fn may_begin(&mut self, now: u64, peer: PeerKey) -> bool {
-        let quota = self.begun.entry(peer);
+        let quota = self.quotas.entry(peer);
         quota
-            .or_insert_with(|| block_transactions_quota().own_share())
-            .take(now, 1)
+            .or_insert_with(|| block_transactions_quota().with_margin())
+            .try_acquire(now, 1)
     }
 
-    fn may_ask(&self, peer: PeerKey) -> bool {
-        let is_asked = |(fill, filled): &(&Fill, &Filled)| {
-            fill.peer == peer && matches!(filled.state, State::Asking { .. })
+    fn may_request(&self, peer: PeerKey) -> bool {
+        let is_requested = |(fill, entry): &(&ReconstructionId, &Reconstruction)| {
+            fill.peer == peer && matches!(entry.state, State::Requesting { .. })
         };
-        self.fills.iter().filter(is_asked).count() < MAX_ASKED_PER_PEER
+        self.entries.iter().filter(is_requested).count() < MAX_REQUESTS_PER_PEER
     }
 
     /// Handles the peer's response. An empty list means that the peer cannot supply the
     /// transactions.
-    pub(in crate::network) fn answered(
+    pub(crate) fn on_response(
         &mut self,
         now: u64,
-        fill: Fill,
+        fill: ReconstructionId,
         transactions: Vec<Transaction>,
     ) -> Option<Action> {
-        let State::Asking {
+        let State::Requesting {
             header,
             found,
             missing,
             ..
-        } = &mut self.fills.get_mut(&fill)?.state
+        } = &mut self.entries.get_mut(&fill)?.state
         else {
             return None;
         };
         let header = *header;
         if transactions.len() != *missing {
-            return self.give_up(now, fill, header);
+            return self.abandon(now, fill, header);
         }
         let mut sent = transactions.into_iter().map(Arc::new);
         let found = std::mem::take(found).into_iter();
@@ -236,23 +237,23 @@ impl Compact {
     }
 
     /// Handles a failed request for missing transactions.
-    pub(in crate::network) fn unanswered(&mut self, now: u64, fill: Fill) -> Option<Action> {
-        match &self.fills.get(&fill)?.state {
-            State::Asking { header, .. } => {
+    pub(crate) fn on_request_failed(&mut self, now: u64, fill: ReconstructionId) -> Option<Action> {
+        match &self.entries.get(&fill)?.state {
+            State::Requesting { header, .. } => {
                 let header = *header;
-                self.give_up(now, fill, header)
+                self.abandon(now, fill, header)
             }
-            State::Matching(_) | State::Assembling(_) | State::Judged(_) => None,
+            State::Matching(_) | State::Assembling(_) | State::Validating(_) => None,
         }
     }
 
     fn assemble(
         &mut self,
-        fill: Fill,
+        fill: ReconstructionId,
         header: BlockHeader,
         transactions: Vec<Arc<Transaction>>,
     ) -> Option<Action> {
-        self.fills.get_mut(&fill)?.state = State::Assembling(header);
+        self.entries.get_mut(&fill)?.state = State::Assembling(header);
         Some(Action::Assemble {
             fill,
             header,
@@ -261,24 +262,24 @@ impl Compact {
     }
 
     /// Handles the assembly result; `None` means that the transactions do not match the header.
-    pub(in crate::network) fn assembled(
+    pub(crate) fn assembled(
         &mut self,
         now: u64,
-        fill: Fill,
+        fill: ReconstructionId,
         block: Option<Arc<Block>>,
     ) -> Option<Action> {
-        let filled = self.fills.get_mut(&fill)?;
-        let State::Assembling(header) = filled.state else {
+        let entry = self.entries.get_mut(&fill)?;
+        let State::Assembling(header) = entry.state else {
             return None;
         };
         let Some(block) = block else {
-            return self.give_up(now, fill, header);
+            return self.abandon(now, fill, header);
         };
-        filled.state = State::Judged(Arc::clone(&block));
-        let announce = !filled.relayed;
-        self.fills
+        entry.state = State::Validating(Arc::clone(&block));
+        let announce = !entry.relayed;
+        self.entries
             .retain(|other, _| other.block != fill.block || *other == fill);
-        Some(Action::Take {
+        Some(Action::Submit {
             peer: fill.peer,
             block,
             announce,
@@ -288,55 +289,59 @@ impl Compact {
     /// Abandons a reconstruction and falls back to a full download, unless another reconstruction
     /// of the block is in progress. That exception ends [`RESPONSE_TIMEOUT`] after the first one
     /// started, or alternating attackers could delay the block forever.
-    fn give_up(&mut self, now: u64, fill: Fill, header: BlockHeader) -> Option<Action> {
-        let since = self.fills.remove(&fill)?.since;
+    fn abandon(&mut self, now: u64, fill: ReconstructionId, header: BlockHeader) -> Option<Action> {
+        let since = self.entries.remove(&fill)?.since;
         let peer = fill.peer;
-        let (others, _) = self.fills_of(&fill.block);
-        let is_late = now >= since + PATIENCE;
-        (others == 0 || is_late).then_some(Action::FetchWhole { peer, header })
+        let (others, _) = self.progress_of(&fill.block);
+        let is_late = now >= since + RESPONSE_TIMEOUT;
+        (others == 0 || is_late).then_some(Action::FetchFull { peer, header })
     }
 
     /// Drops all reconstructions of a block that the chain has accepted or rejected.
-    pub(in crate::network) fn forget(&mut self, hash: &BlockHash) {
-        self.fills.retain(|fill, _| fill.block != *hash);
+    pub(crate) fn forget(&mut self, hash: &BlockHash) {
+        self.entries.retain(|fill, _| fill.block != *hash);
     }
 
     /// Abandons the reconstructions that are waiting for a disconnected peer.
-    pub(in crate::network) fn gone(&mut self, now: u64, peer: PeerKey) -> Vec<Action> {
-        self.begun.remove(&peer);
-        self.give_up_asking(now, |fill, _| fill.peer == peer)
+    pub(crate) fn remove_peer(&mut self, now: u64, peer: PeerKey) -> Vec<Action> {
+        self.quotas.remove(&peer);
+        self.abandon_requests(now, |fill, _| fill.peer == peer)
     }
 
     /// Abandons the reconstructions whose request has timed out.
-    pub(in crate::network) fn tick(&mut self, now: u64) -> Vec<Action> {
-        self.give_up_asking(now, |_, until| until <= now)
+    pub(crate) fn tick(&mut self, now: u64) -> Vec<Action> {
+        self.abandon_requests(now, |_, until| until <= now)
     }
 
-    fn give_up_asking(&mut self, now: u64, which: impl Fn(&Fill, u64) -> bool) -> Vec<Action> {
-        let asking = self
-            .fills
+    fn abandon_requests(
+        &mut self,
+        now: u64,
+        which: impl Fn(&ReconstructionId, u64) -> bool,
+    ) -> Vec<Action> {
+        let requesting = self
+            .entries
             .iter()
-            .filter_map(|(fill, filled)| match filled.state {
-                State::Asking { header, until, .. } => {
+            .filter_map(|(fill, entry)| match entry.state {
+                State::Requesting { header, until, .. } => {
                     which(fill, until).then_some((*fill, header))
                 }
-                State::Matching(_) | State::Assembling(_) | State::Judged(_) => None,
+                State::Matching(_) | State::Assembling(_) | State::Validating(_) => None,
             });
-        let given_up: Vec<_> = asking.collect();
-        let give_up = |(fill, header)| self.give_up(now, fill, header);
-        given_up.into_iter().filter_map(give_up).collect()
+        let given_up: Vec<_> = requesting.collect();
+        let abandon = |(fill, header)| self.abandon(now, fill, header);
+        given_up.into_iter().filter_map(abandon).collect()
     }
 
     /// Whether reconstruction of the block is in progress and has not completed.
-    pub(in crate::network) fn is_filling(&self, hash: &BlockHash) -> bool {
-        let (count, is_whole) = self.fills_of(hash);
-        count > 0 && !is_whole
+    pub(crate) fn is_reconstructing(&self, hash: &BlockHash) -> bool {
+        let (count, is_complete) = self.progress_of(hash);
+        count > 0 && !is_complete
     }
 
     /// Returns the reconstructed block while the chain is validating it.
-    pub(in crate::network) fn judged(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
-        self.fills.iter().find_map(|(fill, filled)| {
-            if let (State::Judged(block), true) = (&filled.state, fill.block == *hash) {
+    pub(crate) fn validating(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
+        self.entries.iter().find_map(|(fill, entry)| {
+            if let (State::Validating(block), true) = (&entry.state, fill.block == *hash) {
                 return Some(block);
             }
             None

@@ -24,4 +24,4 @@ mod machine;
 mod tests;
 
 pub(super) use assemble::{assemble, pick};
-pub(super) use machine::{Action, Compact, Fill};
+pub(super) use machine::{Action, CompactBlocks, ReconstructionId};

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::{Action, Compact, Fill, assemble, machine::MAX_ASKED_PER_PEER, pick};
+use super::{
+    Action, CompactBlocks, ReconstructionId, assemble, machine::MAX_REQUESTS_PER_PEER, pick,
+};
 use crate::{
     network::sync::PeerKey,
     primitives::{
@@ -60,22 +62,22 @@ fn announce(block: &Block) -> CompactBlock {
 }
 
 /// The ID of the reconstruction of `block` as announced by [`PEER`].
-fn fill(block: &Block) -> Fill {
+fn fill(block: &Block) -> ReconstructionId {
     let block = block.hash();
-    Fill { block, peer: PEER }
+    ReconstructionId { block, peer: PEER }
 }
 
 /// The lookup result of a mempool that has the transactions whose index satisfies `knows`.
 fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<Arc<Transaction>>> {
     let others = block.transactions.iter().enumerate().skip(1);
     others
-        .map(|(place, tx)| knows(place).then(|| Arc::new(tx.clone())))
+        .map(|(index, tx)| knows(index).then(|| Arc::new(tx.clone())))
         .collect()
 }
 
 /// Announces `block` and supplies the mempool lookup result.
 fn begin(
-    compact: &mut Compact,
+    compact: &mut CompactBlocks,
     now: u64,
     block: &Block,
     knows: impl Fn(usize) -> bool,
@@ -93,22 +95,22 @@ fn begin(
 }
 
 /// Performs an [`Action::Assemble`].
-fn put_together(compact: &mut Compact, action: Option<Action>) -> Option<Action> {
+fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<Action> {
     match action {
         Some(Action::Assemble {
             fill,
             header,
             transactions,
         }) => {
-            assert!(compact.is_filling(&fill.block));
+            assert!(compact.is_reconstructing(&fill.block));
             compact.assembled(0, fill, assemble(header, &transactions).map(Arc::new))
         }
         other => panic!("unexpected {other:?}"),
     }
 }
 
-fn is_fetched_whole(action: Option<Action>, block: &Block) -> bool {
-    matches!(action, Some(Action::FetchWhole { peer: PEER, header }) if header == block.header)
+fn is_full_download(action: Option<Action>, block: &Block) -> bool {
+    matches!(action, Some(Action::FetchFull { peer: PEER, header }) if header == block.header)
 }
 
 proptest! {
@@ -116,25 +118,25 @@ proptest! {
     fn block_is_reconstructed_from_any_mempool_subset(known in prop::collection::vec(any::<bool>(), 0..40)) {
         let block = block(0, u32::try_from(known.len()).unwrap() + 1);
         let hash = block.hash();
-        let mut compact = Compact::default();
-        let mut action = begin(&mut compact, 0, &block, |place| known[place - 1]);
-        if let Some(Action::Ask { fill: at, request }) = &action {
+        let mut compact = CompactBlocks::default();
+        let mut action = begin(&mut compact, 0, &block, |index| known[index - 1]);
+        if let Some(Action::Request { fill: at, request }) = &action {
             prop_assert_eq!(*at, fill(&block));
             prop_assert_eq!(request.block(), hash);
             let missing = pick(&block, request.places());
             prop_assert_eq!(missing.len(), known.iter().filter(|known| !**known).count());
-            action = compact.answered(0, fill(&block), missing);
+            action = compact.on_response(0, fill(&block), missing);
         } else {
             prop_assert!(known.iter().all(|known| *known));
         }
-        match put_together(&mut compact, action) {
-            Some(Action::Take { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
+        match run_assembly(&mut compact, action) {
+            Some(Action::Submit { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
             other => prop_assert!(false, "unexpected {:?}", other),
         }
-        prop_assert!(!compact.is_filling(&hash));
-        prop_assert_eq!(compact.judged(&hash).map(|whole| whole.hash()), Some(hash));
+        prop_assert!(!compact.is_reconstructing(&hash));
+        prop_assert_eq!(compact.validating(&hash).map(|whole| whole.hash()), Some(hash));
         compact.forget(&hash);
-        prop_assert!(compact.judged(&hash).is_none());
+        prop_assert!(compact.validating(&hash).is_none());
     }
 }
 
@@ -142,47 +144,58 @@ proptest! {
 fn failed_transaction_request_falls_back_to_full_download() {
     let block = block(0, 5);
     let at = fill(&block);
-    let mut compact = Compact::default();
-    for answer in [vec![], vec![transaction(1)]] {
-        let action = begin(&mut compact, 0, &block, |place| place < 3);
-        assert!(matches!(action, Some(Action::Ask { .. })));
-        assert!(is_fetched_whole(compact.answered(0, at, answer), &block));
+    let mut compact = CompactBlocks::default();
+    for response in [vec![], vec![transaction(1)]] {
+        let action = begin(&mut compact, 0, &block, |index| index < 3);
+        assert!(matches!(action, Some(Action::Request { .. })));
+        assert!(is_full_download(
+            compact.on_response(0, at, response),
+            &block
+        ));
     }
     begin(&mut compact, 20_000, &block, |_| false);
-    assert!(is_fetched_whole(compact.unanswered(20_000, at), &block));
+    assert!(is_full_download(
+        compact.on_request_failed(20_000, at),
+        &block
+    ));
 
     begin(&mut compact, 20_000, &block, |_| false);
     assert!(compact.tick(21_999).is_empty());
-    assert!(is_fetched_whole(compact.tick(22_000).pop(), &block));
+    assert!(is_full_download(compact.tick(22_000).pop(), &block));
     assert!(
         compact
-            .answered(22_000, at, block.transactions[1..].to_vec())
+            .on_response(22_000, at, block.transactions[1..].to_vec())
             .is_none()
     );
 
     begin(&mut compact, 40_000, &block, |_| false);
-    assert!(compact.gone(40_000, PeerKey(2)).is_empty());
-    assert!(is_fetched_whole(compact.gone(40_000, PEER).pop(), &block));
+    assert!(compact.remove_peer(40_000, PeerKey(2)).is_empty());
+    assert!(is_full_download(
+        compact.remove_peer(40_000, PEER).pop(),
+        &block
+    ));
 }
 
 /// A stopped or restarting mempool returns no matches, so all transactions are requested.
 #[test]
 fn empty_mempool_result_requests_all_transactions() {
     let block = block(0, 4);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     assert!(compact.announced(0, PEER, announce(&block), true).is_some());
     let action = compact.matched(0, fill(&block), Vec::new());
-    assert!(matches!(action, Some(Action::Ask { request, .. }) if request.places() == [1, 2, 3]));
+    assert!(
+        matches!(action, Some(Action::Request { request, .. }) if request.places() == [1, 2, 3])
+    );
 }
 
 /// Covers a collision within the block and a collision with a mempool transaction.
 #[test]
 fn short_id_collision_falls_back_to_full_download() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let mut twice = announce(&block);
     twice.short_ids[3] = twice.short_ids[0];
-    assert!(is_fetched_whole(
+    assert!(is_full_download(
         compact.announced(0, PEER, twice, true),
         &block
     ));
@@ -191,18 +204,18 @@ fn short_id_collision_falls_back_to_full_download() {
     found[2] = Some(Arc::new(transaction(99)));
     assert!(compact.announced(0, PEER, announce(&block), true).is_some());
     let action = compact.matched(0, fill(&block), found);
-    assert!(is_fetched_whole(put_together(&mut compact, action), &block));
+    assert!(is_full_download(run_assembly(&mut compact, action), &block));
 
     let action = begin(&mut compact, 0, &block, |_| true);
-    let taken = put_together(&mut compact, action);
-    assert!(matches!(taken, Some(Action::Take { .. })));
+    let taken = run_assembly(&mut compact, action);
+    assert!(matches!(taken, Some(Action::Submit { .. })));
 }
 
 /// P5: a forged compact block that arrives first must not force a full download.
 #[test]
 fn p05_forged_compact_block_does_not_block_the_real_one() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let mut copied = announce(&block);
     copied.coinbase = transaction(77);
     let forger = PeerKey(6);
@@ -210,18 +223,18 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     else {
         panic!("a forged compact block is indistinguishable at this stage");
     };
-    let asked = compact.matched(0, at, Vec::new());
-    assert!(matches!(asked, Some(Action::Ask { fill, .. }) if fill == at));
+    let requested = compact.matched(0, at, Vec::new());
+    assert!(matches!(requested, Some(Action::Request { fill, .. }) if fill == at));
     // The unresponsive attacker causes no delay, and we announce the real block ourselves.
     let action = compact.announced(1, PEER, announce(&block), false);
     assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
     let action = compact.matched(1, fill(&block), matches(&block, |_| true));
-    match put_together(&mut compact, action) {
-        Some(Action::Take { announce, .. }) => assert!(announce),
+    match run_assembly(&mut compact, action) {
+        Some(Action::Submit { announce, .. }) => assert!(announce),
         other => panic!("unexpected {other:?}"),
     }
     assert!(compact.tick(10_000).is_empty());
-    assert!(compact.unanswered(10_000, at).is_none());
+    assert!(compact.on_request_failed(10_000, at).is_none());
     compact.forget(&block.hash());
 
     // If all are forged, the full block is downloaded. Only three announcements are tried.
@@ -233,34 +246,34 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     assert_eq!(taken, [true, true, true, false]);
     for forger in &forgers[..3] {
         let block = block.hash();
-        let at = Fill {
+        let at = ReconstructionId {
             block,
             peer: *forger,
         };
         compact.matched(20_000, at, Vec::new());
     }
     let given_up = compact.tick(30_000);
-    assert!(matches!(given_up[..], [Action::FetchWhole { .. }, ..]));
-    assert!(!compact.is_filling(&block.hash()));
+    assert!(matches!(given_up[..], [Action::FetchFull { .. }, ..]));
+    assert!(!compact.is_reconstructing(&block.hash()));
 }
 
 /// P5: two attackers whose reconstructions always overlap must not postpone the download forever.
 #[test]
 fn p05_alternating_attackers_cannot_delay_a_block() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let fetched_at = (0_u64..10).map(|turn| turn * 500).find(|now| {
         let peer = PeerKey(6 + now / 500 % 2);
-        let at = Fill {
+        let at = ReconstructionId {
             block: block.hash(),
             peer,
         };
         // The attacker fails its previous request with an empty response and announces again.
-        let given_up = compact.answered(*now, at, Vec::new());
+        let given_up = compact.on_response(*now, at, Vec::new());
         compact.announced(*now, peer, announce(&block), false);
-        let asked = compact.matched(*now, at, Vec::new());
-        assert!(matches!(asked, Some(Action::Ask { .. })));
-        matches!(given_up, Some(Action::FetchWhole { .. }))
+        let requested = compact.matched(*now, at, Vec::new());
+        assert!(matches!(requested, Some(Action::Request { .. })));
+        matches!(given_up, Some(Action::FetchFull { .. }))
     });
     assert_eq!(fetched_at, Some(2_000));
 }
@@ -286,32 +299,32 @@ fn out_of_range_index_returns_no_transactions() {
 #[test]
 fn p05_reconstructions_are_rate_limited_per_peer() {
     let block = block(0, 3);
-    let mut compact = Compact::default();
-    let filled = (0..60).filter(|now| {
+    let mut compact = CompactBlocks::default();
+    let entry = (0..60).filter(|now| {
         let action = compact.announced(*now, PEER, announce(&block), false);
         compact.matched(*now, fill(&block), Vec::new());
-        compact.answered(*now, fill(&block), Vec::new());
-        let is_filled = matches!(action, Some(Action::Match { .. }));
-        assert!(is_filled || is_fetched_whole(action, &block));
-        is_filled
+        compact.on_response(*now, fill(&block), Vec::new());
+        let is_started = matches!(action, Some(Action::Match { .. }));
+        assert!(is_started || is_full_download(action, &block));
+        is_started
     });
-    assert_eq!(filled.count(), 12, "80 % of 16");
+    assert_eq!(entry.count(), 12, "80 % of 16");
 }
 
 #[test]
 fn concurrent_reconstructions_and_requests_are_bounded() {
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let blocks: Vec<_> = (0..20).map(|number| block(number * 100, 3)).collect();
-    let mut asked = 0;
+    let mut requested = 0;
     for block in &blocks {
         match begin(&mut compact, 0, block, |_| false) {
-            Some(Action::Ask { .. }) => asked += 1,
-            other => assert!(is_fetched_whole(other, block)),
+            Some(Action::Request { .. }) => requested += 1,
+            other => assert!(is_full_download(other, block)),
         }
     }
-    assert_eq!(asked, MAX_ASKED_PER_PEER);
+    assert_eq!(requested, MAX_REQUESTS_PER_PEER);
 
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let taken = blocks.iter().filter(|block| {
         let action = compact.announced(0, PEER, announce(block), true);
         matches!(action, Some(Action::Match { .. }))

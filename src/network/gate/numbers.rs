@@ -7,10 +7,12 @@ use std::collections::{HashMap, HashSet};
 
 use libp2p::{PeerId, swarm::ConnectionId};
 
-use super::Refused;
+use super::Denied;
 use crate::network::{
-    limits::{MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER, NEWCOMERS},
-    peers::Places,
+    limits::{
+        INBOUND_OVERFLOW, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER,
+    },
+    peers::Slots,
 };
 
 /// The direction of a connection.
@@ -22,57 +24,57 @@ pub(super) enum Direction {
 
 /// Pending and established connections, with their limits.
 #[derive(Debug)]
-pub(super) struct Numbers {
+pub(super) struct ConnectionCounts {
     max_inbound: u32,
     /// Manual peers, which are exempt from the limits.
-    kept: HashSet<PeerId>,
+    manual: HashSet<PeerId>,
     /// Connections whose transport handshake is in progress.
     pending: HashMap<ConnectionId, Direction>,
     established: HashMap<ConnectionId, (PeerId, Direction)>,
 }
 
-impl Default for Numbers {
+impl Default for ConnectionCounts {
     fn default() -> Self {
-        let mut numbers = Self {
+        let mut counts = Self {
             max_inbound: 0,
-            kept: HashSet::new(),
+            manual: HashSet::new(),
             pending: HashMap::new(),
             established: HashMap::new(),
         };
-        numbers.set_places(Places::new(0, 0));
-        numbers
+        counts.set_slots(Slots::new(0, 0));
+        counts
     }
 }
 
-impl Numbers {
+impl ConnectionCounts {
     /// Updates the inbound limit. Existing connections are not affected.
-    pub(super) fn set_places(&mut self, places: Places) {
-        self.max_inbound = places.inbound + NEWCOMERS;
+    pub(super) fn set_slots(&mut self, slots: Slots) {
+        self.max_inbound = slots.inbound + INBOUND_OVERFLOW;
     }
 
     /// Sets whether `peer` is exempt from the limits.
-    pub(super) fn set_kept(&mut self, peer: &PeerId, is_kept: bool) {
-        if is_kept {
-            self.kept.insert(*peer);
+    pub(super) fn set_manual(&mut self, peer: &PeerId, is_manual: bool) {
+        if is_manual {
+            self.manual.insert(*peer);
         } else {
-            self.kept.remove(peer);
+            self.manual.remove(peer);
         }
     }
 
-    pub(super) fn is_kept(&self, peer: &PeerId) -> bool {
-        self.kept.contains(peer)
+    pub(super) fn is_manual(&self, peer: &PeerId) -> bool {
+        self.manual.contains(peer)
     }
 
     /// Registers a pending connection, unless there are too many.
-    pub(super) fn begin(&mut self, id: ConnectionId, way: Direction) -> Result<(), Refused> {
-        let limit = match way {
+    pub(super) fn begin(&mut self, id: ConnectionId, direction: Direction) -> Result<(), Denied> {
+        let limit = match direction {
             Direction::Inbound => MAX_PENDING_INBOUND,
             Direction::Outbound => MAX_PENDING_OUTBOUND,
         };
-        if number(self.pending.values().filter(|other| **other == way)) >= limit {
-            return Err(Refused("too many pending connections"));
+        if number(self.pending.values().filter(|other| **other == direction)) >= limit {
+            return Err(Denied("too many pending connections"));
         }
-        self.pending.insert(id, way);
+        self.pending.insert(id, direction);
         Ok(())
     }
 
@@ -81,29 +83,29 @@ impl Numbers {
         &mut self,
         id: ConnectionId,
         peer: &PeerId,
-        way: Direction,
-    ) -> Result<(), Refused> {
+        direction: Direction,
+    ) -> Result<(), Denied> {
         self.pending.remove(&id);
-        if self.is_kept(peer) {
+        if self.is_manual(peer) {
             return Ok(());
         }
-        let limit = match way {
+        let limit = match direction {
             Direction::Inbound => self.max_inbound,
             Direction::Outbound => MAX_OUTBOUND,
         };
         let all = self.established.values();
-        if number(all.clone().filter(|(_, other)| *other == way)) >= limit {
-            return Err(Refused("no free connection slot"));
+        if number(all.clone().filter(|(_, other)| *other == direction)) >= limit {
+            return Err(Denied("no free connection slot"));
         }
         if number(all.filter(|(other, _)| other == peer)) >= MAX_PER_PEER {
-            return Err(Refused("too many connections with this peer"));
+            return Err(Denied("too many connections with this peer"));
         }
         Ok(())
     }
 
     /// Registers an established connection.
-    pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, way: Direction) {
-        self.established.insert(id, (peer, way));
+    pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, direction: Direction) {
+        self.established.insert(id, (peer, direction));
     }
 
     /// Removes a closed or failed connection.
@@ -128,56 +130,56 @@ mod tests {
     /// P8: inbound connections are limited to the slots, except for manual peers.
     #[test]
     fn p08_slots_are_acquired_and_released() {
-        let mut numbers = Numbers::default();
-        let mut connect = |at: usize, peer: PeerId, way| {
-            let taken = numbers.begin(id(at), way);
-            let taken = taken.and_then(|()| numbers.check(id(at), &peer, way));
+        let mut counts = ConnectionCounts::default();
+        let mut connect = |at: usize, peer: PeerId, direction| {
+            let taken = counts.begin(id(at), direction);
+            let taken = taken.and_then(|()| counts.check(id(at), &peer, direction));
             if taken.is_ok() {
-                numbers.established(id(at), peer, way);
+                counts.established(id(at), peer, direction);
             }
             taken.is_ok()
         };
         let called = (0..100).filter(|at| connect(*at, PeerId::random(), Direction::Inbound));
-        let places = usize::try_from(Places::new(0, 0).inbound + NEWCOMERS).unwrap();
-        assert_eq!(called.count(), places);
+        let slots = usize::try_from(Slots::new(0, 0).inbound + INBOUND_OVERFLOW).unwrap();
+        assert_eq!(called.count(), slots);
         let twice = PeerId::random();
         let both = (100..110).filter(|at| connect(*at, twice, Direction::Outbound));
         assert_eq!(both.count(), 2);
-        numbers.ended(&id(0));
+        counts.ended(&id(0));
         assert!(
-            numbers
+            counts
                 .check(id(200), &PeerId::random(), Direction::Inbound)
                 .is_ok()
         );
-        numbers.set_kept(&twice, true);
-        assert!(numbers.check(id(201), &twice, Direction::Outbound).is_ok());
-        numbers.set_kept(&twice, false);
-        assert!(numbers.check(id(202), &twice, Direction::Outbound).is_err());
+        counts.set_manual(&twice, true);
+        assert!(counts.check(id(201), &twice, Direction::Outbound).is_ok());
+        counts.set_manual(&twice, false);
+        assert!(counts.check(id(202), &twice, Direction::Outbound).is_err());
     }
 
     /// P19: an attacker connects with one new peer ID after another.
     #[test]
     fn p19_disconnected_peers_leave_no_state() {
-        let mut numbers = Numbers::default();
+        let mut counts = ConnectionCounts::default();
         for at in 0..1_000 {
             let peer = PeerId::random();
-            numbers.begin(id(at), Direction::Inbound).unwrap();
-            numbers.check(id(at), &peer, Direction::Inbound).unwrap();
-            numbers.established(id(at), peer, Direction::Inbound);
-            numbers.ended(&id(at));
+            counts.begin(id(at), Direction::Inbound).unwrap();
+            counts.check(id(at), &peer, Direction::Inbound).unwrap();
+            counts.established(id(at), peer, Direction::Inbound);
+            counts.ended(&id(at));
         }
-        assert!(numbers.pending.is_empty() && numbers.established.is_empty());
+        assert!(counts.pending.is_empty() && counts.established.is_empty());
     }
 
     #[test]
     fn pending_connections_are_limited_per_direction() {
-        let mut numbers = Numbers::default();
-        for (way, limit) in [
+        let mut counts = ConnectionCounts::default();
+        for (direction, limit) in [
             (Direction::Inbound, MAX_PENDING_INBOUND),
             (Direction::Outbound, MAX_PENDING_OUTBOUND),
         ] {
-            let from = numbers.pending.len() * 1_000;
-            let begun = (from..from + 100).filter(|at| numbers.begin(id(*at), way).is_ok());
+            let from = counts.pending.len() * 1_000;
+            let begun = (from..from + 100).filter(|at| counts.begin(id(*at), direction).is_ok());
             assert_eq!(number(begun), limit);
         }
     }

@@ -15,9 +15,9 @@ const MAX_NOTED: usize = 1_024;
 
 /// The delivery of one message by a mesh peer.
 #[derive(Debug, Clone)]
-pub(in crate::network) struct Delivery {
-    pub(in crate::network) peer: PeerId,
-    pub(in crate::network) topic: TopicHash,
+pub(crate) struct Delivery {
+    pub(crate) peer: PeerId,
+    pub(crate) topic: TopicHash,
 }
 
 thread_local! {
@@ -37,6 +37,6 @@ pub(super) fn record_delivery(peer: &PeerId, topic: &TopicHash, _seconds: f64) {
 }
 
 /// Returns the deliveries recorded during the poll that just ended on this thread.
-pub(in crate::network) fn drain_deliveries() -> Vec<Delivery> {
+pub(crate) fn drain_deliveries() -> Vec<Delivery> {
     NOTED.with_borrow_mut(std::mem::take)
 }

@@ -19,8 +19,8 @@ mod settings;
 mod tests;
 
 pub(super) use deliveries::{Delivery, drain_deliveries};
-pub(super) use judging::Judging;
+pub(super) use judging::ValidationQuota;
 pub(super) use outbox::{Outbox, Publication};
-pub(super) use placeless::Placeless;
+pub(super) use placeless::NoIpTracking;
 pub(super) use recent::{Form, RecentBlocks};
 pub(super) use settings::{GossipBehaviour, MeshSize, Topics, build};

@@ -17,18 +17,18 @@ use crate::{
 /// A batch is published this long after its first transaction was added, or when it is full.
 const BATCH_DELAY: u64 = 100;
 /// The delay doubles after each small batch, up to this limit, to save messages at low volume.
-const QUIET_DELAY: u64 = 500;
+const MAX_BATCH_DELAY: u64 = 500;
 /// A batch with fewer transactions is small. Larger batches have little overhead per transaction.
 const SMALL_BATCH: usize = 8;
 /// Maximum encoding overhead of a batch with one transaction, in bytes.
-const FRAME: usize = 64;
+const BATCH_OVERHEAD: usize = 64;
 /// Maximum unpublished batches held for a retry. The oldest is dropped first; its transactions are
 /// rebroadcast later while they remain in the mempool.
-const MAX_WAITING: usize = 64;
+const MAX_HELD: usize = 64;
 
 /// A message to publish on a gossip topic.
 #[derive(Debug, Clone)]
-pub(in crate::network) enum Publication {
+pub(crate) enum Publication {
     /// A block announcement.
     Block {
         hash: BlockHash,
@@ -47,7 +47,7 @@ pub(in crate::network) enum Publication {
 impl Publication {
     /// Encodes the announcement of `block`. A large block becomes a compact block if `nonce` is
     /// given, which takes milliseconds.
-    pub(in crate::network) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
+    pub(crate) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
         let message = BlockGossip::announce(block, nonce);
         Self::Block {
             hash,
@@ -59,26 +59,26 @@ impl Publication {
 
 /// Transaction batches and block announcements that have not been published yet.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Outbox {
+pub(crate) struct Outbox {
     batch: Vec<Arc<Transaction>>,
     batch_bytes: usize,
     /// When the current batch must be published; `None` if it is empty.
     due: Option<u64>,
     /// Number of consecutive small batches.
-    quiet: u32,
+    small_batches: u32,
     ready: VecDeque<Publication>,
     round: u32,
     /// The latest unpublished block. Older blocks are not worth a retry.
-    waiting_block: Option<Publication>,
-    waiting: VecDeque<Vec<Arc<Transaction>>>,
+    held_block: Option<Publication>,
+    held: VecDeque<Vec<Arc<Transaction>>>,
 }
 
 impl Outbox {
     /// Adds a transaction to the current batch. A transaction too large for any message is skipped
     /// and propagates only in blocks.
-    pub(in crate::network) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
+    pub(crate) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
         let bytes = transaction.encoded_len();
-        if bytes > MAX_TRANSACTION_MESSAGE - FRAME {
+        if bytes > MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD {
             tracing::warn!(bytes, "transaction is too large to gossip");
             return;
         }
@@ -87,17 +87,17 @@ impl Outbox {
         }
         self.batch.push(transaction);
         self.batch_bytes += bytes;
-        let delay = BATCH_DELAY.saturating_mul(1 << self.quiet.min(8));
-        self.due.get_or_insert(now + delay.min(QUIET_DELAY));
+        let delay = BATCH_DELAY.saturating_mul(1 << self.small_batches.min(8));
+        self.due.get_or_insert(now + delay.min(MAX_BATCH_DELAY));
         if self.batch.len() >= MAX_BATCH_TRANSACTIONS || self.batch_bytes >= BATCH_TARGET_BYTES {
-            self.quiet = 0;
+            self.small_batches = 0;
             self.close_batch();
         }
     }
 
     /// Queues `transactions` and all unpublished batches again. A new round number changes the
     /// message bytes, because gossipsub drops messages that it has already seen.
-    pub(in crate::network) fn repeat<'a>(
+    pub(crate) fn rebroadcast<'a>(
         &mut self,
         now: u64,
         transactions: impl Iterator<Item = &'a Arc<Transaction>>,
@@ -105,8 +105,8 @@ impl Outbox {
         self.close_batch();
         self.round = self.round.wrapping_add(1);
         let mut added = HashSet::new();
-        let waiting: Vec<_> = self.waiting.drain(..).flatten().collect();
-        for transaction in waiting.into_iter().chain(transactions.map(Arc::clone)) {
+        let held: Vec<_> = self.held.drain(..).flatten().collect();
+        for transaction in held.into_iter().chain(transactions.map(Arc::clone)) {
             if added.insert(transaction.txid()) {
                 self.add(now, transaction);
             }
@@ -114,12 +114,12 @@ impl Outbox {
     }
 
     /// Returns the batches that are full or due.
-    pub(in crate::network) fn take_ready(&mut self, now: u64) -> VecDeque<Publication> {
+    pub(crate) fn take_ready(&mut self, now: u64) -> VecDeque<Publication> {
         if self.due.is_some_and(|due| due <= now) {
             if self.batch.len() < SMALL_BATCH {
-                self.quiet = self.quiet.saturating_add(1);
+                self.small_batches = self.small_batches.saturating_add(1);
             } else {
-                self.quiet = 0;
+                self.small_batches = 0;
             }
             self.close_batch();
         }
@@ -127,26 +127,26 @@ impl Outbox {
     }
 
     /// Holds a message that could not be published, to retry when a peer subscribes.
-    pub(in crate::network) fn keep(&mut self, publication: Publication) {
+    pub(crate) fn hold(&mut self, publication: Publication) {
         match publication {
-            Publication::Block { .. } => self.waiting_block = Some(publication),
+            Publication::Block { .. } => self.held_block = Some(publication),
             Publication::Transactions { transactions, .. } => {
-                if self.waiting.len() >= MAX_WAITING {
-                    self.waiting.pop_front();
+                if self.held.len() >= MAX_HELD {
+                    self.held.pop_front();
                 }
-                self.waiting.push_back(transactions);
+                self.held.push_back(transactions);
             }
         }
     }
 
     /// Takes the block announcement held by [`Self::hold`].
-    pub(in crate::network) fn take_waiting_block(&mut self) -> Option<Publication> {
-        self.waiting_block.take()
+    pub(crate) fn take_held_block(&mut self) -> Option<Publication> {
+        self.held_block.take()
     }
 
     /// Whether unpublished transactions are waiting for [`Self::rebroadcast`].
-    pub(in crate::network) fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+    pub(crate) fn has_held(&self) -> bool {
+        !self.held.is_empty()
     }
 
     fn close_batch(&mut self) {
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(sizes(&outbox.take_ready(200)), [2]);
         assert_eq!(sizes(&outbox.take_ready(300)), [2]);
         // The largest transaction that the mempool accepts, and the largest that fits a message.
-        for bytes in [100_000, MAX_TRANSACTION_MESSAGE - FRAME] {
+        for bytes in [100_000, MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD] {
             outbox.add(400, transaction(0, 10));
             let rest = transaction(0, 70_000).encoded_len() - 70_000;
             outbox.add(400, transaction(1, bytes - rest));
@@ -254,23 +254,23 @@ mod tests {
     fn held_batches_are_bounded_and_only_the_latest_block_is_kept() {
         let mut outbox = Outbox::default();
         for i in 0..200 {
-            outbox.keep(Publication::Transactions {
+            outbox.hold(Publication::Transactions {
                 transactions: vec![transaction(usize::from(i), 10)],
                 data: Vec::new(),
             });
-            outbox.keep(Publication::Block {
+            outbox.hold(Publication::Block {
                 hash: BlockHash::from_bytes([i; 32]),
                 form: Form::Whole,
                 data: vec![i],
             });
         }
-        let block = outbox.take_waiting_block();
+        let block = outbox.take_held_block();
         assert!(matches!(block, Some(Publication::Block { data, .. }) if data == [199]));
-        assert!(outbox.take_waiting_block().is_none());
-        assert_eq!(outbox.waiting.len(), MAX_WAITING);
-        outbox.repeat(0, std::iter::empty());
-        assert!(!outbox.has_waiting());
-        assert_eq!(sizes(&outbox.take_ready(1_000)), [MAX_WAITING]);
+        assert!(outbox.take_held_block().is_none());
+        assert_eq!(outbox.held.len(), MAX_HELD);
+        outbox.rebroadcast(0, std::iter::empty());
+        assert!(!outbox.has_held());
+        assert_eq!(sizes(&outbox.take_ready(1_000)), [MAX_HELD]);
     }
 
     /// Gossipsub marks a message as seen even if all send queues were full, and never sends the
@@ -284,9 +284,9 @@ mod tests {
             panic!("no block was added");
         };
         let before = data.clone();
-        outbox.keep(first);
+        outbox.hold(first);
         let own = [transaction(1, 10), transaction(2, 10)];
-        outbox.repeat(1_000, own.iter());
+        outbox.rebroadcast(1_000, own.iter());
         let again = outbox.take_ready(2_000);
         assert_eq!(sizes(&again), [2], "each transaction once");
         assert!(matches!(&again[0], Publication::Transactions { data, .. } if *data != before));

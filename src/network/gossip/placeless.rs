@@ -22,9 +22,9 @@ use libp2p::{
 use super::GossipBehaviour;
 
 /// Forwards everything to gossipsub, with remote addresses removed from connection events.
-pub(in crate::network) struct Placeless(pub(in crate::network) GossipBehaviour);
+pub(crate) struct NoIpTracking(pub(crate) GossipBehaviour);
 
-impl Deref for Placeless {
+impl Deref for NoIpTracking {
     type Target = GossipBehaviour;
 
     fn deref(&self) -> &GossipBehaviour {
@@ -32,13 +32,13 @@ impl Deref for Placeless {
     }
 }
 
-impl DerefMut for Placeless {
+impl DerefMut for NoIpTracking {
     fn deref_mut(&mut self) -> &mut GossipBehaviour {
         &mut self.0
     }
 }
 
-impl NetworkBehaviour for Placeless {
+impl NetworkBehaviour for NoIpTracking {
     type ConnectionHandler = <GossipBehaviour as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = gossipsub::Event;
 
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     /// Gossipsub with default scoring, which penalizes more than ten peers on one IP.
-    fn minding_addresses() -> GossipBehaviour {
+    fn with_ip_scoring() -> GossipBehaviour {
         let config = ConfigBuilder::default()
             .validation_mode(ValidationMode::Anonymous)
             .build()
@@ -136,7 +136,7 @@ mod tests {
     }
 
     /// Connects twelve peers from one IP and returns the first.
-    fn crowd(gossip: &mut impl NetworkBehaviour) -> PeerId {
+    fn connect_from_one_ip(gossip: &mut impl NetworkBehaviour) -> PeerId {
         let endpoint = ConnectedPoint::Listener {
             local_addr: Multiaddr::empty(),
             send_back_addr: "/ip6/2001:db8::1/tcp/1".parse().unwrap(),
@@ -157,14 +157,14 @@ mod tests {
     /// The colocation penalty is the only visible sign that gossipsub has recorded an IP.
     #[tokio::test]
     async fn trap14_gossipsub_records_no_ip_addresses() {
-        let mut bare = minding_addresses();
-        let peer = crowd(&mut bare);
+        let mut bare = with_ip_scoring();
+        let peer = connect_from_one_ip(&mut bare);
         assert!(
             bare.peer_score(&peer).unwrap() < 0.0,
             "the colocation penalty applies without the wrapper"
         );
-        let mut placeless = Placeless(minding_addresses());
-        let peer = crowd(&mut placeless);
-        assert_eq!(placeless.peer_score(&peer), Some(0.0));
+        let mut wrapped = NoIpTracking(with_ip_scoring());
+        let peer = connect_from_one_ip(&mut wrapped);
+        assert_eq!(wrapped.peer_score(&peer), Some(0.0));
     }
 }

@@ -9,7 +9,7 @@ const MAX_RECENT: usize = 512;
 
 /// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::network) enum Form {
+pub(crate) enum Form {
     /// The full block.
     Whole,
     /// A compact block. Short IDs depend on a nonce, so one block can have many such messages.
@@ -20,7 +20,7 @@ pub(in crate::network) enum Form {
 
 impl Form {
     /// The form of an announcement.
-    pub(in crate::network) fn of(message: &BlockGossip) -> Self {
+    pub(crate) fn of(message: &BlockGossip) -> Self {
         match message {
             BlockGossip::Whole(_) => Self::Whole,
             BlockGossip::Compact(_) => Self::Compact,
@@ -31,11 +31,11 @@ impl Form {
 
 /// A bounded FIFO cache of block announcements.
 #[derive(Debug, Default)]
-pub(in crate::network) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
+pub(crate) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
 
 impl RecentBlocks {
     /// Records an announcement. Returns true if this form of the block is new.
-    pub(in crate::network) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
+    pub(crate) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
         if self.0.contains(&(hash, form)) {
             return false;
         }
@@ -47,7 +47,7 @@ impl RecentBlocks {
     }
 
     /// Whether the block was announced in any form.
-    pub(in crate::network) fn contains(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn contains(&self, hash: &BlockHash) -> bool {
         self.0.iter().any(|(known, _)| known == hash)
     }
 }

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Gossipsub with a filter that allows only our topics and limits subscriptions per request.
-pub(in crate::network) type GossipBehaviour =
+pub(crate) type GossipBehaviour =
     Behaviour<IdentityTransform, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
 /// Length of a message ID, in bytes.
@@ -52,26 +52,26 @@ const HEARTBEAT: Duration = Duration::from_millis(700);
 /// Time for a peer to respond to an IWANT. The penalty grows with the square of the number of late
 /// messages. With the default of 3 s, two dozen messages delayed by a brief wireless outage would
 /// graylist an honest peer for minutes. This value exceeds the message cache lifetime.
-const ASKED_TIME: Duration = Duration::from_secs(10);
-const _: () = assert!(ASKED_TIME.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
+const IWANT_TIMEOUT: Duration = Duration::from_secs(10);
+const _: () = assert!(IWANT_TIMEOUT.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
 
 /// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
 /// single transactions propagate only in blocks.
-pub(in crate::network) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
+pub(crate) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
 
 /// The gossip topics of one chain.
 #[derive(Debug, Clone)]
-pub(in crate::network) struct Topics {
+pub(crate) struct Topics {
     /// Block announcements.
-    pub(in crate::network) blocks: IdentTopic,
+    pub(crate) blocks: IdentTopic,
     /// Batches of transactions.
-    pub(in crate::network) transactions: IdentTopic,
+    pub(crate) transactions: IdentTopic,
 }
 
 impl Topics {
     /// `/quarry/<net>/blocks/1` and `/quarry/<net>/txs/1`. Chains are separated by topic, because a
     /// custom protocol ID would disable gossipsub's IDONTWANT messages.
-    pub(in crate::network) fn new(chain: &ChainId) -> Self {
+    pub(crate) fn new(chain: &ChainId) -> Self {
         let net = chain.short();
         Self {
             blocks: IdentTopic::new(format!("/quarry/{net}/blocks/1")),
@@ -82,7 +82,7 @@ impl Topics {
 
 /// Selects the mesh parameters (D, D_low, D_high and D_out).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::network) enum MeshSize {
+pub(crate) enum MeshSize {
     /// For up to about 20 nodes: a smaller mesh sends fewer duplicates.
     Small,
     /// For larger networks.
@@ -92,7 +92,7 @@ pub(in crate::network) enum MeshSize {
 impl MeshSize {
     /// Chooses by the number of peers in the address book at startup, because gossipsub cannot
     /// change mesh parameters at run time.
-    pub(in crate::network) fn for_known_peers(known: usize) -> Self {
+    pub(crate) fn for_known_peers(known: usize) -> Self {
         if known > 20 { Self::Large } else { Self::Small }
     }
 }
@@ -109,10 +109,7 @@ fn message_id(message: &Message) -> MessageId {
 }
 
 /// Builds the behaviour, subscribed to both topics.
-pub(in crate::network) fn build(
-    topics: &Topics,
-    mesh: MeshSize,
-) -> Result<GossipBehaviour, NetworkError> {
+pub(crate) fn build(topics: &Topics, mesh: MeshSize) -> Result<GossipBehaviour, NetworkError> {
     let fail = |reason: String| NetworkError::Setup {
         part: "gossip",
         reason,
@@ -140,7 +137,7 @@ pub(in crate::network) fn build(
         .mesh_outbound_min(outbound)
         .history_length(HISTORY)
         .history_gossip(3)
-        .iwant_followup_time(ASKED_TIME)
+        .iwant_followup_time(IWANT_TIMEOUT)
         .duplicate_cache_time(Duration::from_secs(120))
         .connection_handler_queue_len(256)
         .publish_queue_duration(QUEUE_TIME)

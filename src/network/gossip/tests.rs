@@ -9,7 +9,7 @@ use super::{GossipBehaviour, MeshSize, Topics, build};
 use crate::{network::testing::listen, primitives::ChainId};
 
 /// Upper bound on every wait, to turn a hang into a failure.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// More peers than fit in the small mesh, so that some receive IHAVE instead of messages.
 const PEERS: usize = 10;
 /// Enough messages that their IDs exceed the default control message limit of 16 KiB.
@@ -61,7 +61,9 @@ async fn trap03_message_burst_breaks_no_connection() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("the peers connect and subscribe");
+    tokio::time::timeout(TIMEOUT, meet)
+        .await
+        .expect("the peers connect and subscribe");
 
     for number in 0..MESSAGES {
         // The burst overflows the send queues; dropped messages are announced by IHAVE.
@@ -71,9 +73,9 @@ async fn trap03_message_burst_breaks_no_connection() {
     }
     let mut heartbeats = tokio::time::interval(Duration::from_secs(1));
     let mut last = MESSAGES;
-    let mut heard: HashSet<PeerId> = HashSet::new();
+    let mut received: HashSet<PeerId> = HashSet::new();
     let all_hear = async {
-        while heard.len() < PEERS {
+        while received.len() < PEERS {
             tokio::select! {
                 // Starting a few heartbeats after the burst, publish one probe per second.
                 _ = heartbeats.tick() => {
@@ -89,18 +91,18 @@ async fn trap03_message_burst_breaks_no_connection() {
                     if let SwarmEvent::Behaviour(gossipsub::Event::Message { message, .. }) = event {
                         let number = message.data.try_into().map(u32::from_be_bytes).unwrap();
                         if number > MESSAGES + 4 {
-                            heard.insert(id);
+                            received.insert(id);
                         }
                     }
                 }
             }
         }
     };
-    let result = tokio::time::timeout(LIMIT, all_hear).await;
+    let result = tokio::time::timeout(TIMEOUT, all_hear).await;
     assert!(
         result.is_ok(),
         "only {} of {PEERS} links are alive",
-        heard.len()
+        received.len()
     );
 }
 
@@ -109,7 +111,7 @@ async fn trap03_message_burst_breaks_no_connection() {
 #[tokio::test]
 async fn messages_queued_during_a_stall_are_delivered() {
     /// More than the transport buffers hold, but fewer than the send queue's limit.
-    const WAITING: u32 = 200;
+    const QUEUED: u32 = 200;
     let topic = topics().transactions;
     let (mut publisher, mut peer) = (swarm(), swarm());
     let address = listen(&mut publisher).await;
@@ -126,8 +128,10 @@ async fn messages_queued_during_a_stall_are_delivered() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("the peers connect and subscribe");
-    for number in 0..WAITING {
+    tokio::time::timeout(TIMEOUT, meet)
+        .await
+        .expect("the peers connect and subscribe");
+    for number in 0..QUEUED {
         let mut data = vec![0; 100_000];
         data[..4].copy_from_slice(&number.to_be_bytes());
         let published = publisher.behaviour_mut().publish(topic.hash(), data);
@@ -141,19 +145,19 @@ async fn messages_queued_during_a_stall_are_delivered() {
             _ = publisher.select_next_some() => {}
         }
     }
-    let mut heard = HashSet::new();
+    let mut received = HashSet::new();
     let hear = async {
-        while heard.len() < WAITING as usize {
+        while received.len() < QUEUED as usize {
             tokio::select! {
                 _ = publisher.select_next_some() => {}
                 event = peer.select_next_some() => {
                     if let SwarmEvent::Behaviour(gossipsub::Event::Message { message, .. }) = event {
-                        heard.insert(message.data[..4].to_vec());
+                        received.insert(message.data[..4].to_vec());
                     }
                 }
             }
         }
     };
-    let all = tokio::time::timeout(LIMIT, hear).await;
-    assert!(all.is_ok(), "only {} of {WAITING} arrived", heard.len());
+    let all = tokio::time::timeout(TIMEOUT, hear).await;
+    assert!(all.is_ok(), "only {} of {QUEUED} arrived", received.len());
 }

@@ -14,7 +14,7 @@ const MAX_INPUT: usize = 512;
 
 /// The address of a peer to dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::network) enum Route {
+pub(crate) enum Route {
     /// A DNS name, resolved on every attempt.
     Name {
         host: String,
@@ -33,7 +33,7 @@ pub(in crate::network) enum Route {
 
 impl Route {
     /// The expected peer ID, if known.
-    pub(in crate::network) fn peer(&self) -> Option<PeerId> {
+    pub(crate) fn peer(&self) -> Option<PeerId> {
         match self {
             Self::Name { peer, .. } | Self::Addresses { peer, .. } => *peer,
         }
@@ -44,7 +44,7 @@ impl Route {
     ///
     /// # Errors
     /// [`AddressError`] with the input and the reason.
-    pub(in crate::network) fn parse(input: &str) -> Result<Self, AddressError> {
+    pub(crate) fn parse(input: &str) -> Result<Self, AddressError> {
         let fail = |reason: String| AddressError {
             input: input.into(),
             reason,
@@ -155,25 +155,25 @@ impl Display for Route {
 }
 
 /// Converts to `/ip4/…/tcp/…` or `/ip6/…/tcp/…`.
-pub(in crate::network) fn socket_address(address: SocketAddr) -> Multiaddr {
+pub(crate) fn socket_address(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip().to_canonical()).with(Protocol::Tcp(address.port()))
 }
 
 /// Converts to `/ip4/…/udp/…/quic-v1` or `/ip6/…/udp/…/quic-v1`.
-pub(in crate::network) fn quic_address(address: SocketAddr) -> Multiaddr {
+pub(crate) fn quic_address(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip().to_canonical())
         .with(Protocol::Udp(address.port()))
         .with(Protocol::QuicV1)
 }
 
 /// Whether this is a QUIC address.
-pub(in crate::network) fn is_quic(address: &Multiaddr) -> bool {
+pub(crate) fn is_quic(address: &Multiaddr) -> bool {
     matches!(address.iter().nth(2), Some(Protocol::QuicV1))
 }
 
 /// Whether an address received from the network can be dialed: a unicast IP that needs no scope ID,
 /// followed by a nonzero TCP or QUIC port.
-pub(in crate::network) fn is_dialable(address: &Multiaddr) -> bool {
+pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     let Some(ip) = ip_of(address) else {
         return false;
     };
@@ -191,7 +191,7 @@ pub(in crate::network) fn is_dialable(address: &Multiaddr) -> bool {
 }
 
 /// Formats IP and port as `10.0.0.7:7667` or `[::1]:7667`.
-pub(in crate::network) fn socket_text(address: &Multiaddr) -> Option<String> {
+pub(crate) fn socket_text(address: &Multiaddr) -> Option<String> {
     let ip = ip_of(address)?;
     match address.iter().nth(1)? {
         Protocol::Tcp(port) | Protocol::Udp(port) => Some(SocketAddr::new(ip, port).to_string()),
@@ -200,7 +200,7 @@ pub(in crate::network) fn socket_text(address: &Multiaddr) -> Option<String> {
 }
 
 /// The IP of an address. IPv4-mapped IPv6 addresses are converted to IPv4.
-pub(in crate::network) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
+pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(IpAddr::V4(ip)),
         Protocol::Ip6(ip) => Some(IpAddr::V6(ip).to_canonical()),
@@ -209,7 +209,7 @@ pub(in crate::network) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
 }
 
 /// The trailing `/p2p` peer ID of an address.
-pub(in crate::network) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
+pub(crate) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
     match address.iter().last()? {
         Protocol::P2p(peer) => Some(peer),
         _ => None,
@@ -217,7 +217,7 @@ pub(in crate::network) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
 }
 
 /// The address without `/p2p` components.
-pub(in crate::network) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
+pub(crate) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
     address
         .iter()
         .filter(|part| !matches!(part, Protocol::P2p(_)))
@@ -225,7 +225,7 @@ pub(in crate::network) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
 }
 
 /// Whether `ip` is loopback, private or link-local, and so probably the operator's own machine.
-pub(in crate::network) fn is_local(ip: IpAddr) -> bool {
+pub(crate) fn is_local(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
         IpAddr::V6(ip) => {
@@ -236,7 +236,7 @@ pub(in crate::network) fn is_local(ip: IpAddr) -> bool {
 
 /// Selects from a peer's advertised `listens` the first TCP and the first QUIC address whose IP
 /// matches `seen`, the remote address of our connection to it.
-pub(in crate::network) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiaddr> {
+pub(crate) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiaddr> {
     let Some(ip) = ip_of(seen) else {
         return Vec::new();
     };

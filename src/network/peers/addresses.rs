@@ -25,9 +25,9 @@ use super::address::{ip_of, is_dialable, is_local, is_quic};
 /// Maximum addresses in total.
 const MAX_ADDRESSES: usize = 1_000;
 /// Maximum tried peers; the least recently dialed is evicted. The remainder is for new entries.
-const MAX_REACHED: usize = 500;
+const MAX_TRIED: usize = 500;
 /// Maximum tried peers per public netgroup.
-const MAX_REACHED_PER_GROUP: usize = 16;
+const MAX_TRIED_PER_GROUP: usize = 16;
 /// Maximum new peers per public netgroup.
 const MAX_PER_GROUP: usize = 32;
 /// Maximum new peers advertised by one public netgroup.
@@ -37,26 +37,26 @@ const MAX_LOCAL: usize = 500;
 /// Maximum addresses per peer; the oldest is evicted.
 const MAX_PER_PEER: usize = 4;
 /// Failed dials after which a new peer is removed.
-const MAX_HEARD_FAILURES: u32 = 3;
+const MAX_NEW_FAILURES: u32 = 3;
 /// Failed dials after which a tried peer is removed, if its last success is older than
 /// [`MIN_FAILURE_AGE`].
 const MAX_FAILURES: u32 = 10;
 /// One week, in seconds.
-const UNREACHED: u64 = 7 * 86_400;
+const MIN_FAILURE_AGE: u64 = 7 * 86_400;
 /// Entries not seen for this many seconds are removed.
-const OLD: u64 = 30 * 86_400;
+const MAX_AGE: u64 = 30 * 86_400;
 /// Seconds subtracted from advertised timestamps, so that our own observations rank higher.
-const TOLD_AGE: u64 = 2 * 3_600;
+const TIME_PENALTY: u64 = 2 * 3_600;
 /// Tolerated clock skew, in seconds.
-const CLOCKS_DIFFER: u64 = 600;
+const MAX_CLOCK_SKEW: u64 = 600;
 /// Age in seconds assigned to an address whose timestamp is in the future.
-const WRONG_TIME_AGE: u64 = 5 * 86_400;
+const FUTURE_TIME_AGE: u64 = 5 * 86_400;
 /// Seconds before a new peer is redialed after a failure.
 const RETRY: u64 = 600;
 
 /// A range of addresses that one operator may control, as Bitcoin Core's netgroup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(in crate::network) enum Group {
+pub(crate) enum NetGroup {
     /// All loopback, private and link-local addresses.
     Local,
     /// An IPv4 /16.
@@ -65,8 +65,8 @@ pub(in crate::network) enum Group {
     V6(u32),
 }
 
-impl Group {
-    pub(in crate::network) fn of(ip: IpAddr) -> Self {
+impl NetGroup {
+    pub(crate) fn of(ip: IpAddr) -> Self {
         match ip.to_canonical() {
             ip if is_local(ip) => Self::Local,
             IpAddr::V4(ip) => Self::V4(u16::try_from(ip.to_bits() >> 16).unwrap_or(u16::MAX)),
@@ -75,43 +75,43 @@ impl Group {
     }
 
     /// The netgroup of a multiaddr, if it has an IP.
-    pub(in crate::network) fn of_address(address: &Multiaddr) -> Option<Self> {
+    pub(crate) fn of_address(address: &Multiaddr) -> Option<Self> {
         ip_of(address).map(Self::of)
     }
 }
 
 /// The scope in which an IP is reachable, from narrowest to widest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::network) enum Reach {
-    Machine,
-    LocalNetwork,
-    Everywhere,
+pub(crate) enum Scope {
+    Loopback,
+    Private,
+    Public,
 }
 
-impl Reach {
-    pub(in crate::network) fn of(ip: IpAddr) -> Self {
+impl Scope {
+    pub(crate) fn of(ip: IpAddr) -> Self {
         match ip.to_canonical() {
-            ip if ip.is_loopback() => Self::Machine,
-            ip if is_local(ip) => Self::LocalNetwork,
-            _ => Self::Everywhere,
+            ip if ip.is_loopback() => Self::Loopback,
+            ip if is_local(ip) => Self::Private,
+            _ => Self::Public,
         }
     }
 }
 
 /// Whether `address` may be sent to, or accepted from, a peer at `ip`.
-fn may_pass(ip: IpAddr, address: &Multiaddr) -> bool {
-    ip_of(address).is_some_and(|told| Reach::of(told) >= Reach::of(ip))
+fn in_scope(ip: IpAddr, address: &Multiaddr) -> bool {
+    ip_of(address).is_some_and(|advertised| Scope::of(advertised) >= Scope::of(ip))
 }
 
 /// An address book entry.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Known {
+struct Entry {
     /// Ordered from oldest to newest.
     addresses: Vec<Multiaddr>,
     last_seen: u64,
     /// Time of the last successful dial; 0 if none.
-    #[serde(default)]
-    reached: u64,
+    #[serde(default, rename = "reached")]
+    tried: u64,
     /// Time of the last failed dial; 0 if none.
     #[serde(default)]
     failed: u64,
@@ -120,17 +120,17 @@ struct Known {
     failures: u32,
     /// Netgroup of the peer that first advertised this entry.
     #[serde(default = "local")]
-    source: Group,
+    source: NetGroup,
 }
 
-fn local() -> Group {
-    Group::Local
+fn local() -> NetGroup {
+    NetGroup::Local
 }
 
-impl Known {
-    fn group(&self) -> Group {
-        let newest = self.addresses.last().and_then(Group::of_address);
-        newest.unwrap_or(Group::Local)
+impl Entry {
+    fn group(&self) -> NetGroup {
+        let newest = self.addresses.last().and_then(NetGroup::of_address);
+        newest.unwrap_or(NetGroup::Local)
     }
 
     fn add(&mut self, address: &Multiaddr) {
@@ -144,7 +144,7 @@ impl Known {
 
     /// Picks the address to share for this peer: the newest that passes `may_see`, preferring TCP,
     /// which all nodes support.
-    fn shown(&self, peer: &PeerId, may_see: impl Fn(&Multiaddr) -> bool) -> Option<Shown> {
+    fn shared(&self, peer: &PeerId, may_see: impl Fn(&Multiaddr) -> bool) -> Option<SharedAddress> {
         let mut newest_first = self.addresses.iter().rev().filter(|one| may_see(one));
         let by_tcp = newest_first.clone().find(|one| !is_quic(one));
         let address = by_tcp.or_else(|| newest_first.next())?;
@@ -153,70 +153,70 @@ impl Known {
 }
 
 /// A peer ID with all its known addresses.
-pub(in crate::network) type Located = (PeerId, Vec<Multiaddr>);
+pub(crate) type PeerAddresses = (PeerId, Vec<Multiaddr>);
 /// A peer ID with one address and its last-seen time.
-pub(in crate::network) type Shown = (PeerId, Multiaddr, u64);
+pub(crate) type SharedAddress = (PeerId, Multiaddr, u64);
 
 /// Selects the addresses of ours that may be advertised to a peer at `ip`. TCP comes first, because
 /// the receiver stores only one address per peer.
-pub(in crate::network) fn told_of_ourselves<'a>(
+pub(crate) fn advertisable<'a>(
     ip: IpAddr,
     own: impl Iterator<Item = &'a Multiaddr>,
 ) -> Vec<&'a Multiaddr> {
-    let mut told: Vec<_> = own.filter(|address| may_pass(ip, address)).collect();
-    told.sort_by_key(|address| is_quic(address));
-    told
+    let mut advertised: Vec<_> = own.filter(|address| in_scope(ip, address)).collect();
+    advertised.sort_by_key(|address| is_quic(address));
+    advertised
 }
 
 /// Known peers and their addresses.
 #[derive(Debug, Default)]
-pub(in crate::network) struct AddressTable {
-    peers: BTreeMap<PeerId, Known>,
+pub(crate) struct AddressBook {
+    peers: BTreeMap<PeerId, Entry>,
 }
 
-impl AddressTable {
+impl AddressBook {
     /// Number of peers.
-    pub(in crate::network) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.peers.len()
     }
 
     fn addresses(&self) -> usize {
-        self.peers.values().map(|known| known.addresses.len()).sum()
+        self.peers.values().map(|entry| entry.addresses.len()).sum()
     }
 
     /// Records a successful dial of `peer` at `address`.
-    pub(in crate::network) fn reached(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
+    pub(crate) fn mark_tried(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         if !is_dialable(address) {
             return;
         }
-        let is_new = self.peers.get(&peer).is_none_or(|known| known.reached == 0);
-        let group = Group::of_address(address).unwrap_or(Group::Local);
+        let is_new = self.peers.get(&peer).is_none_or(|entry| entry.tried == 0);
+        let group = NetGroup::of_address(address).unwrap_or(NetGroup::Local);
         if is_new {
-            self.make_room_reached(group);
+            self.evict_tried(group);
         }
-        let known = self.peers.entry(peer).or_insert_with(|| Known {
+        let entry = self.peers.entry(peer).or_insert_with(|| Entry {
             addresses: Vec::new(),
             last_seen: now,
-            reached: now,
+            tried: now,
             failed: 0,
             failures: 0,
             source: group,
         });
-        known.reached = now;
-        known.last_seen = known.last_seen.max(now);
-        known.failures = 0;
-        known.add(address);
-        while self.addresses() > MAX_ADDRESSES && self.drop_heard() {}
+        entry.tried = now;
+        entry.last_seen = entry.last_seen.max(now);
+        entry.failures = 0;
+        entry.add(address);
+        while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
     }
 
     /// Evicts the least recently dialed tried peer if `group`, or the tried table, is full.
-    fn make_room_reached(&mut self, group: Group) {
-        let reached = || self.peers.iter().filter(|(_, known)| known.reached > 0);
-        let of_group = || reached().filter(|(_, known)| known.group() == group);
-        let oldest = if group != Group::Local && of_group().count() >= MAX_REACHED_PER_GROUP {
-            of_group().min_by_key(|(_, known)| known.reached)
-        } else if reached().count() >= MAX_REACHED {
-            reached().min_by_key(|(_, known)| known.reached)
+    fn evict_tried(&mut self, group: NetGroup) {
+        let tried = || self.peers.iter().filter(|(_, entry)| entry.tried > 0);
+        let of_group = || tried().filter(|(_, entry)| entry.group() == group);
+        let oldest = if group != NetGroup::Local && of_group().count() >= MAX_TRIED_PER_GROUP {
+            of_group().min_by_key(|(_, entry)| entry.tried)
+        } else if tried().count() >= MAX_TRIED {
+            tried().min_by_key(|(_, entry)| entry.tried)
         } else {
             None
         };
@@ -227,24 +227,24 @@ impl AddressTable {
 
     /// Records a listen address from identify. The caller has checked that its IP matches the
     /// connection.
-    pub(in crate::network) fn identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
+    pub(crate) fn identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         let Some(ip) = ip_of(address) else { return };
         match self.peers.get_mut(&peer) {
-            Some(known) if is_dialable(address) => {
-                known.last_seen = known.last_seen.max(now);
-                known.add(address);
-                while self.addresses() > MAX_ADDRESSES && self.drop_heard() {}
+            Some(entry) if is_dialable(address) => {
+                entry.last_seen = entry.last_seen.max(now);
+                entry.add(address);
+                while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
             }
             Some(_) => {}
             None => {
-                self.take(peer, address, now, Group::of(ip));
+                self.insert_new(peer, address, now, NetGroup::of(ip));
             }
         }
     }
 
     /// Records an address advertised by the peer at `source`, with last-seen time `claimed`.
     /// Returns whether an entry was added.
-    pub(in crate::network) fn heard(
+    pub(crate) fn add_advertised(
         &mut self,
         peer: PeerId,
         address: &Multiaddr,
@@ -252,91 +252,97 @@ impl AddressTable {
         now: u64,
         source: IpAddr,
     ) -> bool {
-        if !may_pass(source, address) {
+        if !in_scope(source, address) {
             return false;
         }
-        let seen = if claimed > now.saturating_add(CLOCKS_DIFFER) {
-            now.saturating_sub(WRONG_TIME_AGE)
+        let seen = if claimed > now.saturating_add(MAX_CLOCK_SKEW) {
+            now.saturating_sub(FUTURE_TIME_AGE)
         } else {
-            claimed.min(now).saturating_sub(TOLD_AGE)
+            claimed.min(now).saturating_sub(TIME_PENALTY)
         };
-        if seen.saturating_add(OLD) < now {
+        if seen.saturating_add(MAX_AGE) < now {
             return false;
         }
-        if let Some(known) = self.peers.get_mut(&peer) {
+        if let Some(entry) = self.peers.get_mut(&peer) {
             // Third parties may refresh the timestamp of a known peer, but not add addresses to it.
-            if known.addresses.contains(address) {
-                known.last_seen = known.last_seen.max(seen);
+            if entry.addresses.contains(address) {
+                entry.last_seen = entry.last_seen.max(seen);
             }
             return false;
         }
-        self.take(peer, address, seen, Group::of(source))
+        self.insert_new(peer, address, seen, NetGroup::of(source))
     }
 
     /// Inserts a new entry if the limits allow it.
-    fn take(&mut self, peer: PeerId, address: &Multiaddr, seen: u64, source: Group) -> bool {
+    fn insert_new(
+        &mut self,
+        peer: PeerId,
+        address: &Multiaddr,
+        seen: u64,
+        source: NetGroup,
+    ) -> bool {
         if !is_dialable(address) {
             return false;
         }
-        let Some(group) = Group::of_address(address) else {
+        let Some(group) = NetGroup::of_address(address) else {
             return false;
         };
-        let heard = || self.peers.values().filter(|known| known.reached == 0);
-        let of_group = heard().filter(|known| known.group() == group).count();
-        let of_source = heard().filter(|known| known.source == source).count();
-        let most = |group, public| {
-            if group == Group::Local {
+        let new = || self.peers.values().filter(|entry| entry.tried == 0);
+        let of_group = new().filter(|entry| entry.group() == group).count();
+        let of_source = new().filter(|entry| entry.source == source).count();
+        let max = |group, public| {
+            if group == NetGroup::Local {
                 MAX_LOCAL
             } else {
                 public
             }
         };
-        if of_group >= most(group, MAX_PER_GROUP) || of_source >= most(source, MAX_PER_SOURCE) {
+        if of_group >= max(group, MAX_PER_GROUP) || of_source >= max(source, MAX_PER_SOURCE) {
             return false;
         }
-        if self.addresses() >= MAX_ADDRESSES && !self.drop_heard() {
+        if self.addresses() >= MAX_ADDRESSES && !self.evict_new() {
             return false;
         }
-        let known = Known {
+        let entry = Entry {
             addresses: vec![address.clone()],
             last_seen: seen,
-            reached: 0,
+            tried: 0,
             failed: 0,
             failures: 0,
             source,
         };
-        self.peers.insert(peer, known);
+        self.peers.insert(peer, entry);
         true
     }
 
     /// Evicts the least recently seen new entry from the netgroup with the most new entries.
-    fn drop_heard(&mut self) -> bool {
-        let mut sizes: HashMap<Group, usize> = HashMap::new();
-        let heard = || self.peers.iter().filter(|(_, known)| known.reached == 0);
-        for (_, known) in heard() {
-            *sizes.entry(known.group()).or_default() += 1;
+    fn evict_new(&mut self) -> bool {
+        let mut sizes: HashMap<NetGroup, usize> = HashMap::new();
+        let new = || self.peers.iter().filter(|(_, entry)| entry.tried == 0);
+        for (_, entry) in new() {
+            *sizes.entry(entry.group()).or_default() += 1;
         }
         let Some((largest, _)) = sizes.iter().max_by_key(|(group, size)| (**size, **group)) else {
             return false;
         };
-        let oldest = heard()
-            .filter(|(_, known)| known.group() == *largest)
-            .min_by_key(|(_, known)| known.last_seen)
+        let oldest = new()
+            .filter(|(_, entry)| entry.group() == *largest)
+            .min_by_key(|(_, entry)| entry.last_seen)
             .map(|(id, _)| *id);
         oldest.is_some_and(|oldest| self.peers.remove(&oldest).is_some())
     }
 
     /// Records a failed dial.
-    pub(in crate::network) fn failed(&mut self, peer: &PeerId, now: u64) {
-        let Some(known) = self.peers.get_mut(peer) else {
+    pub(crate) fn failed(&mut self, peer: &PeerId, now: u64) {
+        let Some(entry) = self.peers.get_mut(peer) else {
             return;
         };
-        known.failures = known.failures.saturating_add(1);
-        known.failed = now;
-        let is_bad = if known.reached == 0 {
-            known.failures >= MAX_HEARD_FAILURES
+        entry.failures = entry.failures.saturating_add(1);
+        entry.failed = now;
+        let is_bad = if entry.tried == 0 {
+            entry.failures >= MAX_NEW_FAILURES
         } else {
-            known.failures >= MAX_FAILURES && known.reached.saturating_add(UNREACHED) < now
+            entry.failures >= MAX_FAILURES && entry.tried.saturating_add(MIN_FAILURE_AGE) < now
         };
         if is_bad {
             self.peers.remove(peer);
@@ -344,87 +350,87 @@ impl AddressTable {
     }
 
     /// Removes an address of `peer` at which a different peer ID was found.
-    pub(in crate::network) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
-        if let Some(known) = self.peers.get_mut(peer) {
-            known.addresses.retain(|other| other != address);
-            if known.addresses.is_empty() {
+    pub(crate) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.addresses.retain(|other| other != address);
+            if entry.addresses.is_empty() {
                 self.peers.remove(peer);
             }
         }
     }
 
     /// Removes entries not seen for [`MAX_AGE`].
-    pub(in crate::network) fn expire(&mut self, now: u64) {
+    pub(crate) fn expire(&mut self, now: u64) {
         self.peers
-            .retain(|_, known| known.last_seen.saturating_add(OLD) >= now);
+            .retain(|_, entry| entry.last_seen.saturating_add(MAX_AGE) >= now);
     }
 
     /// All tried peers, most recently dialed first.
-    pub(in crate::network) fn all_reached(&self) -> Vec<Located> {
-        let mut reached: Vec<_> = self.peers.iter().filter(|(_, k)| k.reached > 0).collect();
-        reached.sort_by_key(|(_, known)| std::cmp::Reverse(known.reached));
-        reached
+    pub(crate) fn all_tried(&self) -> Vec<PeerAddresses> {
+        let mut tried: Vec<_> = self.peers.iter().filter(|(_, k)| k.tried > 0).collect();
+        tried.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.tried));
+        tried
             .into_iter()
-            .map(|(peer, known)| (*peer, known.addresses.clone()))
+            .map(|(peer, entry)| (*peer, entry.addresses.clone()))
             .collect()
     }
 
     /// Samples up to `max` new peers to dial, spread over netgroups and randomized by `salt`.
-    pub(in crate::network) fn candidates(
+    pub(crate) fn candidates(
         &self,
         now: u64,
         salt: u64,
-        most: usize,
+        max: usize,
         skip: impl Fn(&PeerId) -> bool,
-    ) -> Vec<Located> {
-        let rests = |known: &Known| known.failures > 0 && known.failed + RETRY > now;
+    ) -> Vec<PeerAddresses> {
+        let is_backing_off = |entry: &Entry| entry.failures > 0 && entry.failed + RETRY > now;
         let usable = self
             .peers
             .iter()
-            .filter(|(peer, known)| known.reached == 0 && !rests(known) && !skip(peer));
-        let chosen = spread(usable.collect(), salt, most);
+            .filter(|(peer, entry)| entry.tried == 0 && !is_backing_off(entry) && !skip(peer));
+        let chosen = spread(usable.collect(), salt, max);
         let located = chosen
             .into_iter()
-            .map(|(peer, known)| (*peer, known.addresses.clone()));
+            .map(|(peer, entry)| (*peer, entry.addresses.clone()));
         located.collect()
     }
 
     /// Samples up to `max` addresses to share with the peer `to` at `ip`, spread over netgroups and
     /// randomized by `salt`. All peers in a public netgroup get the same sample, so that an
     /// attacker cannot scrape the book by changing peer IDs.
-    pub(in crate::network) fn give(
+    pub(crate) fn sample_for(
         &self,
         salt: u64,
-        most: usize,
+        max: usize,
         ip: IpAddr,
         to: &PeerId,
-    ) -> Vec<Shown> {
-        let shown =
-            |peer: &PeerId, known: &Known| known.shown(peer, |address| may_pass(ip, address));
-        let usable = self.peers.iter().filter(|(peer, known)| {
-            *peer != to && known.failures == 0 && shown(peer, known).is_some()
+    ) -> Vec<SharedAddress> {
+        let shared =
+            |peer: &PeerId, entry: &Entry| entry.shared(peer, |address| in_scope(ip, address));
+        let usable = self.peers.iter().filter(|(peer, entry)| {
+            *peer != to && entry.failures == 0 && shared(peer, entry).is_some()
         });
         let mut hasher = DefaultHasher::new();
         salt.hash(&mut hasher);
-        match Group::of(ip) {
-            Group::Local => to.hash(&mut hasher),
+        match NetGroup::of(ip) {
+            NetGroup::Local => to.hash(&mut hasher),
             public => public.hash(&mut hasher),
         }
-        let chosen = spread(usable.collect(), hasher.finish(), most);
+        let chosen = spread(usable.collect(), hasher.finish(), max);
         let given = chosen
             .into_iter()
-            .filter_map(|(peer, known)| shown(peer, known));
+            .filter_map(|(peer, entry)| shared(peer, entry));
         given.collect()
     }
 
     /// All peers, interleaved by netgroup and randomized by `salt`, so that any prefix is a fair
     /// sample.
-    pub(in crate::network) fn all(&self, salt: u64) -> Vec<Shown> {
+    pub(crate) fn all(&self, salt: u64) -> Vec<SharedAddress> {
         let all = spread(self.peers.iter().collect(), salt, usize::MAX);
-        let shown = all
+        let shared = all
             .into_iter()
-            .filter_map(|(peer, known)| known.shown(peer, |_| true));
-        shown.collect()
+            .filter_map(|(peer, entry)| entry.shared(peer, |_| true));
+        shared.collect()
     }
 
     /// Converts to the stored format.
@@ -432,7 +438,7 @@ impl AddressTable {
         let peers = self.peers.iter();
         FilePeers(
             peers
-                .map(|(id, known)| (id.to_string(), known.clone()))
+                .map(|(id, entry)| (id.to_string(), entry.clone()))
                 .collect(),
         )
     }
@@ -440,14 +446,14 @@ impl AddressTable {
     /// Converts from the stored format, dropping entries that are invalid or over the limits.
     pub(super) fn from_file(file: FilePeers) -> Self {
         let mut table = Self::default();
-        for (id, mut known) in file.0 {
-            known.addresses.truncate(MAX_PER_PEER);
-            known.addresses.retain(is_dialable);
+        for (id, mut entry) in file.0 {
+            entry.addresses.truncate(MAX_PER_PEER);
+            entry.addresses.retain(is_dialable);
             if let Ok(id) = id.parse()
-                && !known.addresses.is_empty()
-                && table.addresses() + known.addresses.len() <= MAX_ADDRESSES
+                && !entry.addresses.is_empty()
+                && table.addresses() + entry.addresses.len() <= MAX_ADDRESSES
             {
-                table.peers.insert(id, known);
+                table.peers.insert(id, entry);
             }
         }
         table
@@ -457,39 +463,39 @@ impl AddressTable {
 /// The stored format of the address book, keyed by peer ID.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct FilePeers(BTreeMap<String, Known>);
+pub(super) struct FilePeers(BTreeMap<String, Entry>);
 
 /// Selects up to `max` entries round-robin over netgroups, in an order determined by `salt`. If all
 /// addresses are private, there is one group and this is a plain random sample.
 fn spread<'a>(
-    all: Vec<(&'a PeerId, &'a Known)>,
+    all: Vec<(&'a PeerId, &'a Entry)>,
     salt: u64,
-    most: usize,
-) -> Vec<(&'a PeerId, &'a Known)> {
+    max: usize,
+) -> Vec<(&'a PeerId, &'a Entry)> {
     let rank = |value: &dyn Fn(&mut DefaultHasher)| {
         let mut hasher = DefaultHasher::new();
         salt.hash(&mut hasher);
         value(&mut hasher);
         hasher.finish()
     };
-    let mut groups: BTreeMap<Group, Vec<(u64, &PeerId, &Known)>> = BTreeMap::new();
-    for (peer, known) in all {
+    let mut groups: BTreeMap<NetGroup, Vec<(u64, &PeerId, &Entry)>> = BTreeMap::new();
+    for (peer, entry) in all {
         let order = rank(&|hasher| peer.hash(hasher));
-        let group = groups.entry(known.group()).or_default();
-        group.push((order, peer, known));
+        let group = groups.entry(entry.group()).or_default();
+        group.push((order, peer, entry));
     }
     let mut placed = Vec::new();
     for (group, mut members) in groups {
         members.sort_by_key(|member| member.0);
         let order = rank(&|hasher| group.hash(hasher));
         let rounds = members.into_iter().enumerate();
-        placed.extend(rounds.map(|(round, (_, peer, known))| ((round, order), peer, known)));
+        placed.extend(rounds.map(|(round, (_, peer, entry))| ((round, order), peer, entry)));
     }
     placed.sort_by_key(|member| member.0);
-    placed.truncate(most);
+    placed.truncate(max);
     placed
         .into_iter()
-        .map(|(_, peer, known)| (peer, known))
+        .map(|(_, peer, entry)| (peer, entry))
         .collect()
 }
 

@@ -94,7 +94,8 @@ impl FromStr for Subnet {
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let fail = || AddressError {
             input: text.chars().take(80).collect(),
-            reason: "expected a peer ID, an IP such as 10.0.0.7, or a subnet such as 10.0.0.0/8".into(),
+            reason: "expected a peer ID, an IP such as 10.0.0.7, or a subnet such as 10.0.0.0/8"
+                .into(),
         };
         let (address, prefix) = match text.split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
@@ -248,7 +249,10 @@ mod tests {
     /// Decoding a megabyte of Base58 would take minutes.
     #[test]
     fn overlong_ban_target_is_rejected() {
-        let error = "A".repeat(1 << 20).parse::<BanTarget>().expect_err("the input is too long");
+        let error = "A"
+            .repeat(1 << 20)
+            .parse::<BanTarget>()
+            .expect_err("the input is too long");
         assert!(error.input.len() <= 80, "{error}");
         let peer = PeerId::random();
         assert_eq!(peer.to_string().parse(), Ok(BanTarget::Peer(peer)));

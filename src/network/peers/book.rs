@@ -12,7 +12,7 @@ use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    addresses::{AddressTable, FilePeers, Located},
+    addresses::{AddressBook, FilePeers, PeerAddresses},
     bans::{BanEntry, BanTarget, Bans},
     table::PeerTable,
 };
@@ -43,17 +43,17 @@ struct FileToWrite<'a> {
 
 /// The contents of the peers file, with a flag for unsaved changes.
 #[derive(Debug)]
-pub(in crate::network) struct AddressBook {
+pub(crate) struct PeerStore {
     path: PathBuf,
-    table: AddressTable,
+    table: AddressBook,
     anchors: Vec<String>,
     bans: Bans,
     changed: bool,
 }
 
-impl AddressBook {
+impl PeerStore {
     /// Loads the file, or starts empty if it is missing or corrupt.
-    pub(in crate::network) fn load(path: &Path) -> Self {
+    pub(crate) fn load(path: &Path) -> Self {
         let file = match read(path) {
             Ok(Some(file)) => file,
             Ok(None) => File::default(),
@@ -65,26 +65,26 @@ impl AddressBook {
         };
         Self {
             path: path.into(),
-            table: AddressTable::from_file(file.peers),
+            table: AddressBook::from_file(file.peers),
             anchors: file.anchors,
             bans: file.bans,
             changed: false,
         }
     }
 
-    pub(in crate::network) fn table(&self) -> &AddressTable {
+    pub(crate) fn address_book(&self) -> &AddressBook {
         &self.table
     }
 
     /// Returns the address book and marks the store as changed.
-    pub(in crate::network) fn table_mut(&mut self) -> &mut AddressTable {
+    pub(crate) fn address_book_mut(&mut self) -> &mut AddressBook {
         self.changed = true;
         &mut self.table
     }
 
     /// All tried peers: anchors first, then by most recent successful dial.
-    pub(in crate::network) fn reached(&self) -> Vec<Located> {
-        let mut peers = self.table.all_reached();
+    pub(crate) fn tried(&self) -> Vec<PeerAddresses> {
+        let mut peers = self.table.all_tried();
         // The sort is stable, so the other peers keep their order.
         peers.sort_by_key(|(peer, _)| !self.anchors.contains(&peer.to_string()));
         peers
@@ -92,16 +92,16 @@ impl AddressBook {
 
     /// Marks all current outbound peers as tried at `unix`. Otherwise the entry of a long-lived
     /// connection would age as if the peer were unreachable.
-    pub(in crate::network) fn renew(&mut self, connected: &PeerTable, unix: u64) {
+    pub(crate) fn renew(&mut self, connected: &PeerTable, unix: u64) {
         for (id, peer) in connected.iter() {
             for link in peer.connections.iter().filter(|link| !link.inbound) {
-                self.table_mut().reached(*id, &link.address, unix);
+                self.address_book_mut().mark_tried(*id, &link.address, unix);
             }
         }
     }
 
     /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors, unless there are none.
-    pub(in crate::network) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
+    pub(crate) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
         let anchors: Vec<_> = peers
             .take(MAX_ANCHORS)
             .map(|peer| peer.to_string())
@@ -113,36 +113,36 @@ impl AddressBook {
     }
 
     /// The bans that are active at `unix`.
-    pub(in crate::network) fn bans(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
+    pub(crate) fn bans(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
         self.bans.at(unix)
     }
 
     /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
-    pub(in crate::network) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
+    pub(crate) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
         self.changed = true;
         self.bans.punish(peer, unix)
     }
 
     /// Bans `target` until the Unix time `until`.
-    pub(in crate::network) fn ban(&mut self, target: &BanTarget, unix: u64, until: u64) {
+    pub(crate) fn ban(&mut self, target: &BanTarget, unix: u64, until: u64) {
         self.changed = true;
         self.bans.set(target, unix, until);
     }
 
     /// Lifts a ban. Returns whether it was active.
-    pub(in crate::network) fn unban(&mut self, target: &BanTarget, unix: u64) -> bool {
+    pub(crate) fn unban(&mut self, target: &BanTarget, unix: u64) -> bool {
         self.changed = true;
         self.bans.remove(target, unix)
     }
 
     /// Lifts all bans.
-    pub(in crate::network) fn clear_bans(&mut self) {
+    pub(crate) fn clear_bans(&mut self) {
         self.changed = true;
         self.bans.clear();
     }
 
     /// Returns the path and content to write, if anything has changed since the last call.
-    pub(in crate::network) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
+    pub(crate) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
@@ -195,19 +195,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
-        let mut book = AddressBook::load(&path);
-        let table = book.table_mut();
-        table.reached(old, &address(1), 100);
-        table.reached(new, &address(2), 300);
-        table.reached(anchor, &address(3), 50);
+        let mut book = PeerStore::load(&path);
+        let table = book.address_book_mut();
+        table.mark_tried(old, &address(1), 100);
+        table.mark_tried(new, &address(2), 300);
+        table.mark_tried(anchor, &address(3), 50);
         book.set_anchors([anchor].into_iter());
         book.punish(old, 1_000);
         let (path, content) = book.take_changes().unwrap();
         assert!(book.take_changes().is_none(), "nothing changed since");
         fs::write(&path, &content).unwrap();
 
-        let book = AddressBook::load(&path);
-        let order: Vec<_> = book.reached().into_iter().map(|(peer, _)| peer).collect();
+        let book = PeerStore::load(&path);
+        let order: Vec<_> = book.tried().into_iter().map(|(peer, _)| peer).collect();
         assert_eq!(order, [anchor, new, old]);
         let ban = BanEntry {
             created: 1_000,
@@ -223,25 +223,25 @@ mod tests {
     fn p14_full_peers_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
-        let mut book = AddressBook::load(&path);
+        let mut book = PeerStore::load(&path);
         for i in 0..1_100_u16 {
             let [a, b] = i.to_be_bytes();
-            let table = book.table_mut();
+            let table = book.address_book_mut();
             let one = format!("/ip4/10.1.{a}.{b}/tcp/7667").parse().unwrap();
-            table.reached(PeerId::random(), &one, 2 + u64::from(i));
+            table.mark_tried(PeerId::random(), &one, 2 + u64::from(i));
             let source = [20 + a, b, 1, 1].into();
             let other = format!("/ip4/{}.{b}.1.1/tcp/7667", 30 + a).parse().unwrap();
-            table.heard(PeerId::random(), &other, 2_000_000, 2_000_000, source);
+            table.add_advertised(PeerId::random(), &other, 2_000_000, 2_000_000, source);
             book.punish(PeerId::random(), u64::from(i));
         }
-        let known = book.table().len();
+        let known = book.address_book().len();
         assert_eq!(known, 1_000);
         let (path, content) = book.take_changes().unwrap();
         assert!(u64::try_from(content.len()).unwrap() < MAX_FILE);
         fs::write(&path, &content).unwrap();
-        let again = AddressBook::load(&path);
-        assert_eq!(again.table().len(), known);
-        assert_eq!(again.reached(), book.reached());
+        let again = PeerStore::load(&path);
+        assert_eq!(again.address_book().len(), known);
+        assert_eq!(again.tried(), book.tried());
     }
 
     /// A peer connected for eight days must not count as unreachable for a week. If it did, ten
@@ -249,26 +249,27 @@ mod tests {
     #[test]
     fn connected_outbound_peer_stays_tried() {
         let dir = tempfile::tempdir().unwrap();
-        let mut book = AddressBook::load(&dir.path().join("peers.json"));
+        let mut book = PeerStore::load(&dir.path().join("peers.json"));
         let mut connected = PeerTable::default();
-        let (chosen, caller) = (PeerId::random(), PeerId::random());
-        for (last, peer, inbound) in [(1_u8, chosen, false), (2, caller, true)] {
+        let (chosen, inbound_peer) = (PeerId::random(), PeerId::random());
+        for (last, peer, inbound) in [(1_u8, chosen, false), (2, inbound_peer, true)] {
             let link = Connection {
                 id: ConnectionId::new_unchecked(usize::from(last)),
                 address: address(last),
                 inbound,
                 since: 0,
-                again: false,
+                is_reconnect: false,
             };
             connected.connect(peer, link, false);
         }
-        book.table_mut().reached(chosen, &address(1), 100);
+        book.address_book_mut().mark_tried(chosen, &address(1), 100);
         let later = 8 * 86_400;
         book.renew(&connected, later);
         for attempt in 1..=10 {
-            book.table_mut().failed(&chosen, later + 10 * attempt);
+            book.address_book_mut()
+                .failed(&chosen, later + 10 * attempt);
         }
-        assert_eq!(book.reached(), [(chosen, vec![address(1)])]);
+        assert_eq!(book.tried(), [(chosen, vec![address(1)])]);
     }
 
     #[test]
@@ -276,7 +277,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         fs::write(&path, b"{ broken").unwrap();
-        assert!(AddressBook::load(&path).reached().is_empty());
+        assert!(PeerStore::load(&path).tried().is_empty());
         assert!(path.with_extension("json.damaged").exists());
     }
 }

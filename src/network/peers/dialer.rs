@@ -14,14 +14,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::{address::Route, addresses::Group, places::Places, stale::StaleTip};
+use super::{address::Route, addresses::NetGroup, slots::Slots, stale::StaleTip};
 use crate::{
     network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET},
     primitives::BlockHash,
 };
-use target::{FAST, LOST, Target};
+use target::{FAST, LOST_URGENCY, Target};
 
-pub(in crate::network) use target::{End, Source};
+pub(crate) use target::{DisconnectReason, Source};
 
 /// Maximum dial targets.
 const MAX_TARGETS: usize = 1_100;
@@ -31,19 +31,19 @@ const MAX_ADDRESSES: usize = 8;
 const MAX_PEERS: usize = 64;
 /// When two nodes discover each other by mDNS, the one with the larger peer ID waits this long
 /// before dialing, to avoid a duplicate connection.
-const POLITE: u64 = 3_000;
+const MDNS_DIAL_DELAY: u64 = 3_000;
 /// Interval between extra dials while all outbound slots are full.
-const BEYOND: u64 = 120_000;
+const EXTRA_DIAL_INTERVAL: u64 = 120_000;
 /// Minimum interval between warnings about one unreachable manual peer or bootnode.
-const QUIET: u64 = 600_000;
+const FAILURE_LOG_INTERVAL: u64 = 600_000;
 
 /// Identifies a dial target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::network) struct TargetId(u64);
+pub(crate) struct TargetId(u64);
 
 /// The dial targets and their retry state.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Dialer {
+pub(crate) struct Dialer {
     targets: BTreeMap<TargetId, Target>,
     next_id: u64,
     /// Outbound connections wanted above [`OUTBOUND_TARGET`].
@@ -55,28 +55,23 @@ pub(in crate::network) struct Dialer {
 
 impl Dialer {
     /// Adds a target to dial at `when`. Returns `None` if there are too many targets.
-    pub(in crate::network) fn add(
-        &mut self,
-        source: Source,
-        route: Route,
-        when: u64,
-    ) -> Option<TargetId> {
+    pub(crate) fn add(&mut self, source: Source, route: Route, when: u64) -> Option<TargetId> {
         let is_same = |target: &Target| {
-            target.route == route || target.source == Source::Reserved && target.given == route
+            target.route == route || target.source == Source::Manual && target.given == route
         };
         let mut targets = self.targets.iter_mut();
         let known = targets.find(|(_, target)| is_same(target));
         if let Some((id, target)) = known {
-            if source == Source::Once {
+            if source == Source::OneShot {
                 // Keep the target's source, but let it bypass the slot limit.
-                target.lost_until = when + LOST;
+                target.lost_until = when + LOST_URGENCY;
                 target.failures = 0;
                 target.next = when;
                 return Some(*id);
             }
-            if source == Source::Reserved {
+            if source == Source::Manual {
                 target.given = route;
-                target.barred_until = 0;
+                target.suspended_until = 0;
             }
             target.source = target.source.min(source);
             target.next = target.next.min(when);
@@ -94,9 +89,9 @@ impl Dialer {
             peers: Vec::new(),
             failures: 0,
             next: when,
-            busy: 0,
+            in_flight: 0,
             lost_until: 0,
-            barred_until: 0,
+            suspended_until: 0,
             quiet_until: 0,
         };
         self.targets.insert(id, target);
@@ -108,7 +103,7 @@ impl Dialer {
         let idle = self
             .targets
             .iter()
-            .filter(|(_, t)| (t.is_found() || t.source == Source::Local) && t.busy == 0);
+            .filter(|(_, t)| (t.is_discovered() || t.source == Source::Mdns) && t.in_flight == 0);
         let worst = idle.max_by_key(|(_, target)| target.failures);
         let worst = worst
             .filter(|(_, target)| target.failures > 0)
@@ -117,62 +112,56 @@ impl Dialer {
     }
 
     /// Recomputes the extra outbound connections wanted for `slots` and for a stale tip.
-    pub(in crate::network) fn look_at_tip(
+    pub(crate) fn update_extra_outbound(
         &mut self,
         now: u64,
         tip: BlockHash,
         spacing: u32,
-        places: Places,
+        slots: Slots,
     ) {
         let stale = self.stale.extra(now, tip, spacing);
-        self.extra = places.extra_with(stale);
+        self.extra = slots.extra_with(stale);
     }
 
     /// The route of a target, unless the target was removed.
-    pub(in crate::network) fn route(&self, id: TargetId) -> Option<&Route> {
+    pub(crate) fn route(&self, id: TargetId) -> Option<&Route> {
         self.targets.get(&id).map(|target| &target.route)
     }
 
     /// Whether any target leads to `peer`.
-    pub(in crate::network) fn knows(&self, peer: &PeerId) -> bool {
+    pub(crate) fn knows(&self, peer: &PeerId) -> bool {
         self.targets.values().any(|target| target.leads_to(peer))
     }
 
     /// Number of targets that are not suspended.
     fn known(&self, now: u64) -> usize {
         let targets = self.targets.values();
-        targets.filter(|t| t.barred_until <= now).count()
+        targets.filter(|t| t.suspended_until <= now).count()
     }
 
     /// The desired number of outbound connections, or `None` to connect to all known peers.
-    pub(in crate::network) fn enough(&self, now: u64) -> Option<usize> {
+    pub(crate) fn enough(&self, now: u64) -> Option<usize> {
         (self.known(now) > CONNECT_TO_ALL).then_some(OUTBOUND_TARGET + self.extra)
     }
 
     /// Number of additional targets needed: free outbound slots with no dial scheduled or in
     /// flight.
-    pub(in crate::network) fn wants(&self, now: u64, outbound: usize) -> usize {
-        let at_hand = self
+    pub(crate) fn wants(&self, now: u64, outbound: usize) -> usize {
+        let pending = self
             .targets
             .values()
-            .filter(|target| target.busy > 0 || target.failures == 0 && target.next > now)
+            .filter(|target| target.in_flight > 0 || target.failures == 0 && target.next > now)
             .count();
         let aim = if self.targets.len() <= CONNECT_TO_ALL {
             CONNECT_TO_ALL
         } else {
             OUTBOUND_TARGET + self.extra
         };
-        aim.saturating_sub(outbound + at_hand)
+        aim.saturating_sub(outbound + pending)
     }
 
     /// Adds an address for `peer`, creating a target if needed.
-    pub(in crate::network) fn learn(
-        &mut self,
-        source: Source,
-        peer: PeerId,
-        address: Multiaddr,
-        when: u64,
-    ) {
+    pub(crate) fn learn(&mut self, source: Source, peer: PeerId, address: Multiaddr, when: u64) {
         let known = self.targets.values_mut().find(
             |target| matches!(&target.route, Route::Addresses { peer: p, .. } if *p == Some(peer)),
         );
@@ -185,7 +174,7 @@ impl Dialer {
             return;
         };
         target.source = target.source.min(source);
-        let mut is_news = source == Source::Local;
+        let mut is_new = source == Source::Mdns;
         if let Route::Addresses { addresses, .. } = &mut target.route
             && !addresses.contains(&address)
         {
@@ -195,19 +184,23 @@ impl Dialer {
                 addresses.remove(MAX_ADDRESSES - 2);
             }
             addresses.insert(0, address);
-            is_news = true;
+            is_new = true;
         }
         // mDNS reports an address only when it appears, so even a known address means that the peer
         // is back.
-        if is_news {
+        if is_new {
             target.failures = 0;
             target.next = target.next.min(when);
         }
     }
 
     /// When to dial a peer found by mDNS: now if our peer ID is smaller, otherwise after a delay.
-    pub(in crate::network) fn polite_start(now: u64, ours: &PeerId, theirs: &PeerId) -> u64 {
-        if ours < theirs { now } else { now + POLITE }
+    pub(crate) fn mdns_dial_time(now: u64, ours: &PeerId, theirs: &PeerId) -> u64 {
+        if ours < theirs {
+            now
+        } else {
+            now + MDNS_DIAL_DELAY
+        }
     }
 
     /// Returns the targets to dial now. The caller must dial each and report the outcome.
@@ -216,38 +209,39 @@ impl Dialer {
     /// [`NetGroup`], counting the existing outbound connections in `groups`. With eight or more
     /// netgroups, each gets one slot, even for recently lost peers. This prevents an eclipse attack
     /// from one netgroup.
-    pub(in crate::network) fn due(
+    pub(crate) fn due(
         &mut self,
         now: u64,
         outbound: usize,
-        groups: &[Group],
+        groups: &[NetGroup],
         connected: impl Fn(&PeerId) -> bool,
     ) -> Vec<(TargetId, Route)> {
         let known = self.known(now);
-        let dialling: usize = self.targets.values().map(|target| target.busy).sum();
-        let mut free = (OUTBOUND_TARGET + self.extra).saturating_sub(outbound + dialling);
+        let dialing: usize = self.targets.values().map(|target| target.in_flight).sum();
+        let mut free = (OUTBOUND_TARGET + self.extra).saturating_sub(outbound + dialing);
         if known <= CONNECT_TO_ALL {
             free = free.max(CONNECT_TO_ALL);
         }
-        let all_groups: HashSet<Group> = self.targets.values().filter_map(Target::group).collect();
+        let all_groups: HashSet<NetGroup> =
+            self.targets.values().filter_map(Target::group).collect();
         let share = if known <= CONNECT_TO_ALL {
             usize::MAX
         } else {
             OUTBOUND_TARGET.div_ceil(all_groups.len().max(1))
         };
-        let mut taken: HashMap<Group, usize> = HashMap::new();
-        let busy = self.targets.values().filter(|target| target.busy > 0);
-        let under_way = busy.filter_map(Target::group);
-        for group in groups.iter().copied().chain(under_way) {
+        let mut taken: HashMap<NetGroup, usize> = HashMap::new();
+        let in_flight = self.targets.values().filter(|target| target.in_flight > 0);
+        let dialing_groups = in_flight.filter_map(Target::group);
+        for group in groups.iter().copied().chain(dialing_groups) {
             *taken.entry(group).or_default() += 1;
         }
         let mut order: Vec<_> = self
             .targets
             .iter()
             .filter(|(_, target)| {
-                target.busy == 0
+                target.in_flight == 0
                     && target.next <= now
-                    && target.barred_until <= now
+                    && target.suspended_until <= now
                     && !target.route.peer().is_some_and(|peer| connected(&peer))
                     && !target.peers.iter().any(&connected)
             })
@@ -255,19 +249,19 @@ impl Dialer {
             .collect();
         order.sort();
         let mut due = Vec::new();
-        if let Some(id) = self.one_beyond(now, free == 0, &order) {
+        if let Some(id) = self.extra_dial(now, free == 0, &order) {
             due.extend(self.begin(id));
         }
         for (source, not_lost, _, id) in order {
             // Manual, one-shot and recently lost peers do not need a free slot.
-            let waits = !matches!(source, Source::Reserved | Source::Once) && not_lost;
+            let waits = !matches!(source, Source::Manual | Source::OneShot) && not_lost;
             if waits && free == 0 {
                 continue;
             }
             let Some(target) = self.targets.get(&id) else {
                 continue;
             };
-            if let Some(group) = target.group().filter(|_| target.is_found()) {
+            if let Some(group) = target.group().filter(|_| target.is_discovered()) {
                 let count = taken.entry(group).or_default();
                 if *count >= share {
                     continue;
@@ -284,7 +278,7 @@ impl Dialer {
 
     /// Picks the longest-waiting target for an extra dial, once the slots have been full for
     /// [`EXTRA_DIAL_INTERVAL`].
-    fn one_beyond(
+    fn extra_dial(
         &mut self,
         now: u64,
         is_full: bool,
@@ -296,7 +290,7 @@ impl Dialer {
         }
         let since = *self.full_since.get_or_insert(now);
         let longest = ready.iter().min_by_key(|(_, _, next, _)| next);
-        let (.., id) = longest.filter(|_| now >= since + BEYOND)?;
+        let (.., id) = longest.filter(|_| now >= since + EXTRA_DIAL_INTERVAL)?;
         self.full_since = Some(now);
         Some(*id)
     }
@@ -306,27 +300,27 @@ impl Dialer {
         let target = self
             .targets
             .get_mut(&id)
-            .filter(|target| target.busy == 0)?;
-        target.busy = 1;
+            .filter(|target| target.in_flight == 0)?;
+        target.in_flight = 1;
         Some((id, target.route.clone()))
     }
 
     /// Sets the number of attempts in flight, for a target that is dialed at several addresses.
-    pub(in crate::network) fn set_attempts(&mut self, id: TargetId, attempts: usize) {
+    pub(crate) fn set_attempts(&mut self, id: TargetId, attempts: usize) {
         if let Some(target) = self.targets.get_mut(&id) {
-            target.busy = attempts;
+            target.in_flight = attempts;
         }
     }
 
     /// Records a failed attempt.
-    pub(in crate::network) fn failed(&mut self, now: u64, id: TargetId) {
+    pub(crate) fn failed(&mut self, now: u64, id: TargetId) {
         let Some(target) = self.targets.get_mut(&id) else {
             return;
         };
-        target.busy = target.busy.saturating_sub(1);
-        if target.busy == 0 && matches!(target.source, Source::Once | Source::Heard) {
+        target.in_flight = target.in_flight.saturating_sub(1);
+        if target.in_flight == 0 && matches!(target.source, Source::OneShot | Source::Advertised) {
             self.targets.remove(&id);
-        } else if target.busy == 0 {
+        } else if target.in_flight == 0 {
             // Up to 25% jitter, different for each target, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
             let jitter = (id.0.wrapping_mul(0x9e37_79b9) >> 7) % (delay / 4 + 1);
@@ -338,23 +332,23 @@ impl Dialer {
     /// Returns the address of a manual peer or bootnode whose failure should be logged now: the
     /// first failure, then one per [`FAILURE_LOG_INTERVAL`]. A DNS name that has just connected is
     /// not reported for its other addresses.
-    pub(in crate::network) fn failure_to_tell(&mut self, now: u64, id: TargetId) -> Option<String> {
+    pub(crate) fn failure_to_log(&mut self, now: u64, id: TargetId) -> Option<String> {
         let target = self.targets.get_mut(&id)?;
-        let is_given = matches!(target.source, Source::Reserved | Source::Bootnode);
-        if !is_given || target.busy > 0 || now < target.quiet_until {
+        let is_given = matches!(target.source, Source::Manual | Source::Bootnode);
+        if !is_given || target.in_flight > 0 || now < target.quiet_until {
             return None;
         }
-        target.quiet_until = now + QUIET;
+        target.quiet_until = now + FAILURE_LOG_INTERVAL;
         Some(target.given.to_string())
     }
 
     /// Records that an attempt connected to `peer`.
-    pub(in crate::network) fn connected(&mut self, now: u64, id: TargetId, peer: PeerId) {
+    pub(crate) fn connected(&mut self, now: u64, id: TargetId, peer: PeerId) {
         if let Some(target) = self.targets.get_mut(&id) {
-            target.busy = target.busy.saturating_sub(1);
+            target.in_flight = target.in_flight.saturating_sub(1);
             target.next = now;
-            target.quiet_until = now + QUIET;
-            if matches!(target.source, Source::Once | Source::Heard) {
+            target.quiet_until = now + FAILURE_LOG_INTERVAL;
+            if matches!(target.source, Source::OneShot | Source::Advertised) {
                 target.source = Source::Known;
             }
             if !target.peers.contains(&peer) {
@@ -369,52 +363,52 @@ impl Dialer {
     /// Records a listen address from identify. An `unsolicited` peer (public and inbound) does not
     /// become a new target, or an attacker could choose our outbound peers by connecting from many
     /// netgroups. It can still be picked from the address book.
-    pub(in crate::network) fn identified(
+    pub(crate) fn identified(
         &mut self,
         peer: PeerId,
         address: Multiaddr,
         when: u64,
-        called: bool,
+        unsolicited: bool,
     ) {
-        if !called {
+        if !unsolicited {
             self.learn(Source::Known, peer, address, when);
         } else if self.knows(&peer) {
-            self.learn(Source::Heard, peer, address, when);
+            self.learn(Source::Advertised, peer, address, when);
         }
     }
 
     /// Records that the last connection to `peer` has closed.
-    pub(in crate::network) fn ended(&mut self, now: u64, peer: &PeerId, end: End) {
+    pub(crate) fn ended(&mut self, now: u64, peer: &PeerId, reason: DisconnectReason) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
-            target.ended(now, end);
+            target.ended(now, reason);
         }
     }
 
     /// Suspends dialing `peer` for `time`. Manual targets are only delayed. Targets without a peer
     /// ID are not suspended, because another node may be at that address next time.
-    pub(in crate::network) fn bar(&mut self, now: u64, peer: &PeerId, time: u64) {
+    pub(crate) fn suspend(&mut self, now: u64, peer: &PeerId, time: u64) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.lost_until = 0;
-            if target.source == Source::Reserved {
+            if target.source == Source::Manual {
                 target.next = now + FAST.1;
             } else if target.route.peer().as_ref() == Some(peer) {
-                target.barred_until = now.saturating_add(time);
+                target.suspended_until = now.saturating_add(time);
             }
         }
     }
 
     /// Undoes [`Self::suspend`].
-    pub(in crate::network) fn unbar(&mut self, peer: &PeerId) {
+    pub(crate) fn resume(&mut self, peer: &PeerId) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
-            target.barred_until = 0;
+            target.suspended_until = 0;
         }
     }
 
     /// The manual targets, each with the peer IDs that it leads to.
-    pub(in crate::network) fn reserved(&self) -> Vec<(Route, Vec<PeerId>)> {
+    pub(crate) fn manual(&self) -> Vec<(Route, Vec<PeerId>)> {
         let targets = self.targets.values();
         targets
-            .filter(|target| target.source == Source::Reserved)
+            .filter(|target| target.source == Source::Manual)
             .map(|target| {
                 let mut peers = target.peers.clone();
                 peers.extend(target.route.peer().filter(|peer| !peers.contains(peer)));
@@ -425,9 +419,9 @@ impl Dialer {
 
     /// Removes an address of `peer` at which a different peer ID, or our own, was found. A manually
     /// configured address is kept, because the expected peer may return to it.
-    pub(in crate::network) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
+    pub(crate) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
         self.targets.retain(|_, target| {
-            let is_reserved = target.source == Source::Reserved;
+            let is_manual = target.source == Source::Manual;
             let is_given = matches!(
                 &target.given,
                 Route::Addresses { addresses, .. } if addresses.contains(address)
@@ -436,9 +430,9 @@ impl Dialer {
                 Route::Addresses {
                     addresses,
                     peer: Some(p),
-                } if p == peer && !(is_reserved && is_given) => {
+                } if p == peer && !(is_manual && is_given) => {
                     addresses.retain(|other| other != address);
-                    !addresses.is_empty() || is_reserved
+                    !addresses.is_empty() || is_manual
                 }
                 _ => true,
             }
@@ -446,13 +440,13 @@ impl Dialer {
     }
 
     /// Whether a manual target was added with `route`.
-    pub(in crate::network) fn has_reserved(&self, route: &Route) -> bool {
+    pub(crate) fn has_manual(&self, route: &Route) -> bool {
         let mut targets = self.targets.values();
-        targets.any(|target| target.source == Source::Reserved && target.given == *route)
+        targets.any(|target| target.source == Source::Manual && target.given == *route)
     }
 
     /// Removes a target's address at which we reached our own peer ID, even if manually configured.
-    pub(in crate::network) fn forget_ourselves(&mut self, id: TargetId, address: &Multiaddr) {
+    pub(crate) fn remove_own_address(&mut self, id: TargetId, address: &Multiaddr) {
         if let Some(target) = self.targets.get_mut(&id)
             && let Route::Addresses { addresses, .. } = &mut target.route
         {
@@ -465,11 +459,11 @@ impl Dialer {
 
     /// Removes the manual targets added with `route`. Returns the peer IDs that they lead to,
     /// possibly none, or `None` if there is no such target.
-    pub(in crate::network) fn remove(&mut self, route: &Route) -> Option<Vec<PeerId>> {
+    pub(crate) fn remove(&mut self, route: &Route) -> Option<Vec<PeerId>> {
         let mut peers = Vec::new();
         let mut found = false;
         self.targets.retain(|_, target| {
-            let same = target.source == Source::Reserved && target.given == *route;
+            let same = target.source == Source::Manual && target.given == *route;
             found |= same;
             if same {
                 peers.extend(target.route.peer());
@@ -481,17 +475,17 @@ impl Dialer {
     }
 
     /// Whether a manual target leads to `peer`.
-    pub(in crate::network) fn is_reserved(&self, peer: &PeerId) -> bool {
+    pub(crate) fn is_manual(&self, peer: &PeerId) -> bool {
         self.targets
             .values()
-            .any(|target| target.source == Source::Reserved && target.leads_to(peer))
+            .any(|target| target.source == Source::Manual && target.leads_to(peer))
     }
 
     /// Whether the target is a manual peer.
-    pub(in crate::network) fn is_reserved_target(&self, id: TargetId) -> bool {
+    pub(crate) fn is_manual_target(&self, id: TargetId) -> bool {
         self.targets
             .get(&id)
-            .is_some_and(|target| target.source == Source::Reserved)
+            .is_some_and(|target| target.source == Source::Manual)
     }
 }
 

@@ -7,61 +7,67 @@
 
 use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher};
 
-use super::addresses::Group;
+use super::addresses::NetGroup;
 
 /// Peers protected per criterion. The four criteria leave a third of the minimum 24 slots.
-const KEPT: usize = 4;
+const PROTECTED: usize = 4;
 
 /// An inbound peer that may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::network) struct Caller<P> {
-    pub(in crate::network) peer: P,
-    pub(in crate::network) group: Group,
-    pub(in crate::network) since: u64,
+pub(crate) struct EvictionCandidate<P> {
+    pub(crate) peer: P,
+    pub(crate) group: NetGroup,
+    pub(crate) since: u64,
     /// Minimum ping time.
-    pub(in crate::network) latency: Option<u64>,
+    pub(crate) latency: Option<u64>,
     /// When the peer was last the first to relay a block.
-    pub(in crate::network) block: Option<u64>,
+    pub(crate) block: Option<u64>,
     /// When the peer was last the first to relay transactions.
-    pub(in crate::network) payments: Option<u64>,
+    pub(crate) transactions: Option<u64>,
 }
 
 /// Selects the peer to evict, or `None` if all are protected. `salt` must be secret and constant
 /// while the node runs.
-pub(in crate::network) fn evict<P: Copy>(
-    chance: &impl BuildHasher,
-    callers: Vec<Caller<P>>,
+pub(crate) fn evict<P: Copy>(
+    salt: &impl BuildHasher,
+    candidates: Vec<EvictionCandidate<P>>,
 ) -> Option<P> {
-    let mut sizes: HashMap<Group, usize> = HashMap::new();
-    for caller in &callers {
-        *sizes.entry(caller.group).or_default() += 1;
+    let mut sizes: HashMap<NetGroup, usize> = HashMap::new();
+    for candidate in &candidates {
+        *sizes.entry(candidate.group).or_default() += 1;
     }
-    let mut left = callers;
-    keep(&mut left, KEPT, |caller| {
-        Some(chance.hash_one(caller.group))
+    let mut left = candidates;
+    protect(&mut left, PROTECTED, |candidate| {
+        Some(salt.hash_one(candidate.group))
     });
-    keep(&mut left, KEPT, |caller| caller.latency);
-    keep(&mut left, KEPT, |caller| caller.payments.map(Reverse));
-    keep(&mut left, KEPT, |caller| caller.block.map(Reverse));
+    protect(&mut left, PROTECTED, |candidate| candidate.latency);
+    protect(&mut left, PROTECTED, |candidate| {
+        candidate.transactions.map(Reverse)
+    });
+    protect(&mut left, PROTECTED, |candidate| {
+        candidate.block.map(Reverse)
+    });
     let half = left.len() / 2;
-    keep(&mut left, half, |caller| Some(caller.since));
+    protect(&mut left, half, |candidate| Some(candidate.since));
     let last = left
         .iter()
-        .max_by_key(|caller| (sizes.get(&caller.group).copied(), caller.since));
-    last.map(|caller| caller.peer)
+        .max_by_key(|candidate| (sizes.get(&candidate.group).copied(), candidate.since));
+    last.map(|candidate| candidate.peer)
 }
 
 /// Removes from the candidates the `count` lowest-ranked peers that have a rank.
-fn keep<P, K: Ord>(
-    left: &mut Vec<Caller<P>>,
+fn protect<P, K: Ord>(
+    left: &mut Vec<EvictionCandidate<P>>,
     count: usize,
-    rank: impl Fn(&Caller<P>) -> Option<K>,
+    rank: impl Fn(&EvictionCandidate<P>) -> Option<K>,
 ) {
-    left.sort_by_key(|caller| {
-        let rank = rank(caller);
+    left.sort_by_key(|candidate| {
+        let rank = rank(candidate);
         (rank.is_none(), rank)
     });
-    let ranked = left.iter().take_while(|caller| rank(caller).is_some());
+    let ranked = left
+        .iter()
+        .take_while(|candidate| rank(candidate).is_some());
     let count = ranked.count().min(count);
     left.drain(..count);
 }
@@ -75,14 +81,14 @@ mod tests {
     /// A deterministic salt.
     type Fixed = BuildHasherDefault<DefaultHasher>;
 
-    fn caller(peer: u16, group: u16, since: u64) -> Caller<u16> {
-        Caller {
+    fn candidate(peer: u16, group: u16, since: u64) -> EvictionCandidate<u16> {
+        EvictionCandidate {
             peer,
-            group: Group::V4(group),
+            group: NetGroup::V4(group),
             since,
             latency: None,
             block: None,
-            payments: None,
+            transactions: None,
         }
     }
 
@@ -90,60 +96,60 @@ mod tests {
     /// transactions. Honest peers relay blocks. Both kinds keep connecting alternately.
     #[test]
     fn p08_honest_peers_regain_slots_from_few_netgroups() {
-        let chance = Fixed::default();
-        for places in [24, 40_u16] {
-            let mut callers: Vec<_> = (0..places)
-                .map(|peer| caller(peer, peer % 4, u64::from(peer)))
+        let salt = Fixed::default();
+        for slots in [24, 40_u16] {
+            let mut candidates: Vec<_> = (0..slots)
+                .map(|peer| candidate(peer, peer % 4, u64::from(peer)))
                 .collect();
-            for time in places..places + 400 {
+            for time in slots..slots + 400 {
                 let now = u64::from(time);
-                for old in &mut callers {
-                    let Group::V4(group) = old.group else {
+                for old in &mut candidates {
+                    let NetGroup::V4(group) = old.group else {
                         continue;
                     };
                     let is_honest = group >= 4;
                     old.latency = Some(if is_honest { 30 } else { 5 } + u64::from(old.peer % 7));
                     if !is_honest {
-                        old.payments = Some(now);
+                        old.transactions = Some(now);
                     } else if (old.peer + time) % 3 == 0 {
                         old.block = Some(now);
                     }
                 }
                 let is_honest = time % 2 == 0;
                 let group = if is_honest { time } else { time / 2 % 4 };
-                let gone = evict(&chance, callers.clone()).expect("a peer is evicted");
-                callers.retain(|old| old.peer != gone);
-                callers.push(caller(time, group, now));
+                let evicted = evict(&salt, candidates.clone()).expect("a peer is evicted");
+                candidates.retain(|old| old.peer != evicted);
+                candidates.push(candidate(time, group, now));
             }
-            let honest = callers.iter().filter(|one| one.group >= Group::V4(4));
+            let honest = candidates.iter().filter(|one| one.group >= NetGroup::V4(4));
             let honest = honest.count();
-            assert!(honest * 4 >= usize::from(places), "{honest} of {places}");
+            assert!(honest * 4 >= usize::from(slots), "{honest} of {slots}");
         }
     }
 
     #[test]
     fn each_criterion_protects_and_largest_netgroup_is_evicted() {
-        let chance = Fixed::default();
-        let alone = vec![caller(1, 1, 1)];
-        assert_eq!(evict(&chance, alone), None);
+        let salt = Fixed::default();
+        let alone = vec![candidate(1, 1, 1)];
+        assert_eq!(evict(&salt, alone), None);
         // Ten old peers in one netgroup, one peer in another, then one more in the first.
-        let mut callers: Vec<_> = (0..10)
-            .map(|peer| caller(peer, 1, u64::from(peer)))
+        let mut candidates: Vec<_> = (0..10)
+            .map(|peer| candidate(peer, 1, u64::from(peer)))
             .collect();
-        callers.push(caller(10, 2, 10));
-        callers.push(caller(11, 1, 11));
-        let gone = evict(&chance, callers.clone()).expect("not all peers are protected");
-        assert!(gone != 10, "the small netgroup is not chosen");
-        for virtue in 0..3 {
-            let mut better = callers.clone();
-            let of_it = better.iter_mut().find(|one| one.peer == gone);
+        candidates.push(candidate(10, 2, 10));
+        candidates.push(candidate(11, 1, 11));
+        let evicted = evict(&salt, candidates.clone()).expect("not all peers are protected");
+        assert!(evicted != 10, "the small netgroup is not chosen");
+        for criterion in 0..3 {
+            let mut better = candidates.clone();
+            let of_it = better.iter_mut().find(|one| one.peer == evicted);
             let of_it = of_it.expect("the evicted peer is a candidate");
-            match virtue {
+            match criterion {
                 0 => of_it.latency = Some(1),
                 1 => of_it.block = Some(1),
-                _ => of_it.payments = Some(1),
+                _ => of_it.transactions = Some(1),
             }
-            assert_ne!(evict(&chance, better), Some(gone));
+            assert_ne!(evict(&salt, better), Some(evicted));
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
 /// # Errors
 /// [`NetworkError::File`] on I/O errors. [`NetworkError::BadIdentity`] if the file is not an
 /// Ed25519 key; the file is then left unchanged.
-pub(in crate::network) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
+pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
     if let Some(key) = load(path)? {
         restrict(path).map_err(|source| file_error(path, source))?;
         return Ok(key);
@@ -42,16 +42,16 @@ fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(file_error(path, source)),
     };
-    let damaged = |reason: String| NetworkError::BadIdentity {
+    let corrupt = |reason: String| NetworkError::BadIdentity {
         path: path.into(),
         reason,
     };
     // libp2p's error message is about unsupported key types and would confuse the user.
     let key = Keypair::from_protobuf_encoding(&bytes)
-        .map_err(|_| damaged("not a libp2p identity key".into()))?;
+        .map_err(|_| corrupt("not a libp2p identity key".into()))?;
     match key.key_type() {
         KeyType::Ed25519 => Ok(Some(key)),
-        _ => Err(damaged("not an Ed25519 key".into())),
+        _ => Err(corrupt("not an Ed25519 key".into())),
     }
 }
 

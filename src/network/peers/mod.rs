@@ -24,15 +24,15 @@ pub(super) use address::{
     Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
     socket_address, socket_text, strip_peer_id,
 };
-pub(super) use addresses::{Group, Reach, told_of_ourselves};
+pub(super) use addresses::{NetGroup, Scope, advertisable};
 pub use bans::{BanTarget, Subnet};
-pub(super) use book::AddressBook;
+pub(super) use book::PeerStore;
 pub use book::check_peers_file;
 pub(super) use dialer::{Dialer, Source, TargetId};
 pub(super) use eviction::evict;
 pub use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
-pub(super) use observed::{Believed, Observed};
-pub(super) use places::{Places, spare};
-pub use score::{Fault, Scores, Verdict};
+pub(super) use observed::{Confirmed, ObservedAddresses};
+pub(super) use places::{Slots, select_surplus};
+pub use score::{BanAction, Misbehavior, Scores};
 pub(super) use table::{Connection, Peer, PeerTable};

@@ -9,69 +9,65 @@ use libp2p::Multiaddr;
 
 use super::{
     address::{ip_of, is_dialable},
-    addresses::Group,
+    addresses::NetGroup,
 };
 
 /// Distinct netgroups that must report an address, so that one attacker cannot set it.
 const WITNESSES: usize = 3;
 /// Maximum unconfirmed addresses; the one with the fewest reports is evicted.
-const MAX_WAITING: usize = 16;
+const MAX_UNCONFIRMED: usize = 16;
 /// Maximum confirmed addresses. A host has few, but an attacker in enough netgroups could confirm
 /// any number.
-const MAX_BELIEVED: usize = 4;
+const MAX_CONFIRMED: usize = 4;
 
 /// Signals that an address has just been confirmed.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::network) struct Believed {
+pub(crate) struct Confirmed {
     /// The previously confirmed address that was evicted for it.
-    pub(in crate::network) instead_of: Option<Multiaddr>,
+    pub(crate) evicted: Option<Multiaddr>,
 }
 
 /// Our addresses as reported by peers.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Observed {
-    waiting: BTreeMap<Multiaddr, BTreeSet<Group>>,
+pub(crate) struct ObservedAddresses {
+    unconfirmed: BTreeMap<Multiaddr, BTreeSet<NetGroup>>,
     /// Ordered from least to most recently reported.
-    believed: Vec<Multiaddr>,
+    confirmed: Vec<Multiaddr>,
 }
 
-impl Observed {
+impl ObservedAddresses {
     /// The confirmed addresses, most recently reported first.
-    pub(in crate::network) fn believed(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.believed.iter().rev()
+    pub(crate) fn confirmed(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.confirmed.iter().rev()
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms the
     /// address, which may evict the least recently reported one.
-    pub(in crate::network) fn note(
-        &mut self,
-        address: &Multiaddr,
-        witness: IpAddr,
-    ) -> Option<Believed> {
-        let is_public = ip_of(address).is_some_and(|ip| Group::of(ip) != Group::Local);
+    pub(crate) fn note(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
+        let is_public = ip_of(address).is_some_and(|ip| NetGroup::of(ip) != NetGroup::Local);
         if !is_public || !is_dialable(address) {
             return None;
         }
-        if let Some(at) = self.believed.iter().position(|known| known == address) {
-            self.believed[at..].rotate_left(1);
+        if let Some(at) = self.confirmed.iter().position(|known| known == address) {
+            self.confirmed[at..].rotate_left(1);
             return None;
         }
-        if self.waiting.len() >= MAX_WAITING && !self.waiting.contains_key(address) {
-            let least = self.waiting.iter().min_by_key(|entry| entry.1.len());
+        if self.unconfirmed.len() >= MAX_UNCONFIRMED && !self.unconfirmed.contains_key(address) {
+            let least = self.unconfirmed.iter().min_by_key(|entry| entry.1.len());
             if let Some(least) = least.map(|entry| entry.0.clone()) {
-                self.waiting.remove(&least);
+                self.unconfirmed.remove(&least);
             }
         }
-        let witnesses = self.waiting.entry(address.clone()).or_default();
-        witnesses.insert(Group::of(witness));
+        let witnesses = self.unconfirmed.entry(address.clone()).or_default();
+        witnesses.insert(NetGroup::of(witness));
         if witnesses.len() < WITNESSES {
             return None;
         }
-        self.waiting.remove(address);
-        let is_full = self.believed.len() >= MAX_BELIEVED;
-        let instead_of = is_full.then(|| self.believed.remove(0));
-        self.believed.push(address.clone());
-        Some(Believed { instead_of })
+        self.unconfirmed.remove(address);
+        let is_full = self.confirmed.len() >= MAX_CONFIRMED;
+        let evicted = is_full.then(|| self.confirmed.remove(0));
+        self.confirmed.push(address.clone());
+        Some(Confirmed { evicted })
     }
 }
 
@@ -81,7 +77,7 @@ mod tests {
 
     #[test]
     fn several_netgroups_must_agree() {
-        let mut observed = Observed::default();
+        let mut observed = ObservedAddresses::default();
         let ours: Multiaddr = "/ip4/40.1.1.1/tcp/7667".parse().unwrap();
         let mut note = |witness: &str| observed.note(&ours, witness.parse().unwrap()).is_some();
         assert!(!note("9.9.1.1") && !note("9.9.2.2") && !note("9.9.3.3"));
@@ -92,45 +88,45 @@ mod tests {
             let witness = IpAddr::from([20 + i, 1, 1, 1]);
             assert_eq!(observed.note(&local, witness), None);
         }
-        assert!(observed.believed().eq([&ours]));
+        assert!(observed.confirmed().eq([&ours]));
     }
 
     /// Attackers in three netgroups must not be able to fill memory with confirmed addresses.
     #[test]
     fn confirmed_addresses_are_bounded() {
-        let mut observed = Observed::default();
+        let mut observed = ObservedAddresses::default();
         let address = |last: u8| -> Multiaddr {
             let text = format!("/ip4/40.1.1.{last}/tcp/7667");
             text.parse().unwrap()
         };
         let mut name = |last, witnesses: &[u8]| {
-            witnesses.iter().fold(None, |news, group| {
+            witnesses.iter().fold(None, |confirmation, group| {
                 let witness = IpAddr::from([*group, 1, 1, 1]);
-                observed.note(&address(last), witness).or(news)
+                observed.note(&address(last), witness).or(confirmation)
             })
         };
         for last in 0..4 {
-            let news = name(last, &[20, 21, 22]);
-            assert_eq!(news, Some(Believed { instead_of: None }));
+            let confirmation = name(last, &[20, 21, 22]);
+            assert_eq!(confirmation, Some(Confirmed { evicted: None }));
         }
         // An address that is reported again stays, and an evicted address can return.
         assert_eq!(name(0, &[23]), None);
         for (last, oldest) in [(4, 1), (1, 2), (5, 3)] {
-            let instead_of = Some(address(oldest));
-            assert_eq!(name(last, &[20, 21, 22]), Some(Believed { instead_of }));
+            let evicted = Some(address(oldest));
+            assert_eq!(name(last, &[20, 21, 22]), Some(Confirmed { evicted }));
         }
-        let believed: Vec<_> = observed.believed().cloned().collect();
-        assert_eq!(believed, [5, 1, 4, 0].map(address));
+        let confirmed: Vec<_> = observed.confirmed().cloned().collect();
+        assert_eq!(confirmed, [5, 1, 4, 0].map(address));
     }
 
     #[test]
     fn unconfirmed_addresses_are_bounded() {
-        let mut observed = Observed::default();
+        let mut observed = ObservedAddresses::default();
         for i in 0..1_000_u16 {
             let [a, b] = i.to_be_bytes();
             let address = format!("/ip4/40.{a}.{b}.1/tcp/7667").parse().unwrap();
             observed.note(&address, IpAddr::from([9, 9, 9, 9]));
         }
-        assert_eq!(observed.waiting.len(), MAX_WAITING);
+        assert_eq!(observed.unconfirmed.len(), MAX_UNCONFIRMED);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use libp2p::PeerId;
 
-use crate::network::sync::SyncFault;
+use crate::network::sync::SyncMisbehavior;
 
 /// The score at which a peer is banned.
 const BAN_AT: f64 = 100.0;
@@ -16,9 +16,9 @@ const MAX_SCORES: usize = 1_000;
 
 /// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum Misbehavior {
     /// A violation detected by chain sync.
-    Sync(SyncFault),
+    Sync(SyncMisbehavior),
     /// A gossip message that is malformed, or a block that does not match its header.
     BadGossip,
     /// A gossiped header that violates a consensus rule.
@@ -31,31 +31,35 @@ pub enum Fault {
     Flood,
 }
 
-impl Fault {
+impl Misbehavior {
     /// The score penalty: 1 for what happens to honest peers, 10 for what honest software should
     /// not do, 35 for what needs a bug, and 100 for what only an attacker does.
     fn weight(self) -> f64 {
         match self {
-            Self::Sync(SyncFault::Silent) => 1.0,
+            Self::Sync(SyncMisbehavior::Silent) => 1.0,
             Self::Flood
             | Self::Sync(
-                SyncFault::FalseClaim | SyncFault::UnconnectedHeaders | SyncFault::UnsolicitedBlock,
+                SyncMisbehavior::FalseClaim
+                | SyncMisbehavior::UnconnectedHeaders
+                | SyncMisbehavior::UnsolicitedBlock,
             ) => 10.0,
             // Honest nodes relay headers and serve blocks before fully validating them.
-            Self::Sync(SyncFault::InvalidBlock) => 10.0,
+            Self::Sync(SyncMisbehavior::InvalidBlock) => 10.0,
             Self::BadRequest
             | Self::InvalidTransaction
-            | Self::Sync(SyncFault::Malformed | SyncFault::MutatedBlock) => 35.0,
+            | Self::Sync(SyncMisbehavior::Malformed | SyncMisbehavior::MutatedBlock) => 35.0,
             Self::BadGossip
             | Self::InvalidHeader
-            | Self::Sync(SyncFault::DiscontinuousHeaders | SyncFault::InvalidHeaders) => 100.0,
+            | Self::Sync(SyncMisbehavior::DiscontinuousHeaders | SyncMisbehavior::InvalidHeaders) => {
+                100.0
+            }
         }
     }
 }
 
 /// The action to take after recording misbehavior.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum BanAction {
     /// The score is below the ban threshold.
     Tolerate,
     /// Ban the peer, or only log a warning if it is a manual or local peer.
@@ -84,7 +88,7 @@ pub struct Scores {
 impl Scores {
     /// Adds the penalty for `misbehavior` to the score of `peer`. A ban resets the score to zero.
     /// `now` is in milliseconds since any fixed instant.
-    pub fn punish(&mut self, now: u64, peer: PeerId, fault: Fault) -> Verdict {
+    pub fn punish(&mut self, now: u64, peer: PeerId, misbehavior: Misbehavior) -> BanAction {
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
             let scores = self.scores.iter();
             let lowest = scores.min_by(|a, b| a.1.at(now).total_cmp(&b.1.at(now)));
@@ -92,17 +96,17 @@ impl Scores {
                 self.scores.remove(&lowest);
             }
         }
-        let value = self.get(now, &peer) + fault.weight();
+        let value = self.get(now, &peer) + misbehavior.weight();
         if value >= BAN_AT {
             self.scores.remove(&peer);
-            return Verdict::Ban;
+            return BanAction::Ban;
         }
         let score = Score {
             value,
             updated: now,
         };
         self.scores.insert(peer, score);
-        Verdict::Tolerate
+        BanAction::Tolerate
     }
 
     /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.
@@ -119,12 +123,15 @@ mod tests {
     fn penalties_accumulate_and_decay() {
         let mut scores = Scores::default();
         let peer = PeerId::random();
-        let fault = Fault::BadRequest;
-        assert_eq!(scores.punish(0, peer, fault), Verdict::Tolerate);
-        assert_eq!(scores.punish(0, peer, fault), Verdict::Tolerate);
+        let misbehavior = Misbehavior::BadRequest;
+        assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
+        assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
         assert!((scores.get(600_000, &peer) - 35.0).abs() < 1e-9);
-        assert_eq!(scores.punish(600_000, peer, fault), Verdict::Tolerate);
-        assert_eq!(scores.punish(600_000, peer, fault), Verdict::Ban);
+        assert_eq!(
+            scores.punish(600_000, peer, misbehavior),
+            BanAction::Tolerate
+        );
+        assert_eq!(scores.punish(600_000, peer, misbehavior), BanAction::Ban);
         assert!(scores.get(600_000, &peer).abs() < f64::EPSILON);
     }
 
@@ -133,8 +140,12 @@ mod tests {
         let mut scores = Scores::default();
         let peer = PeerId::random();
         for minute in 0..600 {
-            let verdict = scores.punish(minute * 60_000, peer, Fault::Sync(SyncFault::Silent));
-            assert_eq!(verdict, Verdict::Tolerate);
+            let result = scores.punish(
+                minute * 60_000,
+                peer,
+                Misbehavior::Sync(SyncMisbehavior::Silent),
+            );
+            assert_eq!(result, BanAction::Tolerate);
         }
     }
 
@@ -142,9 +153,13 @@ mod tests {
     fn scores_are_bounded_and_the_highest_are_kept() {
         let mut scores = Scores::default();
         let bad = PeerId::random();
-        scores.punish(0, bad, Fault::BadRequest);
+        scores.punish(0, bad, Misbehavior::BadRequest);
         for _ in 0..2 * MAX_SCORES {
-            scores.punish(0, PeerId::random(), Fault::Sync(SyncFault::Silent));
+            scores.punish(
+                0,
+                PeerId::random(),
+                Misbehavior::Sync(SyncMisbehavior::Silent),
+            );
         }
         assert_eq!(scores.scores.len(), MAX_SCORES);
         assert!(scores.get(0, &bad) > 30.0);

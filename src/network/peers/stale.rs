@@ -5,28 +5,28 @@ use crate::primitives::BlockHash;
 
 /// Target spacings without a block after which the tip is stale. With steady mining this happens
 /// once in 10^13 blocks.
-const BLOCKS: u64 = 30;
+const STALE_SPACINGS: u64 = 30;
 /// Minimum time before the tip is stale.
-const LEAST: u64 = 300_000;
+const MIN_STALE_TIME: u64 = 300_000;
 /// Maximum extra outbound connections for a stale tip.
 const MAX_EXTRA: usize = 4;
 
 /// Tracks how long the tip has been unchanged.
 #[derive(Debug, Default)]
-pub(in crate::network) struct StaleTip {
+pub(crate) struct StaleTip {
     tip: BlockHash,
     since: u64,
 }
 
 impl StaleTip {
     /// Returns the extra outbound connections wanted: one per stale period since the tip changed.
-    pub(in crate::network) fn extra(&mut self, now: u64, tip: BlockHash, spacing: u32) -> usize {
+    pub(crate) fn extra(&mut self, now: u64, tip: BlockHash, spacing: u32) -> usize {
         if tip != self.tip {
             self.tip = tip;
             self.since = now;
         }
-        let patience = (u64::from(spacing) * 1_000 * BLOCKS).max(LEAST);
-        let times = now.saturating_sub(self.since) / patience;
+        let period = (u64::from(spacing) * 1_000 * STALE_SPACINGS).max(MIN_STALE_TIME);
+        let times = now.saturating_sub(self.since) / period;
         usize::try_from(times).map_or(MAX_EXTRA, |times| times.min(MAX_EXTRA))
     }
 }
@@ -47,7 +47,7 @@ mod tests {
         assert_eq!(stale.extra(u64::MAX, tip(2), 60), 0);
         let mut quick = StaleTip::default();
         assert_eq!(quick.extra(0, tip(1), 1), 0);
-        assert_eq!(quick.extra(LEAST - 1, tip(1), 1), 0);
-        assert_eq!(quick.extra(LEAST, tip(1), 1), 1);
+        assert_eq!(quick.extra(MIN_STALE_TIME - 1, tip(1), 1), 0);
+        assert_eq!(quick.extra(MIN_STALE_TIME, tip(1), 1), 1);
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
 
-use super::{addresses::Group, dialer::End, eviction::Caller};
+use super::{addresses::NetGroup, dialer::DisconnectReason, eviction::EvictionCandidate};
 
 use crate::{
     network::{
@@ -15,7 +15,7 @@ use crate::{
             HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota,
             ignored_quota, mempool_quota, status_quota,
         },
-        quota::Quota,
+        quota::TokenBucket,
         sync::PeerKey,
     },
     primitives::BlockHash,
@@ -23,106 +23,106 @@ use crate::{
 };
 
 /// If a public outbound peer disconnects within this time, we assume that it had no free slot.
-const SHORT: u64 = 60_000;
+const SHORT_CONNECTION: u64 = 60_000;
 
 /// Disconnected peers to remember, because their messages may still be under validation.
-const MOST_LEFT: usize = 1_000;
+const MAX_RECENT_PEERS: usize = 1_000;
 
 /// The data needed to ban a peer, retained after it disconnects.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::network) struct Culprit {
+pub(crate) struct Offender {
     id: PeerId,
     key: PeerKey,
-    pub(in crate::network) ip: Option<IpAddr>,
+    pub(crate) ip: Option<IpAddr>,
     /// Manual and local peers are never banned for misbehavior.
-    pub(in crate::network) is_spared: bool,
+    pub(crate) is_ban_exempt: bool,
 }
 
 /// One connection to a peer.
 #[derive(Debug, Clone)]
-pub(in crate::network) struct Connection {
-    pub(in crate::network) id: ConnectionId,
+pub(crate) struct Connection {
+    pub(crate) id: ConnectionId,
     /// The remote address.
-    pub(in crate::network) address: Multiaddr,
-    pub(in crate::network) inbound: bool,
+    pub(crate) address: Multiaddr,
+    pub(crate) inbound: bool,
     /// When the connection was established.
-    pub(in crate::network) since: u64,
+    pub(crate) since: u64,
     /// An inbound connection from a peer that was already connected for a long time. If it stays
     /// open, the peer has restarted.
-    pub(in crate::network) again: bool,
+    pub(crate) is_reconnect: bool,
 }
 
 /// A connected peer.
 #[derive(Debug)]
-pub(in crate::network) struct Peer {
+pub(crate) struct Peer {
     /// Identifies the peer to the state machines that do not use libp2p types.
-    pub(in crate::network) key: PeerKey,
+    pub(crate) key: PeerKey,
     /// Never empty.
-    pub(in crate::network) connections: Vec<Connection>,
+    pub(crate) connections: Vec<Connection>,
     /// The latest status; `None` until the handshake completes.
-    pub(in crate::network) status: Option<Status>,
+    pub(crate) status: Option<Status>,
     /// Deadline for the status handshake.
-    pub(in crate::network) handshake_until: u64,
+    pub(crate) handshake_until: u64,
     /// When to request the peer's status next.
-    pub(in crate::network) next_poll: u64,
+    pub(crate) next_poll: u64,
     /// When to request addresses next.
-    pub(in crate::network) next_addresses: u64,
+    pub(crate) next_addresses: u64,
     /// Whether a status request is in flight.
-    pub(in crate::network) polling: bool,
+    pub(crate) polling: bool,
     /// User agent from the latest status.
-    pub(in crate::network) agent: String,
+    pub(crate) agent: String,
     /// Latest ping time.
-    pub(in crate::network) latency: Option<u64>,
+    pub(crate) latency: Option<u64>,
     /// Minimum ping time.
-    pub(in crate::network) least_latency: Option<u64>,
+    pub(crate) min_latency: Option<u64>,
     /// Whether we have logged that this ban-exempt peer misbehaves.
-    pub(in crate::network) warned: bool,
+    pub(crate) warned: bool,
     /// The advertised listen address that matches the connection's IP.
-    pub(in crate::network) listens: Option<Multiaddr>,
+    pub(crate) listens: Option<Multiaddr>,
     /// Whether the peer supports our Kademlia protocol.
-    pub(in crate::network) kademlia: bool,
+    pub(crate) kademlia: bool,
     /// Manual peers are exempt from connection limits and bans.
-    pub(in crate::network) reserved: bool,
+    pub(crate) manual: bool,
     /// Whether the peer has a loopback or private address.
-    pub(in crate::network) local: bool,
+    pub(crate) local: bool,
     /// Whether we are disconnecting the peer to free a slot.
-    pub(in crate::network) spared: bool,
+    pub(crate) evicted: bool,
     /// Gossip messages, requests and responses received.
-    pub(in crate::network) received: u64,
+    pub(crate) received: u64,
     /// Requests and responses sent.
-    pub(in crate::network) sent: u64,
+    pub(crate) sent: u64,
     /// Inbound requests being served.
-    pub(in crate::network) serving: usize,
+    pub(crate) serving: usize,
     /// Consecutive requests rejected by rate limits.
-    pub(in crate::network) refused: u32,
-    pub(in crate::network) quotas: Quotas,
+    pub(crate) rate_limited: u32,
+    pub(crate) quotas: Quotas,
     /// When the peer was last the first to relay a block.
-    pub(in crate::network) block_at: Option<u64>,
+    pub(crate) block_at: Option<u64>,
     /// When the peer was last the first to relay transactions.
-    pub(in crate::network) payments_at: Option<u64>,
+    pub(crate) transactions_at: Option<u64>,
     /// When the peer last delivered block gossip, including duplicates.
-    pub(in crate::network) delivered_at: u64,
+    pub(crate) delivered_at: u64,
     /// A tip that the peer reported by status but that gossip has not delivered, with the time.
-    pub(in crate::network) untold: Option<(u64, BlockHash)>,
+    pub(crate) ungossiped_tip: Option<(u64, BlockHash)>,
     /// Consecutive tips reported by status without any block gossip from the peer.
-    pub(in crate::network) missed: u32,
+    pub(crate) missed: u32,
 }
 
 /// The rate limits that we enforce on one peer.
 #[derive(Debug)]
-pub(in crate::network) struct Quotas {
-    pub(in crate::network) status: Quota,
+pub(crate) struct Quotas {
+    pub(crate) status: TokenBucket,
     /// Bytes of headers and blocks served.
-    pub(in crate::network) chain: Quota,
-    pub(in crate::network) block_transactions: Quota,
-    pub(in crate::network) mempool: Quota,
-    pub(in crate::network) addresses: Quota,
+    pub(crate) chain: TokenBucket,
+    pub(crate) block_transactions: TokenBucket,
+    pub(crate) mempool: TokenBucket,
+    pub(crate) addresses: TokenBucket,
     /// Gossip messages from the peer that we ignore.
-    pub(in crate::network) ignored: Quota,
+    pub(crate) ignored: TokenBucket,
 }
 
 impl Peer {
-    fn new(key: PeerKey, connection: Connection, ip: Option<IpAddr>, reserved: bool) -> Self {
+    fn new(key: PeerKey, connection: Connection, ip: Option<IpAddr>, manual: bool) -> Self {
         let now = connection.since;
         Self {
             key,
@@ -134,17 +134,17 @@ impl Peer {
             polling: false,
             agent: String::new(),
             latency: None,
-            least_latency: None,
+            min_latency: None,
             warned: false,
             listens: None,
             kademlia: false,
-            reserved,
+            manual,
             local: ip.is_some_and(super::is_local),
-            spared: false,
+            evicted: false,
             received: 0,
             sent: 0,
             serving: 0,
-            refused: 0,
+            rate_limited: 0,
             quotas: Quotas {
                 status: status_quota(),
                 chain: chain_quota(),
@@ -154,95 +154,86 @@ impl Peer {
                 ignored: ignored_quota(),
             },
             block_at: None,
-            payments_at: None,
+            transactions_at: None,
             delivered_at: now,
-            untold: None,
+            ungossiped_tip: None,
             missed: 0,
         }
     }
 
     /// The remote address of the first connection.
-    pub(in crate::network) fn address(&self) -> Option<&Multiaddr> {
+    pub(crate) fn address(&self) -> Option<&Multiaddr> {
         self.connections
             .first()
             .map(|connection| &connection.address)
     }
 
     /// Whether the first connection is inbound.
-    pub(in crate::network) fn inbound(&self) -> bool {
+    pub(crate) fn inbound(&self) -> bool {
         self.connections
             .first()
             .is_some_and(|connection| connection.inbound)
     }
 
-    fn culprit(&self, id: PeerId) -> Culprit {
-        Culprit {
+    fn offender(&self, id: PeerId) -> Offender {
+        Offender {
             id,
             key: self.key,
             ip: self.address().and_then(super::ip_of),
-            is_spared: self.reserved || self.local,
+            is_ban_exempt: self.manual || self.local,
         }
     }
 
     /// Whether the peer is outbound or on the LAN, as opposed to a public peer that chose us.
-    pub(in crate::network) fn is_chosen(&self) -> bool {
+    pub(crate) fn is_outbound_or_local(&self) -> bool {
         self.local || !self.inbound()
     }
 
     /// Classifies a disconnect at `now` for the dialer.
-    pub(in crate::network) fn end(&self, now: u64) -> End {
+    pub(crate) fn end(&self, now: u64) -> DisconnectReason {
         let since = self.connections.first().map_or(now, |first| first.since);
-        let is_short = self.status.is_none() || !self.local && now < since + SHORT;
-        if self.spared {
-            End::Spared
+        let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
+        if self.evicted {
+            DisconnectReason::Evicted
         } else if self.inbound() {
-            End::Left
+            DisconnectReason::InboundClosed
         } else if is_short {
-            End::Refused
+            DisconnectReason::Rejected
         } else {
-            End::Lost
+            DisconnectReason::Lost
         }
     }
 }
 
 /// All connected peers.
 #[derive(Debug, Default)]
-pub(in crate::network) struct PeerTable {
+pub(crate) struct PeerTable {
     peers: HashMap<PeerId, Peer>,
     by_key: HashMap<PeerKey, PeerId>,
     next_key: u64,
     /// Recently disconnected peers, newest first.
-    left: VecDeque<Culprit>,
+    recent: VecDeque<Offender>,
 }
 
 impl PeerTable {
     /// Adds a connection. Returns whether it is the first to this peer.
-    pub(in crate::network) fn connect(
-        &mut self,
-        id: PeerId,
-        connection: Connection,
-        reserved: bool,
-    ) -> bool {
+    pub(crate) fn connect(&mut self, id: PeerId, connection: Connection, manual: bool) -> bool {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.connections.push(connection);
-            peer.reserved |= reserved;
+            peer.manual |= manual;
             return false;
         }
         self.next_key += 1;
         let key = PeerKey(self.next_key);
         let ip = super::ip_of(&connection.address);
         self.peers
-            .insert(id, Peer::new(key, connection, ip, reserved));
+            .insert(id, Peer::new(key, connection, ip, manual));
         self.by_key.insert(key, id);
         true
     }
 
     /// Removes a connection. If it was the last, returns the peer, which still lists it.
-    pub(in crate::network) fn disconnect(
-        &mut self,
-        id: &PeerId,
-        connection: ConnectionId,
-    ) -> Option<Peer> {
+    pub(crate) fn disconnect(&mut self, id: &PeerId, connection: ConnectionId) -> Option<Peer> {
         let peer = self.peers.get_mut(id)?;
         if peer.connections.iter().any(|other| other.id != connection) {
             peer.connections.retain(|other| other.id != connection);
@@ -250,89 +241,90 @@ impl PeerTable {
         }
         let peer = self.peers.remove(id)?;
         self.by_key.remove(&peer.key);
-        self.left.push_front(peer.culprit(*id));
-        self.left.truncate(MOST_LEFT);
+        self.recent.push_front(peer.offender(*id));
+        self.recent.truncate(MAX_RECENT_PEERS);
         Some(peer)
     }
 
     /// The data needed to ban a connected or recently disconnected peer.
-    pub(in crate::network) fn culprit(&self, id: &PeerId) -> Option<Culprit> {
-        let there = self.peers.get(id).map(|peer| peer.culprit(*id));
-        there.or_else(|| self.left.iter().find(|left| left.id == *id).copied())
+    pub(crate) fn offender(&self, id: &PeerId) -> Option<Offender> {
+        let there = self.peers.get(id).map(|peer| peer.offender(*id));
+        there.or_else(|| self.recent.iter().find(|recent| recent.id == *id).copied())
     }
 
     /// The ID of the connected or recently disconnected peer with this key.
-    pub(in crate::network) fn blamed(&self, key: PeerKey) -> Option<PeerId> {
-        let left = || self.left.iter().find(|left| left.key == key);
-        self.by_key(key).or_else(|| left().map(|left| left.id))
+    pub(crate) fn by_key_or_recent(&self, key: PeerKey) -> Option<PeerId> {
+        let recent = || self.recent.iter().find(|recent| recent.key == key);
+        self.by_key(key)
+            .or_else(|| recent().map(|recent| recent.id))
     }
 
-    pub(in crate::network) fn get(&self, id: &PeerId) -> Option<&Peer> {
+    pub(crate) fn get(&self, id: &PeerId) -> Option<&Peer> {
         self.peers.get(id)
     }
 
-    pub(in crate::network) fn get_mut(&mut self, id: &PeerId) -> Option<&mut Peer> {
+    pub(crate) fn get_mut(&mut self, id: &PeerId) -> Option<&mut Peer> {
         self.peers.get_mut(id)
     }
 
-    pub(in crate::network) fn contains(&self, id: &PeerId) -> bool {
+    pub(crate) fn contains(&self, id: &PeerId) -> bool {
         self.peers.contains_key(id)
     }
 
     /// The ID of the connected peer with this key.
-    pub(in crate::network) fn by_key(&self, key: PeerKey) -> Option<PeerId> {
+    pub(crate) fn by_key(&self, key: PeerKey) -> Option<PeerId> {
         self.by_key.get(&key).copied()
     }
 
-    pub(in crate::network) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
         self.peers.iter()
     }
 
-    pub(in crate::network) fn iter_mut(&mut self) -> impl Iterator<Item = (&PeerId, &mut Peer)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&PeerId, &mut Peer)> {
         self.peers.iter_mut()
     }
 
     /// The public netgroups of outbound peers.
-    pub(in crate::network) fn outbound_groups(&self) -> Vec<Group> {
+    pub(crate) fn outbound_groups(&self) -> Vec<NetGroup> {
         let outbound = self.peers.values().filter(|peer| !peer.inbound());
-        let groups = outbound.filter_map(|peer| Group::of_address(peer.address()?));
-        groups.filter(|group| *group != Group::Local).collect()
+        let groups = outbound.filter_map(|peer| NetGroup::of_address(peer.address()?));
+        groups.filter(|group| *group != NetGroup::Local).collect()
     }
 
     /// Number of inbound peers, excluding those being evicted.
-    pub(in crate::network) fn inbound(&self) -> usize {
-        let inbound = |peer: &&Peer| peer.inbound() && !peer.spared;
+    pub(crate) fn inbound(&self) -> usize {
+        let inbound = |peer: &&Peer| peer.inbound() && !peer.evicted;
         self.peers.values().filter(inbound).count()
     }
 
     /// The inbound peers that may be evicted: those that are neither manual nor local.
-    pub(in crate::network) fn callers(&self) -> Vec<Caller<PeerId>> {
-        let strangers = self
+    pub(crate) fn eviction_candidates(&self) -> Vec<EvictionCandidate<PeerId>> {
+        let public = self
             .peers
             .iter()
-            .filter(|(_, peer)| peer.inbound() && !peer.local && !peer.reserved && !peer.spared);
-        strangers
+            .filter(|(_, peer)| peer.inbound() && !peer.local && !peer.manual && !peer.evicted);
+        public
             .filter_map(|(id, peer)| {
                 let connection = peer.connections.first()?;
-                Some(Caller {
+                Some(EvictionCandidate {
                     peer: *id,
-                    group: Group::of_address(&connection.address)?,
+                    group: NetGroup::of_address(&connection.address)?,
                     since: connection.since,
-                    latency: peer.least_latency,
+                    latency: peer.min_latency,
                     block: peer.block_at,
-                    payments: peer.payments_at,
+                    transactions: peer.transactions_at,
                 })
             })
             .collect()
     }
 
     /// Number of outbound peers.
-    pub(in crate::network) fn outbound(&self) -> usize {
+    pub(crate) fn outbound(&self) -> usize {
         self.peers.values().filter(|peer| !peer.inbound()).count()
     }
 
     /// Number of peers that have completed the handshake, and how many of those are inbound.
-    pub(in crate::network) fn counts(&self) -> (usize, usize) {
+    pub(crate) fn counts(&self) -> (usize, usize) {
         let ready = self.peers.values().filter(|peer| peer.status.is_some());
         let (mut all, mut inbound) = (0, 0);
         for peer in ready {
@@ -357,15 +349,18 @@ mod tests {
             address: "/ip4/203.0.113.5/tcp/7667".parse().unwrap(),
             inbound: true,
             since: 0,
-            again: false,
+            is_reconnect: false,
         };
         table.connect(id, connection, false);
         let key = table.get(&id).unwrap().key;
         assert!(table.disconnect(&id, link).is_some());
-        assert_eq!((table.by_key(key), table.blamed(key)), (None, Some(id)));
-        let culprit = table.culprit(&id).unwrap();
-        assert_eq!(culprit.ip, Some([203, 0, 113, 5].into()));
-        assert!(!culprit.is_spared);
-        assert!(table.culprit(&PeerId::random()).is_none());
+        assert_eq!(
+            (table.by_key(key), table.by_key_or_recent(key)),
+            (None, Some(id))
+        );
+        let offender = table.offender(&id).unwrap();
+        assert_eq!(offender.ip, Some([203, 0, 113, 5].into()));
+        assert!(!offender.is_ban_exempt);
+        assert!(table.offender(&PeerId::random()).is_none());
     }
 }

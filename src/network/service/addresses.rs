@@ -7,7 +7,7 @@ use crate::{
     network::{
         kademlia,
         limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET},
-        peers::{Believed, Places, Source, ip_of, reachable, strip_peer_id, told_of_ourselves},
+        peers::{Confirmed, Slots, Source, advertisable, ip_of, reachable, strip_peer_id},
     },
     primitives::unix_now,
     wire::{PeerAddress, Request, limits::MAX_ADDRESSES},
@@ -51,10 +51,13 @@ impl Service {
         let Some(ip) = ip else { return Vec::new() };
         let most = usize::try_from(most).map_or(MAX_ADDRESSES, |most| most.min(MAX_ADDRESSES));
         let local = *self.swarm.local_peer_id();
-        let own = told_of_ourselves(ip, self.own_addresses.external()).into_iter();
+        let own = advertisable(ip, self.own_addresses.external()).into_iter();
         let own = own.take(MAX_OWN);
         let own = own.map(|address| (local, address.clone(), unix_now()));
-        let known = self.book.table().give(self.chance.addresses, most, ip, &id);
+        let known = self
+            .book
+            .address_book()
+            .sample_for(self.chance.addresses, most, ip, &id);
         own.chain(known)
             .take(most)
             .map(|(peer, address, last_seen)| PeerAddress {
@@ -78,35 +81,35 @@ impl Service {
             let (Some(peer), Some(address)) = (peer, address) else {
                 continue;
             };
-            if peer == local || self.swarm.behaviour().gate.refuses(&peer) {
+            if peer == local || self.swarm.behaviour().gate.is_blocked(&peer) {
                 continue;
             }
-            let table = self.book.table_mut();
-            news += usize::from(table.heard(peer, &address, one.last_seen, unix, source));
+            let table = self.book.address_book_mut();
+            news += usize::from(table.add_advertised(peer, &address, one.last_seen, unix, source));
         }
         tracing::debug!(peer = %id, told = list.len(), news, "addresses");
     }
 
     /// Tops up the dialer with new addresses from the address book.
-    pub(super) fn find_candidates(&mut self, now: u64, places: Places) {
+    pub(super) fn find_candidates(&mut self, now: u64, places: Slots) {
         let tip = self.chain.reader().tip().hash;
         let spacing = self.chain.reader().spec().target_spacing;
-        self.dialer.look_at_tip(now, tip, spacing, places);
+        self.dialer.update_extra_outbound(now, tip, spacing, places);
         let wants = self.dialer.wants(now, self.peers.outbound());
         if wants == 0 {
             return;
         }
         let gate = &self.swarm.behaviour().gate;
         let skip = |peer: &PeerId| {
-            self.peers.contains(peer) || self.dialer.knows(peer) || gate.refuses(peer)
+            self.peers.contains(peer) || self.dialer.knows(peer) || gate.is_blocked(peer)
         };
         // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.chance.addresses.wrapping_add(now);
-        let table = self.book.table();
+        let table = self.book.address_book();
         let candidates = table.candidates(unix_now(), salt, wants, skip);
         for (peer, addresses) in candidates {
             for address in addresses {
-                self.dialer.learn(Source::Heard, peer, address, now);
+                self.dialer.learn(Source::Advertised, peer, address, now);
             }
         }
     }
@@ -125,19 +128,21 @@ impl Service {
         peer.kademlia = info
             .protocols
             .contains(&kademlia::protocol_id(&self.network.chain_id));
-        let called = !peer.is_chosen();
+        let called = !peer.is_outbound_or_local();
         for address in listens {
-            self.book.table_mut().identified(id, &address, unix_now());
+            self.book
+                .address_book_mut()
+                .identified(id, &address, unix_now());
             self.dialer.identified(id, address, now, called);
         }
         let ours = strip_peer_id(&info.observed_addr);
         if let Some(witness) = ip_of(&seen)
-            && let Some(Believed { instead_of }) = self.own_addresses.seen(&ours, witness)
+            && let Some(Confirmed { evicted }) = self.own_addresses.seen(&ours, witness)
         {
-            if self.log_budget.allows(now) {
+            if self.log_limiter.allows(now) {
                 tracing::info!(address = %ours, "external address confirmed by several peers");
             }
-            if let Some(outdated) = instead_of {
+            if let Some(outdated) = evicted {
                 self.swarm.remove_external_address(&outdated);
             }
             self.swarm.add_external_address(ours);

@@ -9,8 +9,8 @@ use libp2p::{
 
 use crate::{
     network::{
-        answer_room::{AnswerRoom, Size, Step, Ticket},
-        peers::Group,
+        answer_room::{BudgetAction, ResponseBudget, SizeRange, Ticket},
+        peers::NetGroup,
         sync::PeerKey,
     },
     primitives::{Block, BlockHash, BlockHeader, Decode, Encode},
@@ -25,46 +25,46 @@ pub(super) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 
 /// A request that needs data from the chain or the mempool.
 #[derive(Debug)]
-pub(super) enum Wanted {
+pub(super) enum Query {
     Headers(HeadersRequest),
     Blocks(Vec<BlockHash>),
     /// Transactions of a block that is not under reconstruction.
-    Parts(BlockTransactionsRequest),
+    BlockTransactions(BlockTransactionsRequest),
     /// The mempool page that follows this cursor.
-    Waiting(Option<Bookmark>),
+    Mempool(Option<Bookmark>),
 }
 
-impl Wanted {
+impl Query {
     pub(super) fn protocol(&self) -> Protocol {
         match self {
             Self::Headers(_) => Protocol::Headers,
             Self::Blocks(_) => Protocol::Blocks,
-            Self::Parts(_) => Protocol::BlockTransactions,
-            Self::Waiting(_) => Protocol::Mempool,
+            Self::BlockTransactions(_) => Protocol::BlockTransactions,
+            Self::Mempool(_) => Protocol::Mempool,
         }
     }
 
     /// Size bounds of the response. `block` is the maximum block size, and `in_memory` is the block
     /// whose transactions are requested, if it is in memory.
-    pub(super) fn size(&self, block: usize, judged: Option<&Block>) -> Size {
+    pub(super) fn size(&self, block: usize, in_memory: Option<&Block>) -> SizeRange {
         match self {
-            Self::Headers(_) => Size::whole(MAX_HEADERS * HEADER_BYTES),
-            Self::Blocks(hashes) => Size {
-                least: block,
-                most: (hashes.len().max(1) * block).min(BLOCKS_SOFT_LIMIT + block),
+            Self::Headers(_) => SizeRange::exact(MAX_HEADERS * HEADER_BYTES),
+            Self::Blocks(hashes) => SizeRange {
+                min: block,
+                max: (hashes.len().max(1) * block).min(BLOCKS_SOFT_LIMIT + block),
             },
             // These responses are usually small and should not wait for a whole block's budget.
-            Self::Parts(request) => {
-                let bytes = judged.map(|judged| bytes_of_parts(judged, request));
-                Size::whole(bytes.unwrap_or(block))
+            Self::BlockTransactions(request) => {
+                let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
+                SizeRange::exact(bytes.unwrap_or(block))
             }
-            Self::Waiting(_) => Size::whole(MAX_WAITING_BYTES),
+            Self::Mempool(_) => SizeRange::exact(MAX_WAITING_BYTES),
         }
     }
 }
 
 /// Total size of the requested transactions of `block`.
-fn bytes_of_parts(block: &Block, request: &BlockTransactionsRequest) -> usize {
+fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize {
     let places = request.places().iter();
     let places = places.filter_map(|place| usize::try_from(*place).ok());
     let parts = places.filter_map(|place| block.transactions.get(place));
@@ -72,15 +72,15 @@ fn bytes_of_parts(block: &Block, request: &BlockTransactionsRequest) -> usize {
 }
 
 /// A request waiting for the response budget.
-pub(super) struct Parked {
+pub(super) struct QueuedRequest {
     pub(super) peer: PeerId,
-    pub(super) wanted: Wanted,
+    pub(super) query: Query,
     pub(super) channel: ResponseChannel<Response>,
 }
 
 /// A request for transactions of a block that we are still reconstructing. Compact blocks are
 /// relayed before reconstruction, so a peer can query us while we query our own source.
-pub(super) struct Waiting {
+pub(super) struct DeferredRequest {
     pub(super) peer: PeerId,
     pub(super) id: InboundRequestId,
     pub(super) request: BlockTransactionsRequest,
@@ -88,7 +88,7 @@ pub(super) struct Waiting {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Open {
+struct OpenRequest {
     peer: PeerId,
     /// Distinguishes this connection from a later one with the same peer ID.
     key: PeerKey,
@@ -98,14 +98,14 @@ struct Open {
 
 /// The inbound requests in progress, and the memory budget for their responses.
 #[derive(Default)]
-pub(super) struct Answering {
-    open: HashMap<(Protocol, InboundRequestId), Open>,
-    room: AnswerRoom,
-    parked: HashMap<Ticket, Parked>,
-    waiting: Vec<Waiting>,
+pub(super) struct InboundRequests {
+    open: HashMap<(Protocol, InboundRequestId), OpenRequest>,
+    budget: ResponseBudget,
+    queued: HashMap<Ticket, QueuedRequest>,
+    deferred: Vec<DeferredRequest>,
 }
 
-impl Answering {
+impl InboundRequests {
     /// Registers a request. [`Self::enqueue`] or [`Self::defer`] must follow.
     pub(super) fn begin(
         &mut self,
@@ -115,61 +115,62 @@ impl Answering {
         key: PeerKey,
     ) {
         let ticket = None;
-        self.open.insert((protocol, id), Open { peer, key, ticket });
+        self.open
+            .insert((protocol, id), OpenRequest { peer, key, ticket });
     }
 
     /// Holds a request until its block is reconstructed.
-    pub(super) fn wait(&mut self, waiting: Waiting) {
-        self.waiting.push(waiting);
+    pub(super) fn defer(&mut self, deferred: DeferredRequest) {
+        self.deferred.push(deferred);
     }
 
     /// Takes the deferred requests for a block.
-    pub(super) fn take_waiting(&mut self, hash: &BlockHash) -> Vec<Waiting> {
-        let is_of_it = |waiting: &mut Waiting| waiting.request.block() == *hash;
-        self.waiting.extract_if(.., is_of_it).collect()
+    pub(super) fn take_deferred(&mut self, hash: &BlockHash) -> Vec<DeferredRequest> {
+        let is_of_it = |deferred: &mut DeferredRequest| deferred.request.block() == *hash;
+        self.deferred.extract_if(.., is_of_it).collect()
     }
 
     /// Drops a peer's deferred requests.
-    pub(super) fn forget_waiting(&mut self, peer: PeerId) {
-        self.waiting.retain(|waiting| waiting.peer != peer);
+    pub(super) fn drop_deferred(&mut self, peer: PeerId) {
+        self.deferred.retain(|deferred| deferred.peer != peer);
     }
 
     /// Queues a request for the response budget. Returns false if it ended while deferred.
-    pub(super) fn park(
+    pub(super) fn enqueue(
         &mut self,
         id: InboundRequestId,
-        group: Group,
-        size: Size,
-        parked: Parked,
+        group: NetGroup,
+        size: SizeRange,
+        queued: QueuedRequest,
     ) -> bool {
-        let Some(open) = self.open.get_mut(&(parked.wanted.protocol(), id)) else {
+        let Some(open) = self.open.get_mut(&(queued.query.protocol(), id)) else {
             return false;
         };
-        let ticket = self.room.ask(open.key, group, size);
+        let ticket = self.budget.request(open.key, group, size);
         open.ticket = Some(ticket);
-        self.parked.insert(ticket, parked);
+        self.queued.insert(ticket, queued);
         true
     }
 
     /// See [`ResponseBudget::next`].
-    pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<Step> {
-        self.room.next(now, peers)
+    pub(super) fn next(&mut self, now: u64, peers: usize) -> Option<BudgetAction> {
+        self.budget.next(now, peers)
     }
 
     /// Takes the request for a granted reservation, unless it was cancelled. If one is returned,
     /// [`Self::built`] must follow.
-    pub(super) fn unpark(&mut self, now: u64, ticket: Ticket) -> Option<Parked> {
-        let parked = self.parked.remove(&ticket);
-        if parked.is_none() {
-            self.room.end(ticket, false);
-            self.room.made(now, ticket, 0);
+    pub(super) fn dequeue(&mut self, now: u64, ticket: Ticket) -> Option<QueuedRequest> {
+        let queued = self.queued.remove(&ticket);
+        if queued.is_none() {
+            self.budget.finish(ticket, false);
+            self.budget.built(now, ticket, 0);
         }
-        parked
+        queued
     }
 
     /// See [`ResponseBudget::built`].
-    pub(super) fn made(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
-        self.room.made(now, ticket, bytes)
+    pub(super) fn built(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
+        self.budget.built(now, ticket, bytes)
     }
 
     /// Ends a request; `read` is whether the peer read the response. Returns the requesting peer if
@@ -183,18 +184,18 @@ impl Answering {
         let open = self.open.remove(&(protocol, id))?;
         match open.ticket {
             Some(ticket) => {
-                self.parked.remove(&ticket);
-                self.room.end(ticket, read);
+                self.queued.remove(&ticket);
+                self.budget.finish(ticket, read);
             }
-            None => self.waiting.retain(|waiting| waiting.id != id),
+            None => self.deferred.retain(|deferred| deferred.id != id),
         }
         Some((open.peer, open.key))
     }
 
     /// Cancels all requests of a peer that has disconnected or is being disconnected.
     pub(super) fn forget(&mut self, peer: PeerId, key: PeerKey) {
-        self.room.gone(key);
-        self.parked.retain(|_, parked| parked.peer != peer);
+        self.budget.remove_peer(key);
+        self.queued.retain(|_, queued| queued.peer != peer);
         self.open.retain(|_, open| open.key != key);
     }
 }
@@ -209,13 +210,13 @@ mod tests {
         let hash = BlockHash::default();
         let block = MAX_BLOCK_BYTES;
         for count in [1, 2, 16] {
-            let size = Wanted::Blocks(vec![hash; count]).size(block, None);
-            assert!(size.least == block && size.most >= block);
-            assert!(size.most + 1_000 <= Protocol::Blocks.max_response());
+            let size = Query::Blocks(vec![hash; count]).size(block, None);
+            assert!(size.min == block && size.max >= block);
+            assert!(size.max + 1_000 <= Protocol::Blocks.max_response());
         }
         let parts = BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
-        let size = Wanted::Parts(parts).size(block, None);
-        assert!(size.most <= Protocol::BlockTransactions.max_response());
+        let size = Query::BlockTransactions(parts).size(block, None);
+        assert!(size.max <= Protocol::BlockTransactions.max_response());
     }
 
     /// A few transactions must not wait for a whole block's budget, which five non-reading peers
@@ -226,12 +227,12 @@ mod tests {
         let block = chain.extend(1).remove(0);
         let parts = |places| {
             let request = BlockTransactionsRequest::new(block.hash(), places);
-            Wanted::Parts(request.expect("the indexes ascend"))
+            Query::BlockTransactions(request.expect("the indexes ascend"))
         };
         let coinbase = block.transactions[0].encoded_len();
         let size = |places| parts(places).size(MAX_BLOCK_BYTES, Some(&block));
-        assert_eq!(size(vec![0]), Size::whole(coinbase));
+        assert_eq!(size(vec![0]), SizeRange::exact(coinbase));
         // Index 1 does not exist, so the response will be empty.
-        assert_eq!(size(vec![0, 1]), Size::whole(coinbase));
+        assert_eq!(size(vec![0, 1]), SizeRange::exact(coinbase));
     }
 }

@@ -9,8 +9,8 @@ use libp2p::{PeerId, gossipsub::MessageId};
 use tokio::sync::oneshot;
 
 use super::{
-    done::{Done, GossipJudgement},
-    facts::{FactsSource, chain_up_to},
+    done::{AnnouncementResult, TaskResult},
+    facts::{SnapshotSource, chain_up_to},
 };
 use crate::{
     chain::{BlockAccepted, ChainHandle, ChainReader, SubmitError},
@@ -18,8 +18,11 @@ use crate::{
     network::{
         NetworkError,
         gossip::Form,
-        peers::Fault,
-        sync::{BlockVerdict, Facts, HeadersVerdict, PeerKey, Weighing, WeighingError},
+        peers::Misbehavior,
+        sync::{
+            BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
+            PresyncError,
+        },
     },
     primitives::{Block, BlockHash, BlockHeader, Work},
     wire::{
@@ -29,63 +32,67 @@ use crate::{
 };
 
 /// Runs [`SnapshotSource::read`] on a blocking thread.
-async fn read_facts(chain: &ChainHandle, facts: Arc<FactsSource>) -> Result<Facts, String> {
+async fn read_snapshot(
+    chain: &ChainHandle,
+    snapshot: Arc<SnapshotSource>,
+) -> Result<ChainSnapshot, String> {
     let reader = chain.reader().clone();
-    tokio::task::spawn_blocking(move || facts.read(&reader))
+    tokio::task::spawn_blocking(move || snapshot.read(&reader))
         .await
         .map_err(|error| error.to_string())
 }
 
 /// Takes a new chain snapshot.
-pub(super) async fn refresh(chain: ChainHandle, facts: Arc<FactsSource>) -> Done {
-    read_facts(&chain, facts)
+pub(super) async fn refresh(chain: ChainHandle, snapshot: Arc<SnapshotSource>) -> TaskResult {
+    read_snapshot(&chain, snapshot)
         .await
-        .map_or_else(Done::ChainGone, Done::Facts)
+        .map_or_else(TaskResult::ChainStopped, TaskResult::Snapshot)
 }
 
 /// Submits to the chain those headers that have proven enough work.
-pub(super) async fn judge_headers(
+pub(super) async fn validate_headers(
     chain: ChainHandle,
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     peer: PeerKey,
     headers: Vec<BlockHeader>,
-    least: Work,
-    weighing: Option<Box<Weighing>>,
-) -> Done {
-    let (reader, source) = (chain.reader().clone(), Arc::clone(&facts));
+    min_work: Work,
+    presync: Option<Box<HeadersPresync>>,
+) -> TaskResult {
+    let (reader, source) = (chain.reader().clone(), Arc::clone(&snapshot));
     let now = chain.now();
-    let weigh = move || source.weigh(&reader, now, headers, least, weighing);
-    let (stored, weighing) = match tokio::task::spawn_blocking(weigh).await {
-        Ok(Ok(weighed)) => (Ok(weighed.store), weighed.weighing),
+    let check_headers_work =
+        move || source.check_headers_work(&reader, now, headers, min_work, presync);
+    let (stored, presync) = match tokio::task::spawn_blocking(check_headers_work).await {
+        Ok(Ok(outcome)) => (Ok(outcome.store), outcome.weighing),
         Ok(Err(error)) => {
             tracing::debug!(?peer, %error, "headers rejected before storage");
-            (Err(weighing_verdict(error)), None)
+            (Err(presync_result(error)), None)
         }
-        Err(error) => return Done::ChainGone(error.to_string()),
+        Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };
-    let (verdict, last) = match stored {
+    let (result, last) = match stored {
         Ok(headers) => {
             let last = headers.last().map(BlockHeader::hash);
             match store_headers(&chain, headers).await {
-                Ok(verdict) => (verdict, last),
-                Err(gone) => return Done::ChainGone(gone),
+                Ok(result) => (result, last),
+                Err(gone) => return TaskResult::ChainStopped(gone),
             }
         }
-        Err(verdict) => (verdict, None),
+        Err(result) => (result, None),
     };
     let has = last.and_then(|hash| chain_up_to(chain.reader(), &hash));
     if let Some(has) = &has {
-        facts.add_end(has.best_hash);
+        snapshot.add_tip(has.best_hash);
     }
-    match read_facts(&chain, facts).await {
-        Ok(facts) => Done::HeadersJudged {
+    match read_snapshot(&chain, snapshot).await {
+        Ok(snapshot) => TaskResult::HeadersValidated {
             peer,
-            verdict,
-            weighing,
+            result,
+            presync,
             has,
-            facts,
+            snapshot,
         },
-        Err(error) => Done::ChainGone(error),
+        Err(error) => TaskResult::ChainStopped(error),
     }
 }
 
@@ -93,29 +100,29 @@ pub(super) async fn judge_headers(
 async fn store_headers(
     chain: &ChainHandle,
     headers: Vec<BlockHeader>,
-) -> Result<HeadersVerdict, String> {
+) -> Result<HeadersValidationResult, String> {
     if headers.is_empty() {
-        return Ok(HeadersVerdict::Accepted);
+        return Ok(HeadersValidationResult::Accepted);
     }
     match chain.submit_headers(headers).await {
-        Ok(_) => Ok(HeadersVerdict::Accepted),
-        Err(error) => headers_verdict(&error).ok_or_else(|| error.to_string()),
+        Ok(_) => Ok(HeadersValidationResult::Accepted),
+        Err(error) => headers_result(&error).ok_or_else(|| error.to_string()),
     }
 }
 
-fn weighing_verdict(error: WeighingError) -> HeadersVerdict {
+fn presync_result(error: PresyncError) -> HeadersValidationResult {
     match error {
-        WeighingError::Unconnected => HeadersVerdict::Unconnected,
-        WeighingError::OtherChain | WeighingError::TooLong => HeadersVerdict::OtherChain,
-        WeighingError::Rule(RuleError::TimeTooNew { .. }) => HeadersVerdict::Future,
-        WeighingError::Rule(_) => HeadersVerdict::Invalid,
+        PresyncError::Unconnected => HeadersValidationResult::Unconnected,
+        PresyncError::OtherChain | PresyncError::TooLong => HeadersValidationResult::OtherChain,
+        PresyncError::Rule(RuleError::TimeTooNew { .. }) => HeadersValidationResult::Future,
+        PresyncError::Rule(_) => HeadersValidationResult::Invalid,
     }
 }
 
 /// Orders calls to [`validate_blocks`], while letting one call submit its blocks as the previous
 /// call awaits its results.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct SubmitOrder {
     /// Resolves when the previous call has submitted its blocks or ended.
     pub(super) before: Option<oneshot::Receiver<()>>,
     /// Dropped to release the next call.
@@ -125,123 +132,127 @@ pub(super) struct Turn {
 /// Submits blocks in order without awaiting each result, so that the chain can batch their writes,
 /// also with the next call's if `more` is set. Reports results up to the first failure. Later
 /// blocks fail with it, or stay stored on their branch.
-pub(super) async fn judge_blocks(
+pub(super) async fn validate_blocks(
     chain: ChainHandle,
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     blocks: Vec<Arc<Block>>,
     more: bool,
-    turn: Turn,
-) -> Done {
-    if let Some(before) = turn.before {
+    order: SubmitOrder,
+) -> TaskResult {
+    if let Some(before) = order.before {
         // The sender is dropped as the signal, so an error is the normal outcome.
         let _ = before.await;
     }
-    let mut verdicts = Vec::with_capacity(blocks.len());
-    let mut answers = Vec::with_capacity(blocks.len());
+    let mut results = Vec::with_capacity(blocks.len());
+    let mut pending = Vec::with_capacity(blocks.len());
     let count = blocks.len();
     for (number, block) in (1..).zip(blocks) {
         let hash = block.header.hash();
         match chain.send_block(block, more || number < count).await {
-            Ok(answer) => answers.push((hash, answer)),
-            Err(gone) => return Done::ChainGone(gone.to_string()),
+            Ok(reply) => pending.push((hash, reply)),
+            Err(gone) => return TaskResult::ChainStopped(gone.to_string()),
         }
     }
-    drop(turn.sent);
-    for (hash, answer) in answers {
-        let verdict = match verdict_of(answer.wait().await) {
-            Ok(verdict) => verdict,
-            Err(gone) => return Done::ChainGone(gone),
+    drop(order.sent);
+    for (hash, reply) in pending {
+        let result = match block_result_of(reply.wait().await) {
+            Ok(result) => result,
+            Err(gone) => return TaskResult::ChainStopped(gone),
         };
-        verdicts.push((hash, verdict));
-        if verdict != BlockVerdict::Accepted {
+        results.push((hash, result));
+        if result != BlockValidationResult::Accepted {
             break;
         }
     }
-    match read_facts(&chain, facts).await {
-        Ok(facts) => Done::BlocksJudged { verdicts, facts },
-        Err(error) => Done::ChainGone(error),
+    match read_snapshot(&chain, snapshot).await {
+        Ok(snapshot) => TaskResult::BlocksValidated { results, snapshot },
+        Err(error) => TaskResult::ChainStopped(error),
     }
 }
 
-fn verdict_of(answer: Result<BlockAccepted, SubmitError>) -> Result<BlockVerdict, String> {
-    match answer {
-        Ok(_) => Ok(BlockVerdict::Accepted),
-        Err(error) => block_verdict(&error).ok_or_else(|| error.to_string()),
+fn block_result_of(
+    reply: Result<BlockAccepted, SubmitError>,
+) -> Result<BlockValidationResult, String> {
+    match reply {
+        Ok(_) => Ok(BlockValidationResult::Accepted),
+        Err(error) => block_result(&error).ok_or_else(|| error.to_string()),
     }
 }
 
 /// Returns `None` if the chain has stopped.
-fn headers_verdict(error: &SubmitError) -> Option<HeadersVerdict> {
+fn headers_result(error: &SubmitError) -> Option<HeadersValidationResult> {
     Some(match error {
-        SubmitError::Invalid(_) => HeadersVerdict::Invalid,
-        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => HeadersVerdict::OnInvalid,
-        SubmitError::UnknownParent(_) => HeadersVerdict::Unconnected,
-        SubmitError::Future { .. } => HeadersVerdict::Future,
+        SubmitError::Invalid(_) => HeadersValidationResult::Invalid,
+        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => {
+            HeadersValidationResult::OnInvalid
+        }
+        SubmitError::UnknownParent(_) => HeadersValidationResult::Unconnected,
+        SubmitError::Future { .. } => HeadersValidationResult::Future,
         // Neither error can result from submitting headers.
-        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => HeadersVerdict::OurFault,
+        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => HeadersValidationResult::OurFault,
         SubmitError::Stopped | SubmitError::Storage(_) => return None,
     })
 }
 
 /// Returns `None` if the chain has stopped.
-fn block_verdict(error: &SubmitError) -> Option<BlockVerdict> {
+fn block_result(error: &SubmitError) -> Option<BlockValidationResult> {
     Some(match error {
         SubmitError::Invalid(_) | SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => {
-            BlockVerdict::Invalid
+            BlockValidationResult::Invalid
         }
-        SubmitError::UnknownParent(_) => BlockVerdict::UnknownParent,
-        SubmitError::Future { .. } => BlockVerdict::Future,
-        SubmitError::Mutated(_) => BlockVerdict::Mutated,
-        SubmitError::UnknownBlock(_) => BlockVerdict::OurFault,
+        SubmitError::UnknownParent(_) => BlockValidationResult::UnknownParent,
+        SubmitError::Future { .. } => BlockValidationResult::Future,
+        SubmitError::Mutated(_) => BlockValidationResult::Mutated,
+        SubmitError::UnknownBlock(_) => BlockValidationResult::OurFault,
         SubmitError::Stopped | SubmitError::Storage(_) => return None,
     })
 }
 
 /// Performs the checks needed before relaying a block announcement: its encoding, the header rules
 /// and, for a full block, the merkle root.
-pub(super) async fn judge_gossip_block(
+pub(super) async fn check_announcement(
     chain: ChainHandle,
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     source: PeerId,
     id: MessageId,
     data: Vec<u8>,
-) -> Done {
-    let judgement = match judge_block_message(&chain, &facts, &data) {
-        Ok(judgement) => judgement,
-        Err(gone) => return Done::ChainGone(gone),
+) -> TaskResult {
+    let outcome = match check_block_message(&chain, &snapshot, &data) {
+        Ok(outcome) => outcome,
+        Err(gone) => return TaskResult::ChainStopped(gone),
     };
-    Done::GossipHeader {
+    TaskResult::AnnouncementChecked {
         source,
         id,
-        judgement,
+        outcome,
     }
 }
 
-fn judge_block_message(
+fn check_block_message(
     chain: &ChainHandle,
-    facts: &FactsSource,
+    snapshot: &SnapshotSource,
     data: &[u8],
-) -> Result<GossipJudgement, String> {
+) -> Result<AnnouncementResult, String> {
     let message = match BlockGossip::decode(data) {
         Ok(message) => message,
         Err(error) => {
             tracing::debug!(%error, "malformed block gossip");
-            return Ok(GossipJudgement::Bad(Fault::BadGossip));
+            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
         }
     };
     if let BlockGossip::Whole(block) = &message {
         let (root, mutated) = block.compute_merkle_root();
         if mutated || root != block.header.merkle_root {
-            return Ok(GossipJudgement::Bad(Fault::BadGossip));
+            return Ok(AnnouncementResult::Bad(Misbehavior::BadGossip));
         }
     }
     let header = *message.header();
     if let Err(error) = chain.check_header(&header) {
-        return error_judgement(&error).ok_or_else(|| error.to_string());
+        return announcement_result(&error).ok_or_else(|| error.to_string());
     }
     let reader = chain.reader();
-    if !facts.is_news(reader, &header) {
-        return Ok(GossipJudgement::Stale);
+    if !snapshot.should_relay(reader, &header) {
+        return Ok(AnnouncementResult::Stale);
     }
     let hash = header.hash();
     // The header may be known without the block.
@@ -249,72 +260,76 @@ fn judge_block_message(
         .header_info(&hash)
         .is_some_and(|info| info.tx_count.is_some());
     Ok(if have {
-        GossipJudgement::Known(hash, Form::of(&message))
+        AnnouncementResult::Known(hash, Form::of(&message))
     } else {
-        GossipJudgement::News(message)
+        AnnouncementResult::NewBlock(message)
     })
 }
 
 /// Returns `None` if the chain has stopped.
-fn error_judgement(error: &SubmitError) -> Option<GossipJudgement> {
+fn announcement_result(error: &SubmitError) -> Option<AnnouncementResult> {
     Some(match error {
-        SubmitError::Invalid(_) => GossipJudgement::Bad(Fault::InvalidHeader),
+        SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
         // The header itself is valid, so the relaying peer may be honest.
-        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => GossipJudgement::Stale,
-        SubmitError::UnknownParent(_) => GossipJudgement::UnknownParent,
-        SubmitError::Future { .. } => GossipJudgement::Future,
-        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => GossipJudgement::OurFault,
+        SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => AnnouncementResult::Stale,
+        SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent,
+        SubmitError::Future { .. } => AnnouncementResult::Future,
+        SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => AnnouncementResult::OurFault,
         SubmitError::Stopped | SubmitError::Storage(_) => return None,
     })
 }
 
 /// Submits a gossiped block to the chain.
-pub(super) async fn take_gossip_block(
+pub(super) async fn submit_gossip_block(
     chain: ChainHandle,
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     source: Option<PeerId>,
     block: Arc<Block>,
-) -> Done {
+) -> TaskResult {
     let hash = block.header.hash();
-    let verdict = match verdict_of(chain.submit_block(block).await) {
-        Ok(verdict) => verdict,
-        Err(gone) => return Done::ChainGone(gone),
+    let result = match block_result_of(chain.submit_block(block).await) {
+        Ok(result) => result,
+        Err(gone) => return TaskResult::ChainStopped(gone),
     };
     let has = chain_up_to(chain.reader(), &hash);
     if let Some(has) = &has {
-        facts.add_end(has.best_hash);
+        snapshot.add_tip(has.best_hash);
     }
-    match read_facts(&chain, facts).await {
-        Ok(facts) => Done::GossipBody {
+    match read_snapshot(&chain, snapshot).await {
+        Ok(snapshot) => TaskResult::GossipBlockValidated {
             source,
             hash,
-            verdict,
+            result,
             has,
-            facts,
+            snapshot,
         },
-        Err(gone) => Done::ChainGone(gone),
+        Err(gone) => TaskResult::ChainStopped(gone),
     }
 }
 
 /// Submits the header of an announced block to the chain.
-pub(super) async fn take_gossip_header(
+pub(super) async fn submit_gossip_header(
     chain: ChainHandle,
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     source: PeerId,
     header: BlockHeader,
-) -> Done {
+) -> TaskResult {
     let accepted = match chain.submit_headers(vec![header]).await {
         Ok(_) => true,
-        Err(error) if headers_verdict(&error).is_some() => false,
-        Err(error) => return Done::ChainGone(error.to_string()),
+        Err(error) if headers_result(&error).is_some() => false,
+        Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };
     let has = chain_up_to(chain.reader(), &header.hash()).filter(|_| accepted);
     if let Some(has) = &has {
-        facts.add_end(has.best_hash);
+        snapshot.add_tip(has.best_hash);
     }
-    match read_facts(&chain, facts).await {
-        Ok(facts) => Done::GossipAnnounced { source, has, facts },
-        Err(error) => Done::ChainGone(error),
+    match read_snapshot(&chain, snapshot).await {
+        Ok(snapshot) => TaskResult::GossipHeaderSubmitted {
+            source,
+            has,
+            snapshot,
+        },
+        Err(error) => TaskResult::ChainStopped(error),
     }
 }
 
@@ -328,7 +343,7 @@ pub(super) fn serve_headers(reader: &ChainReader, request: &HeadersRequest) -> R
 pub(super) fn serve_blocks(
     reader: &ChainReader,
     hashes: &[BlockHash],
-    room: usize,
+    budget: usize,
 ) -> Result<Response, NetworkError> {
     let mut blocks = Vec::with_capacity(hashes.len());
     let mut bytes = 0;
@@ -343,7 +358,7 @@ pub(super) fn serve_blocks(
             .raw_block(hash)
             .map_err(|error| NetworkError::Chain(error.to_string()))?;
         if let Some(block) = block {
-            if !blocks.is_empty() && bytes + block.len() > room {
+            if !blocks.is_empty() && bytes + block.len() > budget {
                 break;
             }
             bytes += block.len();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     Service, Step,
-    done::{Done, Relay},
+    done::{Relay, TaskResult},
 };
 use crate::{
     chain::{ChainEvent, Event, Lagged, MempoolEvent},
@@ -23,7 +23,7 @@ impl Service {
             // Events are hints here: the next reading of chain and mempool has everything.
             Err(Lagged { missed }) => {
                 tracing::debug!(missed, "event subscription lagged");
-                self.refresh_facts();
+                self.refresh_snapshot();
                 self.tell_status();
                 self.clock.repeat_soon(self.now());
             }
@@ -38,7 +38,7 @@ impl Service {
             }
             ChainEvent::TipChanged { .. }
             | ChainEvent::HeadersAdvanced { .. }
-            | ChainEvent::Rejected { .. } => self.refresh_facts(),
+            | ChainEvent::Rejected { .. } => self.refresh_snapshot(),
             // Followed by a change of the tip.
             ChainEvent::Disconnected { .. } | ChainEvent::Reorg { .. } => {}
         }
@@ -58,39 +58,42 @@ impl Service {
     }
 
     /// A helper task has ended.
-    pub(super) fn on_done(&mut self, done: Done) -> Step {
+    pub(super) fn on_done(&mut self, done: TaskResult) -> Step {
         match done {
-            Done::Facts(facts) => self.on_facts(facts),
-            Done::HeadersJudged {
+            TaskResult::Snapshot(snapshot) => self.on_snapshot(snapshot),
+            TaskResult::HeadersValidated {
                 peer,
-                verdict,
-                weighing,
+                result,
+                presync,
                 has,
-                facts,
+                snapshot,
             } => {
                 tracing::debug!(
                     ?peer,
-                    ?verdict,
-                    best = facts.best_header_height,
+                    verdict = ?result,
+                    best = snapshot.best_header_height,
                     "headers validated"
                 );
                 self.sync_event(SyncEvent::HeadersJudged {
                     peer,
-                    verdict,
-                    weighing,
+                    verdict: result,
+                    weighing: presync,
                     has,
-                    facts,
+                    facts: snapshot,
                 });
             }
-            Done::BlocksJudged { verdicts, facts } => {
+            TaskResult::BlocksValidated { results, snapshot } => {
                 tracing::debug!(
-                    blocks = verdicts.len(),
-                    tip = facts.tip_height,
+                    blocks = results.len(),
+                    tip = snapshot.tip_height,
                     "blocks validated"
                 );
-                self.sync_event(SyncEvent::BlocksJudged { verdicts, facts });
+                self.sync_event(SyncEvent::BlocksJudged {
+                    verdicts: results,
+                    facts: snapshot,
+                });
             }
-            Done::Served {
+            TaskResult::ResponseBuilt {
                 peer,
                 protocol,
                 ticket,
@@ -99,84 +102,88 @@ impl Service {
                 response,
             } => {
                 // The request may have ended meanwhile.
-                if self.answering.made(self.now(), ticket, bytes) {
-                    self.send_answer(peer, protocol, channel, response);
+                if self.answering.built(self.now(), ticket, bytes) {
+                    self.send_response(peer, protocol, channel, response);
                 }
                 self.serve_next();
             }
-            Done::GossipHeader {
+            TaskResult::AnnouncementChecked {
                 source,
                 id,
-                judgement,
+                outcome,
             } => {
-                self.gossip.block_calls.end(Some(source), 1);
-                self.on_gossip_judged(source, &id, judgement);
+                self.gossip.block_quota.end(Some(source), 1);
+                self.on_gossip_judged(source, &id, outcome);
             }
-            Done::GossipBody {
+            TaskResult::GossipBlockValidated {
                 source,
                 hash,
-                verdict,
+                result,
                 has,
-                facts,
+                snapshot,
             } => {
-                self.gossip.block_calls.end(source, 1);
+                self.gossip.block_quota.end(source, 1);
                 self.compact_done(&hash);
-                self.on_gossip_body(source, verdict);
-                self.on_gossip_taken(source, has, facts);
+                self.on_gossip_body(source, result);
+                self.on_gossip_taken(source, has, snapshot);
             }
-            Done::GossipAnnounced { source, has, facts } => {
-                self.gossip.block_calls.end(Some(source), 1);
-                self.on_gossip_taken(Some(source), has, facts);
+            TaskResult::GossipHeaderSubmitted {
+                source,
+                has,
+                snapshot,
+            } => {
+                self.gossip.block_quota.end(Some(source), 1);
+                self.on_gossip_taken(Some(source), has, snapshot);
             }
-            Done::CompactMatched { fill, matches } => {
+            TaskResult::CompactMatched { fill, matches } => {
                 let action = self.compact.matched(self.now(), fill, matches);
                 self.compact_action(action);
             }
-            Done::CompactAssembled { fill, block } => {
+            TaskResult::CompactAssembled { fill, block } => {
                 let action = self.compact.assembled(self.now(), fill, block);
                 self.compact_action(action);
                 self.serve_waiting(&fill.block);
             }
-            Done::Announcement(publication) => self.publish(publication),
-            Done::GossipTransactions {
+            TaskResult::Announcement(publication) => self.publish(publication),
+            TaskResult::BatchValidated {
                 source,
                 id,
                 bytes,
-                verdict,
+                result,
             } => {
-                self.gossip.transaction_calls.end(Some(source), bytes);
-                if verdict.relay == Relay::Ignore && verdict.new.is_empty() {
+                self.gossip.transaction_quota.end(Some(source), bytes);
+                if result.relay == Relay::Ignore && result.new.is_empty() {
                     self.count_ignored(source);
                 }
                 let now = self.now();
-                let relay = self.gossip.within_quota(now, verdict.relay);
+                let relay = self.gossip.within_quota(now, result.relay);
                 let is_relayed = self.report(&id, source, relay);
-                if let Some(fault) = verdict.fault {
-                    self.punish(source, fault);
+                if let Some(misbehavior) = result.misbehavior {
+                    self.punish(source, misbehavior);
                 }
-                if verdict.relay == Relay::Accept
+                if result.relay == Relay::Accept
                     && let Some(peer) = self.peers.get_mut(&source)
                 {
-                    peer.payments_at = Some(now);
+                    peer.transactions_at = Some(now);
                 }
-                for transaction in verdict.left_to_announce(is_relayed) {
+                for transaction in result.left_to_announce(is_relayed) {
                     self.gossip.outbox.add(now, transaction);
                 }
             }
-            Done::Missed {
+            TaskResult::MempoolPageValidated {
                 source,
-                fault,
+                misbehavior,
                 new,
                 next,
-            } => self.on_missed(source, fault, new, next),
-            Done::OwnTransactions(own) => self.gossip.repeat_own(self.now(), &own),
-            Done::Resolved { target, addresses } => self.on_resolved(target, addresses),
-            Done::BookSaved(result) => {
+            } => self.on_missed(source, misbehavior, new, next),
+            TaskResult::OwnTransactions(own) => self.gossip.rebroadcast_own(self.now(), &own),
+            TaskResult::Resolved { target, addresses } => self.on_resolved(target, addresses),
+            TaskResult::PeersFileSaved(result) => {
                 if let Err(error) = result {
                     tracing::warn!(%error, "cannot write the peers file");
                 }
             }
-            Done::ChainGone(reason) => return Err(NetworkError::Chain(reason)),
+            TaskResult::ChainStopped(reason) => return Err(NetworkError::Chain(reason)),
         }
         Ok(())
     }

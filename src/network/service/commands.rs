@@ -22,11 +22,11 @@ impl Service {
                 let _ = reply.send(self.peer_infos());
             }
             Command::Add(route, reply) => {
-                let _ = reply.send(!self.dialer.has_reserved(&route));
-                self.add_target(Source::Reserved, route);
+                let _ = reply.send(!self.dialer.has_manual(&route));
+                self.add_target(Source::Manual, route);
             }
             Command::Try(route, reply) => {
-                self.add_target(Source::Once, route);
+                self.add_target(Source::OneShot, route);
                 let _ = reply.send(());
             }
             Command::Remove(target, reply) => {
@@ -83,14 +83,14 @@ impl Service {
         let now = self.now();
         if let Some(peer) = route.peer() {
             let behaviour = self.swarm.behaviour_mut();
-            if source == Source::Reserved {
-                behaviour.gate.keep(&peer);
+            if source == Source::Manual {
+                behaviour.gate.add_manual(&peer);
                 // The peer may already be connected.
                 if let Some(peer) = self.peers.get_mut(&peer) {
-                    peer.reserved = true;
+                    peer.manual = true;
                 }
             } else {
-                behaviour.gate.forgive_peer(&peer);
+                behaviour.gate.unblock_peer(&peer);
             }
         }
         if self.dialer.add(source, route, now).is_none() {
@@ -109,14 +109,14 @@ impl Service {
         };
         let found = peers.is_some();
         for peer in peers.unwrap_or_default() {
-            self.swarm.behaviour_mut().gate.keep_no_more(&peer);
+            self.swarm.behaviour_mut().gate.remove_manual(&peer);
             self.disconnect(peer);
         }
         found
     }
 
     fn added_peers(&self) -> Vec<AddedPeer> {
-        let added = self.dialer.reserved();
+        let added = self.dialer.manual();
         let infos = added.into_iter().map(|(route, peers)| {
             let connected = peers.iter().filter_map(|peer| self.peers.get(peer));
             let connections = connected.flat_map(|peer| &peer.connections);
@@ -133,7 +133,7 @@ impl Service {
     fn known_peers(&self) -> Vec<KnownPeer> {
         // Use a different order on each call.
         let salt = self.chance.addresses.wrapping_add(self.now());
-        let all = self.book.table().all(salt).into_iter();
+        let all = self.book.address_book().all(salt).into_iter();
         all.map(|(peer, address, last_seen)| KnownPeer {
             peer_id: peer.to_string(),
             address: address.to_string(),
@@ -163,14 +163,14 @@ impl Service {
     /// Applies a manual ban. Manual peers are exempt and must be removed before they can be banned.
     fn ban(&mut self, target: BanTarget, until: u64) -> bool {
         if let BanTarget::Peer(peer) = &target
-            && self.dialer.is_reserved(peer)
+            && self.dialer.is_manual(peer)
         {
             return false;
         }
         let unix = unix_now();
         self.book.ban(&target, unix, until);
         let time = Duration::from_secs(until.saturating_sub(unix));
-        self.swarm.behaviour_mut().gate.refuse(target, time);
+        self.swarm.behaviour_mut().gate.block(target, time);
         let now = self.now();
         let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let is_banned = |id: &PeerId, peer: &Peer| match &target {
@@ -183,11 +183,11 @@ impl Service {
         let banned: Vec<PeerId> = self
             .peers
             .iter()
-            .filter(|(id, peer)| !peer.reserved && is_banned(id, peer))
+            .filter(|(id, peer)| !peer.manual && is_banned(id, peer))
             .map(|(id, _)| *id)
             .collect();
         if let BanTarget::Peer(peer) = &target {
-            self.dialer.bar(now, peer, millis);
+            self.dialer.suspend(now, peer, millis);
         }
         tracing::info!(%target, until, disconnected = banned.len(), "manual ban added");
         for peer in banned {
@@ -209,9 +209,9 @@ impl Service {
     }
 
     fn forgive(&mut self, target: &BanTarget) {
-        self.swarm.behaviour_mut().gate.forgive(target);
+        self.swarm.behaviour_mut().gate.unblock(target);
         if let BanTarget::Peer(peer) = target {
-            self.dialer.unbar(peer);
+            self.dialer.resume(peer);
         }
     }
 
@@ -229,11 +229,11 @@ impl Service {
                     address: connection.address.to_string(),
                     transport: transport(&connection.address),
                     inbound: connection.inbound,
-                    reserved: peer.reserved,
+                    reserved: peer.manual,
                     connected_seconds: now.saturating_sub(connection.since) / 1_000,
                     latency_ms: peer.latency,
-                    least_latency_ms: peer.least_latency,
-                    bytes: self.traffic.of(id),
+                    least_latency_ms: peer.min_latency,
+                    bytes: self.bandwidth.of(id),
                     agent: peer.agent.clone(),
                     height: status.best_height,
                     best_hash: status.best_hash,

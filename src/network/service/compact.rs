@@ -9,14 +9,14 @@ use libp2p::{
 
 use super::{
     Outgoing, Service,
-    answering::{Waiting, Wanted},
-    done::Done,
+    answering::{DeferredRequest, Query},
+    done::TaskResult,
 };
 use crate::{
     chain::ChainReader,
     network::{
         NetworkError,
-        compact::{Action, Fill, assemble, pick},
+        compact::{Action, ReconstructionId, assemble, pick},
         gossip::Publication,
         sync::PeerKey,
     },
@@ -32,10 +32,10 @@ impl Service {
                 let mempool = self.mempool.clone();
                 self.tasks.spawn(async move {
                     let matches = mempool.by_short_ids(key, ids).await;
-                    Done::CompactMatched { fill, matches }
+                    TaskResult::CompactMatched { fill, matches }
                 });
             }
-            Some(Action::Ask { fill, request }) => {
+            Some(Action::Request { fill, request }) => {
                 let hash = fill.block;
                 match self.peers.by_key(fill.peer) {
                     Some(peer) => {
@@ -51,12 +51,13 @@ impl Service {
                 header,
                 transactions,
             }) => {
-                self.tasks.spawn_blocking(move || Done::CompactAssembled {
-                    fill,
-                    block: assemble(header, &transactions).map(Arc::new),
-                });
+                self.tasks
+                    .spawn_blocking(move || TaskResult::CompactAssembled {
+                        fill,
+                        block: assemble(header, &transactions).map(Arc::new),
+                    });
             }
-            Some(Action::Take {
+            Some(Action::Submit {
                 peer,
                 block,
                 announce,
@@ -64,14 +65,14 @@ impl Service {
                 if announce {
                     self.publish_block(block.hash(), Arc::clone(&block));
                 }
-                self.take_gossip_block(self.peers.by_key(peer), block);
+                self.submit_gossip_block(self.peers.by_key(peer), block);
             }
-            Some(Action::FetchWhole { peer, header }) => {
+            Some(Action::FetchFull { peer, header }) => {
                 let hash = header.hash();
                 tracing::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
                 self.serve_waiting(&hash);
                 if let Some(source) = self.peers.by_key(peer) {
-                    self.take_gossip_header(source, header);
+                    self.submit_gossip_header(source, header);
                 }
                 // Exchange statuses to learn which peers have the block, possibly before the
                 // announcer.
@@ -81,8 +82,8 @@ impl Service {
     }
 
     /// Handles a failed request for missing transactions.
-    pub(super) fn compact_unanswered(&mut self, fill: Fill) {
-        let action = self.compact.unanswered(self.now(), fill);
+    pub(super) fn compact_unanswered(&mut self, fill: ReconstructionId) {
+        let action = self.compact.on_request_failed(self.now(), fill);
         self.compact_action(action);
     }
 
@@ -94,8 +95,8 @@ impl Service {
 
     /// A peer has disconnected.
     pub(super) fn compact_gone(&mut self, id: PeerId, peer: PeerKey) {
-        self.answering.forget_waiting(id);
-        for action in self.compact.gone(self.now(), peer) {
+        self.answering.drop_deferred(id);
+        for action in self.compact.remove_peer(self.now(), peer) {
             self.compact_action(Some(action));
         }
     }
@@ -114,9 +115,9 @@ impl Service {
         request: BlockTransactionsRequest,
         channel: ResponseChannel<Response>,
     ) {
-        if self.compact.is_filling(&request.block()) {
+        if self.compact.is_reconstructing(&request.block()) {
             // Bounded by `MAX_SERVING_PER_PEER`.
-            self.answering.wait(Waiting {
+            self.answering.defer(DeferredRequest {
                 peer,
                 id,
                 request,
@@ -124,13 +125,13 @@ impl Service {
             });
             return;
         }
-        self.park(peer, id, Wanted::Parts(request), channel);
+        self.enqueue(peer, id, Query::BlockTransactions(request), channel);
     }
 
     /// Resumes the deferred requests for a block whose reconstruction has succeeded or failed.
     pub(super) fn serve_waiting(&mut self, hash: &BlockHash) {
-        for waiting in self.answering.take_waiting(hash) {
-            let Waiting {
+        for waiting in self.answering.take_deferred(hash) {
+            let DeferredRequest {
                 peer,
                 id,
                 request,
@@ -148,8 +149,9 @@ impl Service {
         }
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| self.config.compact_blocks);
-        self.tasks
-            .spawn_blocking(move || Done::Announcement(Publication::block(hash, &block, nonce)));
+        self.tasks.spawn_blocking(move || {
+            TaskResult::Announcement(Publication::block(hash, &block, nonce))
+        });
     }
 }
 

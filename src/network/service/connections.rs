@@ -14,9 +14,10 @@ use crate::{
     chain::{Event as NodeEvent, PeerEvent},
     network::{
         behaviour::protocol_id,
-        limits::STRANGER_TIME,
+        limits::INCOMPATIBLE_PEER_TIMEOUT,
         peers::{
-            BanTarget, Connection, Fault, Peer, Places, Source, Verdict, evict, strip_peer_id,
+            BanAction, BanTarget, Connection, Misbehavior, Peer, Slots, Source, evict,
+            strip_peer_id,
         },
         sync::{Event, PeerStatus},
     },
@@ -56,18 +57,18 @@ impl Service {
         let now = self.now();
         let inbound = endpoint.is_listener();
         let address = strip_peer_id(endpoint.get_remote_address());
-        let mut reserved = self.dialer.is_reserved(&id);
+        let mut manual = self.dialer.is_manual(&id);
         if let Some(dial) = self.dials.remove(&connection) {
             self.dialer.connected(now, dial.target, id);
-            reserved |= self.dialer.is_reserved_target(dial.target);
+            manual |= self.dialer.is_manual_target(dial.target);
         }
         if !inbound {
-            let table = self.book.table_mut();
-            table.reached(id, &address, unix_now());
+            let table = self.book.address_book_mut();
+            table.mark_tried(id, &address, unix_now());
             self.dialer.learn(Source::Known, id, address.clone(), now);
         }
-        if reserved {
-            self.swarm.behaviour_mut().gate.keep(&id);
+        if manual {
+            self.swarm.behaviour_mut().gate.add_manual(&id);
         }
         let restart_age = self.config.link_times.restart_age;
         let is_old = self.peers.get(&id).is_some_and(|peer| {
@@ -83,14 +84,14 @@ impl Service {
                 address: address.clone(),
                 inbound,
                 since: now,
-                again: is_old && inbound,
+                is_reconnect: is_old && inbound,
             },
-            reserved,
+            manual,
         );
         tracing::debug!(peer = %id, %address, inbound, first, "connected");
         if first
             && inbound
-            && !reserved
+            && !manual
             && let Some(gone) = self.crowded_out(id)
         {
             self.let_go(gone);
@@ -106,11 +107,11 @@ impl Service {
     /// Selects the peer to evict if `new_peer` exceeds the inbound limit. This is `new_peer` itself
     /// if all others are protected.
     fn crowded_out(&self, newcomer: PeerId) -> Option<PeerId> {
-        let places = Places::new(0, self.peers.outbound()).inbound;
+        let places = Slots::new(0, self.peers.outbound()).inbound;
         if self.peers.inbound() <= usize::try_from(places).unwrap_or(usize::MAX) {
             return None;
         }
-        let mut callers = self.peers.callers();
+        let mut callers = self.peers.eviction_candidates();
         callers.retain(|caller| caller.peer != newcomer);
         Some(evict(&self.chance.peers, callers).unwrap_or(newcomer))
     }
@@ -119,7 +120,7 @@ impl Service {
     pub(super) fn let_go(&mut self, id: PeerId) {
         tracing::debug!(peer = %id, "evicting peer to free a slot");
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.spared = true;
+            peer.evicted = true;
         }
         self.disconnect(id);
     }
@@ -131,7 +132,7 @@ impl Service {
     /// connection, which is dead, so the peer would get no gossip. Closing all connections makes it
     /// reconnect cleanly.
     pub(super) fn check_returned(&mut self, now: u64) {
-        let is_kept = |link: &Connection| link.again && now >= link.since + SECOND_THOUGHTS;
+        let is_kept = |link: &Connection| link.is_reconnect && now >= link.since + SECOND_THOUGHTS;
         let returned = |peer: &Peer| peer.connections.iter().any(is_kept);
         let peers = self.peers.iter().filter(|(_, peer)| returned(peer));
         let returned: Vec<_> = peers.map(|(id, _)| *id).collect();
@@ -184,7 +185,7 @@ impl Service {
         self.dialer.ended(now, &id, peer.end(now));
         self.sync_event(Event::PeerGone { peer: peer.key });
         self.compact_gone(id, peer.key);
-        self.missed.gone(peer.key);
+        self.missed.remove_peer(peer.key);
         self.forget_serving(id, peer.key);
         self.serve_next();
         self.publish_status();
@@ -227,9 +228,9 @@ impl Service {
                     address: peer.address().map_or_else(String::new, ToString::to_string),
                     inbound: peer.inbound(),
                 }));
-        } else if ahead && at_tip && !is_gossiped && peer.untold.is_none() {
+        } else if ahead && at_tip && !is_gossiped && peer.ungossiped_tip.is_none() {
             // Gossip should have delivered this block, or should do so shortly.
-            peer.untold = Some((now, status.best_hash));
+            peer.ungossiped_tip = Some((now, status.best_hash));
         }
         let was_behind = peer
             .status
@@ -259,21 +260,21 @@ impl Service {
     /// hour unless it is a manual peer.
     pub(super) fn drop_stranger(&mut self, id: PeerId, reason: &str) {
         let now = self.now();
-        let reserved = self.peers.get(&id).is_some_and(|peer| peer.reserved);
+        let manual = self.peers.get(&id).is_some_and(|peer| peer.manual);
         let address = self.peers.get(&id).and_then(|peer| peer.address().cloned());
-        if reserved {
-            if self.own_log_budget.allows(now) {
+        if manual {
+            if self.manual_log_limiter.allows(now) {
                 tracing::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
         } else {
-            if self.log_budget.allows(now) {
+            if self.log_limiter.allows(now) {
                 tracing::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
             }
             let gate = &mut self.swarm.behaviour_mut().gate;
-            gate.refuse_peer(id, STRANGER_TIME);
+            gate.block_peer(id, INCOMPATIBLE_PEER_TIMEOUT);
         }
-        let time = u64::try_from(STRANGER_TIME.as_millis()).unwrap_or(u64::MAX);
-        self.dialer.bar(now, &id, time);
+        let time = u64::try_from(INCOMPATIBLE_PEER_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        self.dialer.suspend(now, &id, time);
         self.disconnect(id);
     }
 
@@ -289,7 +290,9 @@ impl Service {
                 .find(|p| p.as_ref().starts_with("/quarry/") && p.as_ref().ends_with("/status/1"));
             match theirs {
                 Some(theirs) => {
-                    let reason = format!("the peer is on another network: its protocol is {theirs}, ours is {ours}");
+                    let reason = format!(
+                        "the peer is on another network: its protocol is {theirs}, ours is {ours}"
+                    );
                     self.drop_stranger(peer_id, &reason);
                 }
                 None => self.drop_stranger(peer_id, "the peer is not a Quarry node"),
@@ -307,7 +310,7 @@ impl Service {
                 if let Some(peer) = self.peers.get_mut(&event.peer) {
                     let time = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
                     peer.latency = Some(time);
-                    peer.least_latency = Some(peer.least_latency.map_or(time, |t| t.min(time)));
+                    peer.min_latency = Some(peer.min_latency.map_or(time, |t| t.min(time)));
                 }
             }
             Err(error) => {
@@ -320,24 +323,24 @@ impl Service {
     /// Adds to a peer's misbehavior score and bans it at the threshold, even if it has
     /// disconnected. Manual and local peers are only logged, since they are the operator's own
     /// machines.
-    pub(super) fn punish(&mut self, id: PeerId, fault: Fault) {
+    pub(super) fn punish(&mut self, id: PeerId, misbehavior: Misbehavior) {
         // Messages sent before a ban may finish validation later and must not extend the ban.
-        if self.swarm.behaviour().gate.refuses(&id) {
+        if self.swarm.behaviour().gate.is_blocked(&id) {
             return;
         }
         let now = self.now();
-        let verdict = self.scores.punish(now, id, fault);
-        tracing::debug!(peer = %id, ?fault, score = self.scores.get(now, &id), "peer misbehaved");
-        if verdict == Verdict::Tolerate {
+        let result = self.scores.punish(now, id, misbehavior);
+        tracing::debug!(peer = %id, fault = ?misbehavior, score = self.scores.get(now, &id), "peer misbehaved");
+        if result == BanAction::Tolerate {
             return;
         }
-        let Some(culprit) = self.peers.culprit(&id) else {
+        let Some(offender) = self.peers.offender(&id) else {
             return;
         };
-        if culprit.is_spared {
+        if offender.is_ban_exempt {
             if let Some(peer) = self.peers.get_mut(&id) {
-                if !peer.warned && self.log_budget.allows(now) {
-                    tracing::warn!(peer = %id, ?fault, "local or manual peer is misbehaving; not banning it (logged once per connection)");
+                if !peer.warned && self.log_limiter.allows(now) {
+                    tracing::warn!(peer = %id, fault = ?misbehavior, "local or manual peer is misbehaving; not banning it (logged once per connection)");
                 }
                 peer.warned = true;
             }
@@ -346,20 +349,20 @@ impl Service {
         let unix = unix_now();
         let ban = self.book.punish(id, unix);
         let time = Duration::from_secs(ban.until.saturating_sub(unix));
-        if self.log_budget.allows(now) {
-            tracing::warn!(peer = %id, ?fault, hours = time.as_secs() / 3_600, "peer banned");
+        if self.log_limiter.allows(now) {
+            tracing::warn!(peer = %id, fault = ?misbehavior, hours = time.as_secs() / 3_600, "peer banned");
         }
         let gate = &mut self.swarm.behaviour_mut().gate;
-        gate.refuse_peer(id, time);
-        if let Some((owned, banned)) = culprit.ip.map(|ip| gate.count_ban(ip))
+        gate.block_peer(id, time);
+        if let Some((owned, banned)) = offender.ip.map(|ip| gate.count_ban(ip))
             && banned >= BANS_PER_IP
         {
             let host = BanTarget::Subnet(owned);
-            gate.refuse(host, time);
+            gate.block(host, time);
             self.book.ban(&host, unix, ban.until);
         }
         let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        self.dialer.bar(now, &id, millis);
+        self.dialer.suspend(now, &id, millis);
         self.disconnect(id);
     }
 }

@@ -7,13 +7,13 @@ use libp2p::{
     swarm::{ConnectionId, DialError, behaviour::toggle::Toggle, dial_opts::DialOpts},
 };
 
-use super::{Service, done::Done};
+use super::{Service, done::TaskResult};
 use crate::{
     network::{
-        limits::MAX_NEIGHBOURS,
+        limits::MAX_MDNS_PEERS,
         peers::{
-            Dialer, Group, Peer, Places, Route, Source, TargetId, ip_of, is_dialable, is_quic,
-            socket_address, spare, strip_peer_id,
+            Dialer, NetGroup, Peer, Route, Slots, Source, TargetId, ip_of, is_dialable, is_quic,
+            select_surplus, socket_address, strip_peer_id,
         },
     },
     primitives::unix_now,
@@ -42,12 +42,12 @@ impl Service {
             return;
         }
         // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
-        for peer in self.swarm.behaviour_mut().gate.take_ended(unix_now()) {
-            self.dialer.unbar(&peer);
+        for peer in self.swarm.behaviour_mut().gate.take_expired(unix_now()) {
+            self.dialer.resume(&peer);
         }
         let now = self.now();
-        let places = Places::new(self.peers.inbound(), self.peers.outbound());
-        self.swarm.behaviour_mut().gate.set_places(places);
+        let places = Slots::new(self.peers.inbound(), self.peers.outbound());
+        self.swarm.behaviour_mut().gate.set_slots(places);
         self.find_candidates(now, places);
         self.spare_outbound(now);
         let outbound = self.peers.outbound();
@@ -61,7 +61,7 @@ impl Service {
                 Route::Name { host, port, .. } => {
                     self.tasks.spawn(async move {
                         let addresses = tokio::net::lookup_host((host.as_str(), port)).await;
-                        Done::Resolved {
+                        TaskResult::Resolved {
                             target,
                             addresses: addresses.map(Iterator::collect),
                         }
@@ -78,15 +78,15 @@ impl Service {
         };
         let is_spare = |peer: &Peer| {
             let since = peer.connections.first().map_or(now, |first| first.since);
-            !peer.inbound() && !peer.reserved && now >= since + SPARE_AGE
+            !peer.inbound() && !peer.manual && now >= since + SPARE_AGE
         };
         let outbound: Vec<_> = self
             .peers
             .iter()
             .filter(|(_, peer)| is_spare(peer))
-            .filter_map(|(id, peer)| Some((*id, Group::of_address(peer.address()?)?)))
+            .filter_map(|(id, peer)| Some((*id, NetGroup::of_address(peer.address()?)?)))
             .collect();
-        if let Some(id) = spare(enough, &self.chance.peers, &outbound) {
+        if let Some(id) = select_surplus(enough, &self.chance.peers, &outbound) {
             self.let_go(id);
         }
     }
@@ -94,9 +94,9 @@ impl Service {
     /// Dials a target. With a known peer ID, tries its QUIC addresses and then its TCP addresses;
     /// otherwise dials each address separately.
     fn dial(&mut self, target: TargetId, mut addresses: Vec<Multiaddr>, peer: Option<PeerId>) {
-        if !self.dialer.is_reserved_target(target) {
+        if !self.dialer.is_manual_target(target) {
             let gate = &self.swarm.behaviour().gate;
-            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.refuses_ip(ip)));
+            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
         }
         addresses.retain(|address| self.config.quic || !is_quic(address));
         if addresses.is_empty() {
@@ -128,7 +128,7 @@ impl Service {
         if let Err(error) = self.swarm.dial(options) {
             tracing::debug!(%error, "cannot dial");
             self.dials.remove(&id);
-            self.dial_failed(target, peer.filter(|_| is_theirs(&error)));
+            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
         }
     }
 
@@ -138,14 +138,14 @@ impl Service {
         let now = self.now();
         self.dialer.failed(now, target);
         if let Some(peer) = peer {
-            self.book.table_mut().failed(&peer, unix_now());
+            self.book.address_book_mut().failed(&peer, unix_now());
         }
     }
 
     /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
     fn tell_failure(&mut self, target: TargetId, reason: &str) {
         let now = self.now();
-        if let Some(name) = self.dialer.failure_to_tell(now, target) {
+        if let Some(name) = self.dialer.failure_to_log(now, target) {
             tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
         }
     }
@@ -168,7 +168,7 @@ impl Service {
         addresses.sort();
         addresses.dedup();
         // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
-        let is_own = |address: &Multiaddr| self.own_addresses.answers_at(address);
+        let is_own = |address: &Multiaddr| self.own_addresses.is_self(address);
         if !addresses.iter().all(is_own) {
             addresses.retain(|address| !is_own(address));
         }
@@ -196,15 +196,15 @@ impl Service {
             dial => dial.map(|dial| dial.target),
         };
         if let Some(target) = target {
-            self.dial_failed(target, peer.filter(|_| is_theirs(&error)));
+            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
             if let Some(reason) = why_unreachable(&error) {
                 self.tell_failure(target, &reason);
             }
             // A manual target's peer ID may only be known now. Exempt it from bans for the next
             // dial.
-            let is_kept = self.dialer.is_reserved_target(target);
+            let is_kept = self.dialer.is_manual_target(target);
             if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
-                self.swarm.behaviour_mut().gate.keep(&peer);
+                self.swarm.behaviour_mut().gate.add_manual(&peer);
             }
         }
         match error {
@@ -212,21 +212,21 @@ impl Service {
                 let address = strip_peer_id(&address);
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
-                    self.book.table_mut().forget(&expected, &address);
+                    self.book.address_book_mut().forget(&expected, &address);
                 }
                 self.dialer.learn(Source::Known, obtained, address, now);
             }
             DialError::LocalPeerId { address } => {
                 let address = strip_peer_id(&address);
                 if let Some(target) = target {
-                    self.dialer.forget_ourselves(target, &address);
+                    self.dialer.remove_own_address(target, &address);
                 }
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
                 }
                 let is_listener = self.swarm.listeners().any(|own| *own == address);
                 // Warn only once per address, since DNS names that resolve to it are redialed.
-                if self.own_addresses.note_answer(&address) && !is_listener {
+                if self.own_addresses.record_self_dial(&address) && !is_listener {
                     let key = self.config.identity_file.display();
                     tracing::warn!(
                         "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
@@ -248,14 +248,14 @@ impl Service {
         for address in addresses.iter().map(strip_peer_id) {
             // Every node listens on TCP, and one warning per address is enough.
             let is_ours = self.swarm.listeners().any(|own| *own == address);
-            if is_ours || is_quic(&address) || self.own_addresses.answers_at(&address) {
+            if is_ours || is_quic(&address) || self.own_addresses.is_self(&address) {
                 continue;
             }
             let route = Route::Addresses {
                 addresses: vec![address],
                 peer: None,
             };
-            self.dialer.add(Source::Once, route, now);
+            self.dialer.add(Source::OneShot, route, now);
         }
     }
 
@@ -265,7 +265,7 @@ impl Service {
         match event {
             mdns::Event::Discovered(list) => {
                 for (peer, address) in list {
-                    if peer == local || self.swarm.behaviour().gate.refuses(&peer) {
+                    if peer == local || self.swarm.behaviour().gate.is_blocked(&peer) {
                         continue;
                     }
                     let address = strip_peer_id(&address);
@@ -273,8 +273,8 @@ impl Service {
                         continue;
                     }
                     tracing::debug!(%peer, %address, "found by mDNS");
-                    let when = Dialer::polite_start(now, &local, &peer);
-                    self.dialer.learn(Source::Local, peer, address, when);
+                    let when = Dialer::mdns_dial_time(now, &local, &peer);
+                    self.dialer.learn(Source::Mdns, peer, address, when);
                 }
             }
             // Expiry affects neither connections nor targets; failing targets back off on their
@@ -289,7 +289,7 @@ impl Service {
         let known = mdns
             .as_ref()
             .map_or(0, |mdns| mdns.discovered_nodes().len());
-        if known > MAX_NEIGHBOURS {
+        if known > MAX_MDNS_PEERS {
             *mdns = Toggle::from(None);
             tracing::warn!(
                 known,
@@ -300,7 +300,7 @@ impl Service {
 }
 
 /// Whether a dial error is attributable to the remote peer.
-fn is_theirs(error: &DialError) -> bool {
+fn is_remote_failure(error: &DialError) -> bool {
     match error {
         DialError::Transport(_)
         | DialError::NoAddresses
@@ -335,7 +335,9 @@ fn why_unreachable(error: &DialError) -> Option<String> {
                 }
             })
         }
-        DialError::WrongPeerId { obtained, .. } => Some(format!("the node there has peer ID {obtained}")),
+        DialError::WrongPeerId { obtained, .. } => {
+            Some(format!("the node there has peer ID {obtained}"))
+        }
         DialError::LocalPeerId { .. }
         | DialError::NoAddresses
         | DialError::DialPeerConditionFalse(_)
@@ -378,7 +380,8 @@ mod tests {
             // Transports wrap the underlying error.
             let error = TransportError::Other(io::Error::other(error));
             let address = socket_address(([127, 0, 0, 1], 1).into());
-            why_unreachable(&DialError::Transport(vec![(address, error)])).expect("transport errors have a reason")
+            why_unreachable(&DialError::Transport(vec![(address, error)]))
+                .expect("transport errors have a reason")
         };
         let refused = reason(io::ErrorKind::ConnectionRefused.into());
         assert_eq!(refused, "connection refused");
@@ -391,10 +394,12 @@ mod tests {
     fn local_dial_errors_are_not_attributed_to_the_peer() {
         let cause = ConnectionDenied::new(io::Error::other("no free slot"));
         let condition = PeerCondition::DisconnectedAndNotDialing;
-        assert!(!is_theirs(&DialError::Denied { cause }));
-        assert!(!is_theirs(&DialError::DialPeerConditionFalse(condition)));
-        assert!(!is_theirs(&DialError::Aborted));
-        assert!(is_theirs(&DialError::NoAddresses));
-        assert!(is_theirs(&DialError::Transport(Vec::new())));
+        assert!(!is_remote_failure(&DialError::Denied { cause }));
+        assert!(!is_remote_failure(&DialError::DialPeerConditionFalse(
+            condition
+        )));
+        assert!(!is_remote_failure(&DialError::Aborted));
+        assert!(is_remote_failure(&DialError::NoAddresses));
+        assert!(is_remote_failure(&DialError::Transport(Vec::new())));
     }
 }

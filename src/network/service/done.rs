@@ -11,10 +11,13 @@ use libp2p::{
 use crate::{
     network::{
         answer_room::Ticket,
-        compact::Fill,
+        compact::ReconstructionId,
         gossip::{Form, Publication},
-        peers::{Fault, TargetId},
-        sync::{BlockVerdict, Facts, HeadersVerdict, PeerKey, PeerStatus, Weighing},
+        peers::{Misbehavior, TargetId},
+        sync::{
+            BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
+            PeerStatus,
+        },
     },
     primitives::{Block, BlockHash, Transaction},
     wire::{BlockGossip, Bookmark, Protocol, Response},
@@ -22,25 +25,25 @@ use crate::{
 
 /// The result of a background task.
 #[derive(Debug)]
-pub(super) enum Done {
+pub(super) enum TaskResult {
     /// A new chain snapshot.
-    Facts(Facts),
+    Snapshot(ChainSnapshot),
     /// Headers downloaded by sync were validated.
-    HeadersJudged {
+    HeadersValidated {
         peer: PeerKey,
-        verdict: HeadersVerdict,
-        weighing: Option<Box<Weighing>>,
+        result: HeadersValidationResult,
+        presync: Option<Box<HeadersPresync>>,
         /// The chain that the headers prove the peer to have.
         has: Option<PeerStatus>,
-        facts: Facts,
+        snapshot: ChainSnapshot,
     },
     /// Blocks downloaded by sync were validated.
-    BlocksJudged {
-        verdicts: Vec<(BlockHash, BlockVerdict)>,
-        facts: Facts,
+    BlocksValidated {
+        results: Vec<(BlockHash, BlockValidationResult)>,
+        snapshot: ChainSnapshot,
     },
     /// The response to an inbound request was built.
-    Served {
+    ResponseBuilt {
         peer: PeerId,
         protocol: Protocol,
         ticket: Ticket,
@@ -50,52 +53,52 @@ pub(super) enum Done {
         response: Response,
     },
     /// A block announcement passed or failed the checks for relay.
-    GossipHeader {
+    AnnouncementChecked {
         source: PeerId,
         id: MessageId,
-        judgement: GossipJudgement,
+        outcome: AnnouncementResult,
     },
     /// A gossiped block was fully validated, after the relay decision.
-    GossipBody {
+    GossipBlockValidated {
         /// The sender, unless it disconnected before the block was reconstructed.
         source: Option<PeerId>,
         hash: BlockHash,
-        verdict: BlockVerdict,
+        result: BlockValidationResult,
         /// The chain that the block proves the sender to have.
         has: Option<PeerStatus>,
-        facts: Facts,
+        snapshot: ChainSnapshot,
     },
     /// The header of an announced block was submitted to the chain.
-    GossipAnnounced {
+    GossipHeaderSubmitted {
         source: PeerId,
         /// The chain that the header proves the sender to have, if it was accepted.
         has: Option<PeerStatus>,
-        facts: Facts,
+        snapshot: ChainSnapshot,
     },
     /// The short IDs of a compact block were looked up in the mempool.
     CompactMatched {
-        fill: Fill,
+        fill: ReconstructionId,
         matches: Vec<Option<Arc<Transaction>>>,
     },
     /// A compact block was assembled; `block` is `None` if it does not match its header.
     CompactAssembled {
-        fill: Fill,
+        fill: ReconstructionId,
         block: Option<Arc<Block>>,
     },
     /// The announcement of a large block was encoded.
     Announcement(Publication),
     /// A gossiped transaction batch was validated.
-    GossipTransactions {
+    BatchValidated {
         source: PeerId,
         id: MessageId,
         /// Size of the gossip message.
         bytes: usize,
-        verdict: BatchVerdict,
+        result: BatchResult,
     },
     /// A page of a peer's mempool was validated.
-    Missed {
+    MempoolPageValidated {
         source: PeerId,
-        fault: Option<Fault>,
+        misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
         next: Option<Bookmark>,
     },
@@ -107,9 +110,9 @@ pub(super) enum Done {
         addresses: io::Result<Vec<SocketAddr>>,
     },
     /// The peers file was written.
-    BookSaved(io::Result<()>),
+    PeersFileSaved(io::Result<()>),
     /// The chain has stopped or failed.
-    ChainGone(String),
+    ChainStopped(String),
 }
 
 /// The validation result reported to gossipsub, once per message.
@@ -135,9 +138,9 @@ impl From<Relay> for MessageAcceptance {
 
 /// The result of the relay checks on a block announcement.
 #[derive(Debug)]
-pub(super) enum GossipJudgement {
+pub(super) enum AnnouncementResult {
     /// A block that we lack: relay and process it.
-    News(BlockGossip),
+    NewBlock(BlockGossip),
     /// A block that we already have: relay it.
     Known(BlockHash, Form),
     /// The parent is unknown: drop the message and request headers from the sender.
@@ -147,16 +150,16 @@ pub(super) enum GossipJudgement {
     /// The timestamp is too far in the future: drop the message.
     Future,
     /// The message is invalid: drop it and penalize the sender.
-    Bad(Fault),
+    Bad(Misbehavior),
     /// Validation failed for a local reason.
     OurFault,
 }
 
-impl GossipJudgement {
+impl AnnouncementResult {
     /// The result to report to gossipsub.
     pub(super) fn relay(&self) -> Relay {
         match self {
-            Self::News(_) | Self::Known(..) => Relay::Accept,
+            Self::NewBlock(_) | Self::Known(..) => Relay::Accept,
             Self::UnknownParent | Self::Stale | Self::Future | Self::OurFault => Relay::Ignore,
             Self::Bad(_) => Relay::Reject,
         }
@@ -165,14 +168,14 @@ impl GossipJudgement {
 
 /// The result of validating a transaction batch.
 #[derive(Debug)]
-pub(super) struct BatchVerdict {
+pub(super) struct BatchResult {
     pub(super) relay: Relay,
-    pub(super) fault: Option<Fault>,
+    pub(super) misbehavior: Option<Misbehavior>,
     /// The transactions that were added to the mempool.
     pub(super) new: Vec<Arc<Transaction>>,
 }
 
-impl BatchVerdict {
+impl BatchResult {
     /// The new transactions that we must announce ourselves: none if the batch was relayed.
     pub(super) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
         if is_relayed { Vec::new() } else { self.new }

@@ -7,7 +7,10 @@ use crate::{
     chain::{ChainReader, HeaderInfo},
     network::{
         limits::MISSING_WINDOW,
-        sync::{Ends, Facts, PeerStatus, Weighed, Weighing, WeighingError, oldest_news, weigh},
+        sync::{
+            CandidateTips, ChainSnapshot, HeadersPresync, PeerStatus, PresyncError, PresyncOutcome,
+            check_headers_work, min_relay_height,
+        },
     },
     primitives::{BlockHash, BlockHeader, Work},
     wire::limits::MAX_LOCATOR,
@@ -22,7 +25,7 @@ const ONE_HASH: Work = {
 
 /// Produces [`ChainSnapshot`]s. Shared between the event loop and its background tasks.
 #[derive(Debug)]
-pub(super) struct FactsSource {
+pub(super) struct SnapshotSource {
     /// Minimum chain work; chains with less are never stored.
     minimum: Work,
     /// Secret salt for presync commitments.
@@ -31,42 +34,42 @@ pub(super) struct FactsSource {
     /// reads.
     stamp: Mutex<u64>,
     /// The tips that connected peers have.
-    ends: Mutex<Ends>,
+    tips: Mutex<CandidateTips>,
 }
 
-impl FactsSource {
+impl SnapshotSource {
     /// Creates a source with no candidate tips. `salt` must be random.
     pub(super) fn new(minimum: Work, salt: [u8; 32]) -> Self {
         Self {
             minimum,
             salt,
             stamp: Mutex::default(),
-            ends: Mutex::default(),
+            tips: Mutex::default(),
         }
     }
 
     /// Replaces the candidate tips. Returns whether they changed.
-    pub(super) fn set_ends(&self, ends: Ends) -> bool {
-        let mut known = lock(&self.ends);
-        let changed = *known != ends;
-        *known = ends;
+    pub(super) fn set_tips(&self, tips: CandidateTips) -> bool {
+        let mut known = lock(&self.tips);
+        let changed = *known != tips;
+        *known = tips;
         changed
     }
 
     /// Adds a tip that a peer has just proven, so that the next snapshot includes it before sync
     /// has processed the result.
-    pub(super) fn add_end(&self, end: BlockHash) {
-        let mut known = lock(&self.ends);
+    pub(super) fn add_tip(&self, end: BlockHash) {
+        let mut known = lock(&self.tips);
         if let Err(place) = known.had.binary_search(&end) {
             known.had.insert(place, end);
         }
     }
 
     /// Takes a snapshot of the chain. Blocking.
-    pub(super) fn read(&self, reader: &ChainReader) -> Facts {
+    pub(super) fn read(&self, reader: &ChainReader) -> ChainSnapshot {
         let mut stamp = lock(&self.stamp);
         *stamp += 1;
-        let ends = lock(&self.ends).clone();
+        let tips = lock(&self.tips).clone();
         let (best, tip) = (reader.best_header(), reader.tip());
         // Start the locator at the best header, so that peers do not resend known headers.
         let mut locator = reader.locator();
@@ -74,7 +77,7 @@ impl FactsSource {
             locator.insert(0, best.hash);
             locator.truncate(MAX_LOCATOR);
         }
-        let had = ends.had.iter();
+        let had = tips.had.iter();
         let mut better: Vec<_> = had
             .filter_map(|end| reader.header_info(end))
             .filter(|info| !info.is_invalid && info.chainwork > tip.chainwork)
@@ -86,12 +89,12 @@ impl FactsSource {
         };
         let goal = better
             .into_iter()
-            .find(|info| !ends.is_stuck(|| first_missing(&info.hash)));
+            .find(|info| !tips.is_unavailable(|| first_missing(&info.hash)));
         let (goal, goal_height, goal_work) = match goal {
             Some(info) => (info.hash, info.height, info.chainwork),
             None => (tip.hash, tip.height, tip.chainwork),
         };
-        Facts {
+        ChainSnapshot {
             stamp: *stamp,
             tip_height: tip.height,
             best_header: best.hash,
@@ -107,18 +110,21 @@ impl FactsSource {
 
     /// Selects the headers that may be stored: their chain must exceed `min_work` and reach the
     /// configured minimum chain work. Blocking.
-    pub(super) fn weigh(
+    pub(super) fn check_headers_work(
         &self,
         reader: &ChainReader,
         now: u64,
         headers: Vec<BlockHeader>,
-        least: Work,
-        weighing: Option<Box<Weighing>>,
-    ) -> Result<Weighed, WeighingError> {
-        if let Some(mut weighing) = weighing {
-            let store = weighing.take(&headers, now)?;
-            let weighing = Some(weighing).filter(|weighing| !weighing.is_done());
-            return Ok(Weighed { store, weighing });
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
+    ) -> Result<PresyncOutcome, PresyncError> {
+        if let Some(mut presync) = presync {
+            let store = presync.process(&headers, now)?;
+            let presync = Some(presync).filter(|presync| !presync.is_done());
+            return Ok(PresyncOutcome {
+                store,
+                weighing: presync,
+            });
         }
         let info = |hash: &BlockHash| reader.header_info(hash);
         let known = |header: &&BlockHeader| info(&header.hash()).is_some();
@@ -128,30 +134,30 @@ impl FactsSource {
         let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
             // The headers are all known or follow an invalid block. The chain will store none of
             // them, and reports which case applies.
-            return Ok(Weighed {
+            return Ok(PresyncOutcome {
                 store: headers,
                 weighing: None,
             });
         };
         let start = reader.header_chain(&parent);
-        let start = start.ok_or(WeighingError::Unconnected)?;
-        let least = least.max(self.minimum.saturating_sub(ONE_HASH));
+        let start = start.ok_or(PresyncError::Unconnected)?;
+        let min_work = min_work.max(self.minimum.saturating_sub(ONE_HASH));
         let new = headers[known..].to_vec();
-        weigh(reader.spec(), self.salt, least, start, new, now)
+        check_headers_work(reader.spec(), self.salt, min_work, start, new, now)
     }
 
     /// Whether a valid header's block should be relayed: its parent is not far behind our tip and
     /// has the minimum chain work.
-    pub(super) fn is_news(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
+    pub(super) fn should_relay(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
         let work_of = |hash: &BlockHash| reader.header_info(hash).map(|info| info.chainwork);
-        let oldest = reader.hash_at(oldest_news(reader.tip().height));
-        let least = oldest.as_ref().and_then(work_of);
-        work_of(&header.prev_block) >= least.max(Some(self.minimum))
+        let oldest = reader.hash_at(min_relay_height(reader.tip().height));
+        let min_work = oldest.as_ref().and_then(work_of);
+        work_of(&header.prev_block) >= min_work.max(Some(self.minimum))
     }
 }
 
 /// Whether a valid header's chain has more work than the active chain.
-pub(super) fn leads_on(reader: &ChainReader, header: &BlockHeader) -> bool {
+pub(super) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bool {
     let parent = reader.header_info(&header.prev_block);
     let own = header.bits.to_target().ok().map(|target| target.work());
     let whole = parent.zip(own);
@@ -179,13 +185,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::{calls::judge_headers, done::Done};
+    use super::super::{calls::validate_headers, done::TaskResult};
     use super::*;
     use crate::chain::testing::TestChain;
-    use crate::network::sync::{HeadersVerdict, PeerKey};
+    use crate::network::sync::{HeadersValidationResult, PeerKey};
 
-    fn ends(had: &[BlockHash]) -> Ends {
-        Ends {
+    fn tips(had: &[BlockHash]) -> CandidateTips {
+        CandidateTips {
             had: had.to_vec(),
             stuck: Vec::new(),
         }
@@ -200,12 +206,12 @@ mod tests {
         let chain = TestChain::new();
         let a = chain.extend(2);
         let b2 = chain.block_on(a[0].hash(), Vec::new(), 1);
-        assert!(!leads_on(chain.reader(), &b2.header));
+        assert!(!exceeds_tip_work(chain.reader(), &b2.header));
         let next = chain.block_on(a[1].hash(), Vec::new(), 0);
-        assert!(leads_on(chain.reader(), &next.header));
+        assert!(exceeds_tip_work(chain.reader(), &next.header));
         chain.submit(&b2).unwrap();
         let b3 = chain.block_on(b2.hash(), Vec::new(), 1);
-        assert!(leads_on(chain.reader(), &b3.header));
+        assert!(exceeds_tip_work(chain.reader(), &b3.header));
     }
 
     /// ```text
@@ -234,28 +240,28 @@ mod tests {
         let (a, b, c) = (branch(1, 1), branch(2, 2), branch(3, 3));
         chain.submit(&a[0]).unwrap();
 
-        let source = FactsSource::new(Work::ZERO, [0; 32]);
+        let source = SnapshotSource::new(Work::ZERO, [0; 32]);
         let alone = source.read(chain.reader());
         assert_eq!(alone.goal, a[0].hash());
         assert_eq!(alone.best_header, c[2].hash());
         assert!(alone.missing.is_empty());
 
-        assert!(source.set_ends(ends(&[b[1].hash()])));
-        assert!(!source.set_ends(ends(&[b[1].hash()])));
-        let facts = source.read(chain.reader());
-        assert_eq!((facts.goal, facts.goal_height), (b[1].hash(), 2));
-        assert_eq!(facts.missing, [(1, b[0].hash()), (2, b[1].hash())]);
-        assert!(facts.stamp > alone.stamp);
+        assert!(source.set_tips(tips(&[b[1].hash()])));
+        assert!(!source.set_tips(tips(&[b[1].hash()])));
+        let snapshot = source.read(chain.reader());
+        assert_eq!((snapshot.goal, snapshot.goal_height), (b[1].hash(), 2));
+        assert_eq!(snapshot.missing, [(1, b[0].hash()), (2, b[1].hash())]);
+        assert!(snapshot.stamp > alone.stamp);
 
-        source.add_end(c[2].hash());
+        source.add_tip(c[2].hash());
         assert_eq!(source.read(chain.reader()).missing.len(), 3);
         // No peer delivers c1, so chain b is the best available.
         let had = vec![b[1].hash(), c[2].hash()];
         let stuck = vec![c[0].hash()];
-        assert!(source.set_ends(Ends { had, stuck }));
+        assert!(source.set_tips(CandidateTips { had, stuck }));
         assert_eq!(source.read(chain.reader()).goal, b[1].hash());
         // Unknown tips and tips with less work are not chosen.
-        assert!(source.set_ends(ends(&[genesis, BlockHash::from_bytes([9; 32])])));
+        assert!(source.set_tips(tips(&[genesis, BlockHash::from_bytes([9; 32])])));
         assert_eq!(source.read(chain.reader()).goal, a[0].hash());
     }
 
@@ -281,35 +287,35 @@ mod tests {
     fn h05_headers_without_more_work_are_not_stored() {
         let chain = TestChain::new();
         chain.extend(20);
-        let source = Arc::new(FactsSource::new(Work::ZERO, [1; 32]));
+        let source = Arc::new(SnapshotSource::new(Work::ZERO, [1; 32]));
         let runtime = tokio::runtime::Runtime::new().unwrap();
-        let judge = |headers: Vec<BlockHeader>| {
-            let least = source.read(chain.reader()).goal_work;
+        let validate = |headers: Vec<BlockHeader>| {
+            let min_work = source.read(chain.reader()).goal_work;
             let handle = chain.handle().clone();
-            let facts = Arc::clone(&source);
-            let call = judge_headers(handle, facts, PeerKey(1), headers, least, None);
+            let snapshot = Arc::clone(&source);
+            let call = validate_headers(handle, snapshot, PeerKey(1), headers, min_work, None);
             match runtime.block_on(call) {
-                Done::HeadersJudged {
-                    verdict,
-                    weighing,
+                TaskResult::HeadersValidated {
+                    result,
+                    presync,
                     has,
                     ..
-                } => (verdict, weighing.is_some(), has),
+                } => (result, presync.is_some(), has),
                 other => panic!("unexpected {other:?}"),
             }
         };
-        let accepted = HeadersVerdict::Accepted;
-        assert_eq!(judge(made_elsewhere(2, 20)), (accepted, true, None));
+        let accepted = HeadersValidationResult::Accepted;
+        assert_eq!(validate(made_elsewhere(2, 20)), (accepted, true, None));
         assert_eq!(chain.reader().header_count(), 21);
-        let (verdict, is_weighed, has) = judge(made_elsewhere(3, 21));
-        assert_eq!((verdict, is_weighed), (accepted, false));
+        let (result, in_presync, has) = validate(made_elsewhere(3, 21));
+        assert_eq!((result, in_presync), (accepted, false));
         assert_eq!(has.unwrap().best_height, 21);
         assert_eq!(chain.reader().header_count(), 42);
         // A last header with false difficulty bits must not get the earlier headers stored.
         let mut headers = made_elsewhere(4, 5);
         headers[4].bits = crate::primitives::CompactTarget(0x1000_ffff);
-        let verdict = judge(headers).0;
-        assert_eq!(verdict, HeadersVerdict::Invalid);
+        let result = validate(headers).0;
+        assert_eq!(result, HeadersValidationResult::Invalid);
         assert_eq!(chain.reader().header_count(), 42);
     }
 
@@ -323,11 +329,12 @@ mod tests {
             let parent = blocks[height - 1].hash();
             chain.block_on(parent, Vec::new(), 9).header
         };
-        let source = FactsSource::new(Work::ZERO, [0; 32]);
-        let is_news = |source: &FactsSource, height| source.is_news(chain.reader(), &at(height));
-        assert!(is_news(&source, 20) && is_news(&source, 13));
-        assert!(!is_news(&source, 12) && !is_news(&source, 1));
-        let strict = FactsSource::new(chain.reader().tip().chainwork, [0; 32]);
-        assert!(is_news(&strict, 20) && !is_news(&strict, 19));
+        let source = SnapshotSource::new(Work::ZERO, [0; 32]);
+        let should_relay =
+            |source: &SnapshotSource, height| source.should_relay(chain.reader(), &at(height));
+        assert!(should_relay(&source, 20) && should_relay(&source, 13));
+        assert!(!should_relay(&source, 12) && !should_relay(&source, 1));
+        let strict = SnapshotSource::new(chain.reader().tip().chainwork, [0; 32]);
+        assert!(should_relay(&strict, 20) && !should_relay(&strict, 19));
     }
 }

@@ -9,41 +9,42 @@ use libp2p::{
 
 use super::{
     Service, calls,
-    done::{GossipJudgement, Relay},
-    facts::leads_on,
+    done::{AnnouncementResult, Relay},
+    facts::exceeds_tip_work,
     transactions,
 };
 use crate::{
     network::{
-        gossip::{Delivery, Form, Judging, Outbox, Publication, RecentBlocks, Topics},
+        gossip::{Delivery, Form, Outbox, Publication, RecentBlocks, Topics, ValidationQuota},
         limits::{
-            LEAST_BATCH, MAX_BLOCK_CALLS, MAX_TRANSACTION_BYTES, ignored_quota, side_blocks_quota,
+            MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota,
+            side_blocks_quota,
         },
-        quota::Quota,
-        sync::{BlockVerdict, Event, Facts, PeerStatus},
+        quota::TokenBucket,
+        sync::{BlockValidationResult, ChainSnapshot, Event, PeerStatus},
     },
     primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction},
     wire::BlockGossip,
 };
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
-const MAX_REPEATED: usize = 1_000;
+const MAX_REBROADCAST: usize = 1_000;
 
 /// What came by gossip and is being judged, and what is to be published.
 pub(super) struct Gossip {
     pub(super) topics: Topics,
     /// Calls for gossiped blocks under way, and for transactions: apart, so that a flood of these never costs a block.
-    pub(super) block_calls: Judging,
-    pub(super) transaction_calls: Judging,
+    pub(super) block_quota: ValidationQuota,
+    pub(super) transaction_quota: ValidationQuota,
     /// Batches of transactions that are relayed: no more than a neighbour takes who has all of them already.
-    relayed: Quota,
+    relayed: TokenBucket,
     /// Bytes of blocks that are no better than the tip.
-    side_blocks: Quota,
+    side_blocks: TokenBucket,
     /// Blocks that came or went by gossip.
     pub(super) recent_blocks: RecentBlocks,
     pub(super) outbox: Outbox,
     /// Where among our own transactions those begin that are announced again next.
-    next_repeated: usize,
+    next_rebroadcast: usize,
     /// Links whose gossip did not arrive, since the start.
     pub(super) silent_links: u64,
 }
@@ -52,13 +53,13 @@ impl Gossip {
     pub(super) fn new(chain: &ChainId) -> Self {
         Self {
             topics: Topics::new(chain),
-            block_calls: Judging::new(MAX_BLOCK_CALLS, 1),
-            transaction_calls: Judging::new(MAX_TRANSACTION_BYTES, LEAST_BATCH),
-            relayed: ignored_quota().own_share(),
+            block_quota: ValidationQuota::new(MAX_BLOCK_VALIDATIONS, 1),
+            transaction_quota: ValidationQuota::new(MAX_TRANSACTION_BYTES, MIN_BATCH_COST),
+            relayed: ignored_quota().with_margin(),
             side_blocks: side_blocks_quota(),
             recent_blocks: RecentBlocks::default(),
             outbox: Outbox::default(),
-            next_repeated: 0,
+            next_rebroadcast: 0,
             silent_links: 0,
         }
     }
@@ -67,22 +68,22 @@ impl Gossip {
     /// forwarded, and its new transactions go out in our own, larger batches.
     pub(super) fn within_quota(&mut self, now: u64, relay: Relay) -> Relay {
         match relay {
-            Relay::Accept if !self.relayed.take(now, 1) => Relay::Ignore,
+            Relay::Accept if !self.relayed.try_acquire(now, 1) => Relay::Ignore,
             Relay::Accept | Relay::Ignore | Relay::Reject => relay,
         }
     }
 
     /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
-    pub(super) fn repeat_own(&mut self, now: u64, own: &[Arc<Transaction>]) {
-        let begin = if own.len() > MAX_REPEATED {
-            self.next_repeated % own.len()
+    pub(super) fn rebroadcast_own(&mut self, now: u64, own: &[Arc<Transaction>]) {
+        let begin = if own.len() > MAX_REBROADCAST {
+            self.next_rebroadcast % own.len()
         } else {
             0
         };
-        let count = own.len().min(MAX_REPEATED);
-        self.next_repeated = begin + count;
+        let count = own.len().min(MAX_REBROADCAST);
+        self.next_rebroadcast = begin + count;
         let chosen = own.iter().cycle().skip(begin).take(count);
-        self.outbox.repeat(now, chosen);
+        self.outbox.rebroadcast(now, chosen);
     }
 
     /// Returns a publication's topic and bytes, and records a block as recently gossiped.
@@ -109,12 +110,12 @@ impl Service {
             } => self.on_message(propagation_source, message_id, message),
             gossipsub::Event::Subscribed { peer_id, topic } => {
                 tracing::debug!(peer = %peer_id, %topic, "subscribed");
-                if let Some(block) = self.gossip.outbox.take_waiting_block() {
+                if let Some(block) = self.gossip.outbox.take_held_block() {
                     self.publish(block);
                 }
-                if self.gossip.outbox.has_waiting() {
+                if self.gossip.outbox.has_held() {
                     let now = self.now();
-                    self.gossip.outbox.repeat(now, std::iter::empty());
+                    self.gossip.outbox.rebroadcast(now, std::iter::empty());
                 }
             }
             gossipsub::Event::Unsubscribed { .. } => {}
@@ -136,27 +137,27 @@ impl Service {
             peer.received += 1;
         }
         if message.topic == self.gossip.topics.blocks.hash() {
-            if !self.gossip.block_calls.has_place(source, 1) {
+            if !self.gossip.block_quota.has_capacity(source, 1) {
                 self.count_ignored(source);
                 self.report(&id, source, Relay::Ignore);
                 self.ask_for_chain(source);
                 return;
             }
-            self.gossip.block_calls.begin(Some(source), 1);
-            let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-            let call = calls::judge_gossip_block(chain, facts, source, id, message.data);
+            self.gossip.block_quota.begin(Some(source), 1);
+            let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+            let call = calls::check_announcement(chain, snapshot, source, id, message.data);
             self.tasks.spawn(call);
         } else if message.topic == self.gossip.topics.transactions.hash() {
             let bytes = message.data.len();
-            if !self.gossip.transaction_calls.has_place(source, bytes) {
+            if !self.gossip.transaction_quota.has_capacity(source, bytes) {
                 self.lost_payments(source);
                 self.count_ignored(source);
                 self.report(&id, source, Relay::Ignore);
                 return;
             }
-            self.gossip.transaction_calls.begin(Some(source), bytes);
+            self.gossip.transaction_quota.begin(Some(source), bytes);
             let mempool = self.mempool.clone();
-            let call = transactions::judge_gossip_transactions(mempool, source, id, message.data);
+            let call = transactions::validate_batch(mempool, source, id, message.data);
             self.tasks.spawn(call);
         } else {
             self.report(&id, source, Relay::Reject);
@@ -187,7 +188,7 @@ impl Service {
     pub(super) fn count_ignored(&mut self, source: PeerId) {
         let now = self.now();
         if let Some(peer) = self.peers.get_mut(&source)
-            && !peer.quotas.ignored.take(now, 1)
+            && !peer.quotas.ignored.try_acquire(now, 1)
         {
             tracing::debug!(peer = %source, "too many ignored gossip messages; disconnecting");
             // Reset the quota, so that this does not repeat while the connection closes.
@@ -201,24 +202,26 @@ impl Service {
         &mut self,
         source: PeerId,
         id: &MessageId,
-        judgement: GossipJudgement,
+        outcome: AnnouncementResult,
     ) {
-        let brought = match &judgement {
-            GossipJudgement::News(message) => Some((message.header().hash(), Form::of(message))),
-            GossipJudgement::Known(hash, form) => Some((*hash, *form)),
-            GossipJudgement::UnknownParent
-            | GossipJudgement::Stale
-            | GossipJudgement::Future
-            | GossipJudgement::Bad(_)
-            | GossipJudgement::OurFault => None,
+        let brought = match &outcome {
+            AnnouncementResult::NewBlock(message) => {
+                Some((message.header().hash(), Form::of(message)))
+            }
+            AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
+            AnnouncementResult::UnknownParent
+            | AnnouncementResult::Stale
+            | AnnouncementResult::Future
+            | AnnouncementResult::Bad(_)
+            | AnnouncementResult::OurFault => None,
         };
         // Each form of announcement is relayed once per block.
         let is_first = brought.is_none_or(|(hash, form)| {
-            self.end_untold(hash);
+            self.clear_ungossiped_tip(hash);
             self.gossip.recent_blocks.note(hash, form)
         });
         let relay = if is_first {
-            judgement.relay()
+            outcome.relay()
         } else {
             Relay::Ignore
         };
@@ -226,7 +229,7 @@ impl Service {
             self.count_ignored(source);
         }
         self.report(id, source, relay);
-        if let GossipJudgement::News(_) = &judgement {
+        if let AnnouncementResult::NewBlock(_) = &outcome {
             let now = self.now();
             match self.peers.get_mut(&source) {
                 Some(peer) => peer.block_at = Some(now),
@@ -234,11 +237,11 @@ impl Service {
                 None => self.clock.tell_twice(),
             }
         }
-        match judgement {
-            GossipJudgement::News(BlockGossip::Whole(block)) => {
-                self.take_gossip_block(Some(source), Arc::new(block));
+        match outcome {
+            AnnouncementResult::NewBlock(BlockGossip::Whole(block)) => {
+                self.submit_gossip_block(Some(source), Arc::new(block));
             }
-            GossipJudgement::News(BlockGossip::Compact(compact)) => {
+            AnnouncementResult::NewBlock(BlockGossip::Compact(compact)) => {
                 if let Some(peer) = self.peers.get(&source) {
                     let now = self.now();
                     let action = self.compact.announced(now, peer.key, compact, is_first);
@@ -246,23 +249,24 @@ impl Service {
                 }
             }
             // Sync downloads the block once its header is stored.
-            GossipJudgement::News(BlockGossip::Header(header)) => {
-                self.take_gossip_header(source, header);
+            AnnouncementResult::NewBlock(BlockGossip::Header(header)) => {
+                self.submit_gossip_header(source, header);
             }
-            GossipJudgement::UnknownParent => self.ask_for_chain(source),
-            GossipJudgement::Bad(fault) => self.punish(source, fault),
-            GossipJudgement::Known(..)
-            | GossipJudgement::Stale
-            | GossipJudgement::Future
-            | GossipJudgement::OurFault => {}
+            AnnouncementResult::UnknownParent => self.ask_for_chain(source),
+            AnnouncementResult::Bad(misbehavior) => self.punish(source, misbehavior),
+            AnnouncementResult::Known(..)
+            | AnnouncementResult::Stale
+            | AnnouncementResult::Future
+            | AnnouncementResult::OurFault => {}
         }
     }
 
     /// Records that gossip delivered `block`, so that peers that reported it by status are not
     /// suspected of broken gossip.
-    fn end_untold(&mut self, block: BlockHash) {
+    fn clear_ungossiped_tip(&mut self, block: BlockHash) {
         for (_, peer) in self.peers.iter_mut() {
-            peer.untold.take_if(|(_, untold)| *untold == block);
+            peer.ungossiped_tip
+                .take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
         }
     }
 
@@ -277,44 +281,46 @@ impl Service {
 
     /// Submits a gossiped block to the chain. Once the quota for side-chain blocks is used up,
     /// submits only the header; sync downloads the block if its branch later gains more work.
-    pub(super) fn take_gossip_block(&mut self, source: Option<PeerId>, block: Arc<Block>) {
+    pub(super) fn submit_gossip_block(&mut self, source: Option<PeerId>, block: Arc<Block>) {
         let now = self.now();
         let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
-        if !leads_on(self.chain.reader(), &block.header)
-            && !self.gossip.side_blocks.take(now, bytes)
+        if !exceeds_tip_work(self.chain.reader(), &block.header)
+            && !self.gossip.side_blocks.try_acquire(now, bytes)
         {
             self.compact_done(&block.hash());
             if let Some(source) = source {
-                self.take_gossip_header(source, block.header);
+                self.submit_gossip_header(source, block.header);
             }
             return;
         }
-        self.gossip.block_calls.begin(source, 1);
-        let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-        let call = calls::take_gossip_block(chain, facts, source, block);
+        self.gossip.block_quota.begin(source, 1);
+        let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+        let call = calls::submit_gossip_block(chain, snapshot, source, block);
         self.tasks.spawn(call);
     }
 
     /// Submits the header of an announced block, so that sync downloads the block.
-    pub(super) fn take_gossip_header(&mut self, source: PeerId, header: BlockHeader) {
-        self.gossip.block_calls.begin(Some(source), 1);
-        let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-        let call = calls::take_gossip_header(chain, facts, source, header);
+    pub(super) fn submit_gossip_header(&mut self, source: PeerId, header: BlockHeader) {
+        self.gossip.block_quota.begin(Some(source), 1);
+        let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+        let call = calls::submit_gossip_header(chain, snapshot, source, header);
         self.tasks.spawn(call);
     }
 
     /// Handles the validation result of a gossiped block. An invalid block is not penalized: the
     /// sender relayed it after the same header checks as we did, and the header cost real work.
-    pub(super) fn on_gossip_body(&mut self, source: Option<PeerId>, verdict: BlockVerdict) {
+    pub(super) fn on_gossip_body(&mut self, source: Option<PeerId>, result: BlockValidationResult) {
         let Some(source) = source else { return };
-        match verdict {
-            BlockVerdict::Accepted | BlockVerdict::Future | BlockVerdict::OurFault => {}
+        match result {
+            BlockValidationResult::Accepted
+            | BlockValidationResult::Future
+            | BlockValidationResult::OurFault => {}
             // The node's event logger reports the rejection. The merkle root was checked, so
             // `Mutated` here means a 64-byte coinbase, which honest peers relay.
-            BlockVerdict::Invalid | BlockVerdict::Mutated => {
+            BlockValidationResult::Invalid | BlockValidationResult::Mutated => {
                 tracing::debug!(peer = %source, "gossiped block is invalid");
             }
-            BlockVerdict::UnknownParent => self.ask_for_chain(source),
+            BlockValidationResult::UnknownParent => self.ask_for_chain(source),
         }
     }
 
@@ -324,14 +330,14 @@ impl Service {
         &mut self,
         source: Option<PeerId>,
         has: Option<PeerStatus>,
-        facts: Facts,
+        snapshot: ChainSnapshot,
     ) {
         let peer = source.and_then(|source| self.peers.get(&source));
         if let (Some(status), Some(peer)) = (has, peer) {
             let peer = peer.key;
             self.sync_event(Event::PeerHas { peer, status });
         }
-        self.sync_event(Event::Facts(facts));
+        self.sync_event(Event::Facts(snapshot));
     }
 
     /// Publishes a message, or holds it for a retry if that fails.
@@ -340,12 +346,12 @@ impl Service {
         match self.swarm.behaviour_mut().gossip.publish(topic, data) {
             Ok(_) => {}
             // Normal for a node without peers.
-            Err(PublishError::NoPeersSubscribedToTopic) => self.gossip.outbox.keep(publication),
+            Err(PublishError::NoPeersSubscribedToTopic) => self.gossip.outbox.hold(publication),
             // Gossipsub has marked these bytes as seen and will never send them.
             Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
                 Publication::Block { .. } => self.tell_status(),
                 Publication::Transactions { .. } => {
-                    self.gossip.outbox.keep(publication);
+                    self.gossip.outbox.hold(publication);
                     self.clock.repeat_soon(self.now());
                 }
             },
@@ -391,7 +397,10 @@ mod tests {
         for now in (0..60_000).flat_map(|now| [now; 2]) {
             if gossip.within_quota(now, Relay::Accept) == Relay::Accept {
                 relayed += 1;
-                assert!(neighbour.take(now, 1), "the peer disconnects after {relayed} batches");
+                assert!(
+                    neighbour.try_acquire(now, 1),
+                    "the peer disconnects after {relayed} batches"
+                );
             }
         }
         assert!(relayed > 20_000, "{relayed}");
@@ -413,7 +422,7 @@ mod tests {
             .collect();
         let mut gossip = Gossip::new(&ChainId::from_bytes([7; 32]));
         let mut repeat = |own: &[Arc<Transaction>]| -> Vec<u32> {
-            gossip.repeat_own(0, own);
+            gossip.rebroadcast_own(0, own);
             let ready = gossip.outbox.take_ready(u64::MAX).into_iter();
             let told = ready.flat_map(|publication| match publication {
                 Publication::Transactions { transactions, .. } => transactions,
@@ -422,7 +431,7 @@ mod tests {
             told.map(|transaction| transaction.lock_time).collect()
         };
         let times = [(); 3].map(|()| repeat(&own));
-        assert!(times.iter().all(|told| told.len() == MAX_REPEATED));
+        assert!(times.iter().all(|told| told.len() == MAX_REBROADCAST));
         let all: HashSet<u32> = times.into_iter().flatten().collect();
         assert_eq!(all.len(), own.len());
         assert_eq!(repeat(&own[..3]), [0, 1, 2], "the order is preserved");

@@ -7,9 +7,9 @@ use libp2p::{Multiaddr, PeerId};
 use super::Service;
 use crate::{
     network::{
-        kademlia::Told,
+        kademlia::DiscoveredPeer,
         limits::OUTBOUND_TARGET,
-        peers::{Peer, Reach, ip_of, strip_peer_id},
+        peers::{Peer, Scope, ip_of, strip_peer_id},
     },
     primitives::unix_now,
 };
@@ -39,10 +39,10 @@ impl Service {
     /// The connected peers that support Kademlia, with their listen addresses. Only the widest
     /// scope is included, so that private addresses do not leak to a public network.
     fn kademlia_members(&self) -> HashMap<PeerId, Multiaddr> {
-        let reach = self.widest().map(Reach::of);
+        let reach = self.widest().map(Scope::of);
         let members = self.peers.iter().filter_map(|(id, peer)| {
             let address = peer.listens.as_ref().filter(|_| peer.kademlia)?;
-            (ip_of(address).map(Reach::of) == reach).then(|| (*id, address.clone()))
+            (ip_of(address).map(Scope::of) == reach).then(|| (*id, address.clone()))
         });
         members.collect()
     }
@@ -52,21 +52,21 @@ impl Service {
     fn widest(&self) -> Option<IpAddr> {
         let ip = |peer: &Peer| ip_of(peer.address()?);
         let all = self.peers.iter().filter_map(|(_, peer)| ip(peer));
-        all.max_by_key(|ip| (Reach::of(*ip), *ip))
+        all.max_by_key(|ip| (Scope::of(*ip), *ip))
     }
 
     /// Adds a peer discovered by Kademlia to the address book, from which the dialer may pick it.
-    pub(super) fn on_told(&mut self, told: Told) {
+    pub(super) fn on_told(&mut self, told: DiscoveredPeer) {
         let local = *self.swarm.local_peer_id();
         let Some(source) = self.widest() else { return };
-        if told.peer == local || self.swarm.behaviour().gate.refuses(&told.peer) {
+        if told.peer == local || self.swarm.behaviour().gate.is_blocked(&told.peer) {
             return;
         }
         let unix = unix_now();
         for address in &told.addresses {
             let address = strip_peer_id(address);
-            let table = self.book.table_mut();
-            if table.heard(told.peer, &address, unix, unix, source) {
+            let table = self.book.address_book_mut();
+            if table.add_advertised(told.peer, &address, unix, unix, source) {
                 tracing::debug!(peer = %told.peer, %address, "found by Kademlia");
             }
         }

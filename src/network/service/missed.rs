@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use super::{Outgoing, Service, transactions};
 use crate::{
     mempool::{Cursor, MempoolHandle},
-    network::peers::Fault,
+    network::peers::Misbehavior,
     primitives::Transaction,
     wire::{Bookmark, Request, Response, WaitingTransactions, limits::MAX_WAITING_BYTES},
 };
@@ -19,7 +19,7 @@ const ANNOUNCED: usize = 1_000;
 impl Service {
     /// Requests mempool pages from peers that have our tip.
     pub(super) fn ask_mempools(&mut self, now: u64) {
-        if self.syncing.is_catching_up() {
+        if self.syncing.is_initial_block_download() {
             return;
         }
         let tip = self.chain.reader().tip().hash;
@@ -40,7 +40,7 @@ impl Service {
     pub(super) fn lost_payments(&mut self, id: PeerId) {
         let now = self.now();
         if let Some(peer) = self.peers.get(&id) {
-            self.missed.lost(now, peer.key);
+            self.missed.on_dropped(now, peer.key);
         }
     }
 
@@ -48,20 +48,20 @@ impl Service {
     pub(super) fn on_mempool_told(&mut self, id: PeerId, told: WaitingTransactions) {
         let mempool = self.mempool.clone();
         self.tasks
-            .spawn(transactions::judge_waiting(mempool, id, told));
+            .spawn(transactions::validate_mempool_page(mempool, id, told));
     }
 
     /// Handles the validation result of a mempool page.
     pub(super) fn on_missed(
         &mut self,
         id: PeerId,
-        fault: Option<Fault>,
+        misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
         next: Option<Bookmark>,
     ) {
         tracing::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
-        if let Some(fault) = fault {
-            self.punish(id, fault);
+        if let Some(misbehavior) = misbehavior {
+            self.punish(id, misbehavior);
             return;
         }
         let now = self.now();
@@ -69,7 +69,7 @@ impl Service {
             self.gossip.outbox.add(now, transaction);
         }
         if let Some(peer) = self.peers.get(&id) {
-            self.missed.told(peer.key, next);
+            self.missed.on_page(peer.key, next);
         }
     }
 }

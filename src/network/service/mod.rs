@@ -60,14 +60,14 @@ pub use start::{check_external_address, check_free, check_peer_address, spawn};
 use super::{
     NetworkConfig, NetworkError, NetworkStatus,
     behaviour::{Behaviour, BehaviourEvent},
-    compact::{Compact, Fill},
+    compact::{CompactBlocks, ReconstructionId},
     gossip::{Delivery, drain_deliveries},
     handle::Command,
-    log_budget::LogBudget,
-    missed::Missed,
-    peers::{AddressBook, Dialer, PeerTable, Scores},
+    log_budget::LogLimiter,
+    missed::MempoolSync,
+    peers::{Dialer, PeerStore, PeerTable, Scores},
     sync::RequestId,
-    traffic::Traffic,
+    traffic::Bandwidth,
 };
 use crate::{
     chain::ChainHandle,
@@ -75,10 +75,10 @@ use crate::{
     primitives::{BlockHash, ChainId},
     wire::{Protocol, Status},
 };
-use answering::Answering;
+use answering::InboundRequests;
 use clock::Clock;
 use dialling::Dial;
-use done::Done;
+use done::TaskResult;
 use gossip::Gossip;
 use own_addresses::OwnAddresses;
 use sync::Syncing;
@@ -92,7 +92,7 @@ enum Outgoing {
     Status,
     Sync(RequestId),
     /// For transactions of an announced block.
-    BlockTransactions(Fill),
+    BlockTransactions(ReconstructionId),
     Mempool,
     Addresses,
 }
@@ -127,33 +127,33 @@ struct Service {
     swarm: Swarm<Behaviour>,
     chain: ChainHandle,
     mempool: MempoolHandle,
-    tasks: JoinSet<Done>,
+    tasks: JoinSet<TaskResult>,
     status: watch::Sender<NetworkStatus>,
 
     // Whom we know, and who is connected.
     peers: PeerTable,
-    book: AddressBook,
+    book: PeerStore,
     own_addresses: OwnAddresses,
     dialer: Dialer,
     /// Dials under way.
     dials: HashMap<ConnectionId, Dial>,
     scores: Scores,
     chance: Chance,
-    traffic: Traffic,
+    bandwidth: Bandwidth,
     /// Of lines that whoever connects can cause.
-    log_budget: LogBudget,
+    log_limiter: LogLimiter,
     /// Of those about peers that were given by hand, which are dialled on whatever they are.
-    own_log_budget: LogBudget,
+    manual_log_limiter: LogLimiter,
 
     // What we have to do with them.
     /// Our requests.
     outgoing: HashMap<(Protocol, OutboundRequestId), Outgoing>,
-    answering: Answering,
+    answering: InboundRequests,
     syncing: Syncing,
     gossip: Gossip,
-    compact: Compact,
+    compact: CompactBlocks,
     /// Whose mempools we ask.
-    missed: Missed,
+    missed: MempoolSync,
 }
 
 /// What to tell the logs when a handler found something it cannot go on with.
@@ -254,7 +254,7 @@ impl Service {
             BehaviourEvent::Identify(event) => self.on_identify(event),
             BehaviourEvent::Ping(event) => self.on_ping(event),
             BehaviourEvent::Mdns(event) => self.on_mdns(event),
-            BehaviourEvent::Twins(addresses) => self.on_own_id_announced(&addresses),
+            BehaviourEvent::DuplicateId(addresses) => self.on_own_id_announced(&addresses),
             BehaviourEvent::Kademlia(told) => self.on_told(told),
             BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, event),
             BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, event),
@@ -267,7 +267,7 @@ impl Service {
                 self.on_request_event(Protocol::Addresses, event);
             }
             BehaviourEvent::Gossip(event) => self.on_gossip(event),
-            BehaviourEvent::Gate(never) => match never {},
+            BehaviourEvent::ConnectionGate(never) => match never {},
         }
     }
 }

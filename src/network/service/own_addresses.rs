@@ -4,18 +4,18 @@ use std::{collections::HashSet, net::IpAddr};
 
 use libp2p::Multiaddr;
 
-use crate::network::peers::{Believed, Observed};
+use crate::network::peers::{Confirmed, ObservedAddresses};
 
 /// Maximum self-dial addresses remembered.
-const MAX_ANSWERED: usize = 64;
+const MAX_SELF_DIALED: usize = 64;
 
 /// The known addresses of this node.
 pub(super) struct OwnAddresses {
     /// From `--external-address`.
     given: Vec<Multiaddr>,
-    observed: Observed,
+    observed: ObservedAddresses,
     /// Addresses at which a dial reached our own peer ID.
-    answered: HashSet<Multiaddr>,
+    self_dialed: HashSet<Multiaddr>,
 }
 
 impl OwnAddresses {
@@ -23,19 +23,19 @@ impl OwnAddresses {
     pub(super) fn new(given: Vec<Multiaddr>) -> Self {
         Self {
             given,
-            observed: Observed::default(),
-            answered: HashSet::new(),
+            observed: ObservedAddresses::default(),
+            self_dialed: HashSet::new(),
         }
     }
 
     /// Our external addresses: configured ones first, then confirmed observed ones.
     pub(super) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.given.iter().chain(self.observed.believed())
+        self.given.iter().chain(self.observed.confirmed())
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
     /// address that was not configured.
-    pub(super) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Believed> {
+    pub(super) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
         if self.given.contains(address) {
             return None;
         }
@@ -44,12 +44,12 @@ impl OwnAddresses {
 
     /// Records that dialing `address` reached our own peer ID. Returns whether it was newly
     /// recorded.
-    pub(super) fn note_answer(&mut self, address: &Multiaddr) -> bool {
-        self.answered.len() < MAX_ANSWERED && self.answered.insert(address.clone())
+    pub(super) fn record_self_dial(&mut self, address: &Multiaddr) -> bool {
+        self.self_dialed.len() < MAX_SELF_DIALED && self.self_dialed.insert(address.clone())
     }
 
     /// Whether dialing `address` has reached our own peer ID.
-    pub(super) fn answers_at(&self, address: &Multiaddr) -> bool {
-        self.answered.contains(address)
+    pub(super) fn is_self(&self, address: &Multiaddr) -> bool {
+        self.self_dialed.contains(address)
     }
 }

@@ -9,7 +9,7 @@ use super::{Outgoing, Service};
 use crate::{
     network::{
         codec::Received,
-        peers::Fault,
+        peers::Misbehavior,
         sync::{Event, RequestFailure},
     },
     wire::{Protocol, Request, Response, Status},
@@ -63,7 +63,7 @@ impl Service {
                     ..
                 } => {
                     tracing::debug!(%peer, reason, "malformed request");
-                    self.punish(peer, Fault::BadRequest);
+                    self.punish(peer, Misbehavior::BadRequest);
                 }
                 Message::Response {
                     request_id,
@@ -128,7 +128,7 @@ impl Service {
                 | Response::Addresses(_),
             ) => self.sync_failed(request, RequestFailure::Malformed),
             (Outgoing::BlockTransactions(fill), Response::BlockTransactions(transactions)) => {
-                let action = self.compact.answered(self.now(), fill, transactions);
+                let action = self.compact.on_response(self.now(), fill, transactions);
                 self.compact_action(action);
             }
             (Outgoing::BlockTransactions(fill), _) => self.compact_unanswered(fill),
@@ -152,7 +152,7 @@ impl Service {
                 if matches!(error, OutboundFailure::UnsupportedProtocols) {
                     self.drop_stranger(peer, "the peer does not support this network's protocol");
                 } else if matches!(error, OutboundFailure::Io(e) if is_malformed_io(e)) {
-                    self.punish(peer, Fault::BadRequest);
+                    self.punish(peer, Misbehavior::BadRequest);
                 }
             }
             Outgoing::Sync(request) => {
@@ -177,18 +177,18 @@ impl Service {
             {
                 let now = self.now();
                 if let Some(state) = self.peers.get(&peer) {
-                    self.missed.unanswered(now, state.key);
+                    self.missed.on_timeout(now, state.key);
                 }
             }
             Outgoing::Mempool | Outgoing::Addresses => {
                 if matches!(error, OutboundFailure::Io(e) if is_malformed_io(e)) {
-                    self.punish(peer, Fault::BadRequest);
+                    self.punish(peer, Misbehavior::BadRequest);
                 }
             }
             Outgoing::BlockTransactions(fill) => {
                 self.compact_unanswered(fill);
                 if matches!(error, OutboundFailure::Io(e) if is_malformed_io(e)) {
-                    self.punish(peer, Fault::BadRequest);
+                    self.punish(peer, Misbehavior::BadRequest);
                 }
             }
         }

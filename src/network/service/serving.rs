@@ -9,16 +9,16 @@ use libp2p::{
 
 use super::{
     Service,
-    answering::{HEADER_BYTES, Parked, Wanted},
+    answering::{HEADER_BYTES, Query, QueuedRequest},
     calls, compact,
-    done::Done,
+    done::TaskResult,
     missed,
 };
 use crate::{
     network::{
-        answer_room::{Step, Ticket},
+        answer_room::{BudgetAction, Ticket},
         limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost},
-        peers::{Fault, Group, Peer},
+        peers::{Misbehavior, NetGroup, Peer},
         sync::PeerKey,
     },
     primitives::{Block, Encode},
@@ -27,7 +27,7 @@ use crate::{
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
-const MAX_REFUSED: u32 = 50;
+const MAX_RATE_LIMITED: u32 = 50;
 
 impl Service {
     /// A peer asks.
@@ -53,32 +53,32 @@ impl Service {
             | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
         };
         if is_busy || !admit(peer, now, &request) {
-            peer.refused += 1;
-            if peer.refused >= MAX_REFUSED {
-                peer.refused = 0;
-                self.punish(id, Fault::Flood);
+            peer.rate_limited += 1;
+            if peer.rate_limited >= MAX_RATE_LIMITED {
+                peer.rate_limited = 0;
+                self.punish(id, Misbehavior::Flood);
             }
-            self.send_answer(id, protocol, channel, Response::RateLimited);
+            self.send_response(id, protocol, channel, Response::RateLimited);
             return;
         }
-        peer.refused = 0;
+        peer.rate_limited = 0;
         match request {
             Request::Status(status) => {
                 let answer = Response::Status(self.own_status());
-                self.send_answer(id, protocol, channel, answer);
+                self.send_response(id, protocol, channel, answer);
                 self.on_status(id, status);
             }
             Request::Addresses(most) => {
                 let answer = Response::Addresses(self.addresses_for(id, most));
-                self.send_answer(id, protocol, channel, answer);
+                self.send_response(id, protocol, channel, answer);
             }
             Request::Headers(request) => {
                 self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Headers(request), channel);
+                self.enqueue(id, request_id, Query::Headers(request), channel);
             }
             Request::Blocks(hashes) => {
                 self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Blocks(hashes), channel);
+                self.enqueue(id, request_id, Query::Blocks(hashes), channel);
             }
             Request::BlockTransactions(request) => {
                 self.begin_serving(id, protocol, request_id);
@@ -86,7 +86,7 @@ impl Service {
             }
             Request::Mempool(after) => {
                 self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Waiting(after), channel);
+                self.enqueue(id, request_id, Query::Mempool(after), channel);
             }
         }
     }
@@ -99,32 +99,34 @@ impl Service {
     }
 
     /// Queues a request for the response budget, and starts all responses that fit.
-    pub(super) fn park(
+    pub(super) fn enqueue(
         &mut self,
         id: PeerId,
         request: InboundRequestId,
-        wanted: Wanted,
+        query: Query,
         channel: ResponseChannel<Response>,
     ) {
-        let judged = self.judged(&wanted).map(Arc::as_ref);
-        let size = wanted.size(self.largest_block(), judged);
+        let judged = self.judged(&query).map(Arc::as_ref);
+        let size = query.size(self.largest_block(), judged);
         let address = self.peers.get(&id).and_then(Peer::address);
-        let group = address.and_then(Group::of_address).unwrap_or(Group::Local);
-        let parked = Parked {
+        let group = address
+            .and_then(NetGroup::of_address)
+            .unwrap_or(NetGroup::Local);
+        let queued = QueuedRequest {
             peer: id,
-            wanted,
+            query,
             channel,
         };
-        if self.answering.park(request, group, size, parked) {
+        if self.answering.enqueue(request, group, size, queued) {
             self.serve_next();
         }
     }
 
     /// The reconstructed block that a query refers to, while the chain is validating it.
-    fn judged(&self, wanted: &Wanted) -> Option<&Arc<Block>> {
-        match wanted {
-            Wanted::Parts(request) => self.compact.judged(&request.block()),
-            Wanted::Headers(_) | Wanted::Blocks(_) | Wanted::Waiting(_) => None,
+    fn judged(&self, query: &Query) -> Option<&Arc<Block>> {
+        match query {
+            Query::BlockTransactions(request) => self.compact.validating(&request.block()),
+            Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => None,
         }
     }
 
@@ -140,45 +142,45 @@ impl Service {
         let connected = self.peers.iter().count();
         while let Some(step) = self.answering.next(now, connected) {
             match step {
-                Step::Make { ticket, bytes } => {
-                    if let Some(parked) = self.answering.unpark(now, ticket) {
-                        self.make_answer(ticket, parked, bytes);
+                BudgetAction::Build { ticket, bytes } => {
+                    if let Some(queued) = self.answering.dequeue(now, ticket) {
+                        self.build_response(ticket, queued, bytes);
                     }
                 }
-                Step::Cut { peer } => self.cut(peer),
+                BudgetAction::Disconnect { peer } => self.cut(peer),
             }
         }
     }
 
-    fn make_answer(&mut self, ticket: Ticket, parked: Parked, room: usize) {
-        let Parked {
+    fn build_response(&mut self, ticket: Ticket, queued: QueuedRequest, room: usize) {
+        let QueuedRequest {
             peer,
-            wanted,
+            query,
             channel,
-        } = parked;
-        let protocol = wanted.protocol();
-        let judged = self.judged(&wanted).cloned();
+        } = queued;
+        let protocol = query.protocol();
+        let judged = self.judged(&query).cloned();
         let reader = self.chain.reader().clone();
         let mempool = self.mempool.clone();
         self.tasks.spawn_blocking(move || {
-            let response = match &wanted {
-                Wanted::Headers(request) => Ok(calls::serve_headers(&reader, request)),
-                Wanted::Blocks(hashes) => calls::serve_blocks(&reader, hashes, room),
-                Wanted::Parts(request) => {
+            let response = match &query {
+                Query::Headers(request) => Ok(calls::serve_headers(&reader, request)),
+                Query::Blocks(hashes) => calls::serve_blocks(&reader, hashes, room),
+                Query::BlockTransactions(request) => {
                     compact::block_transactions(&reader, judged.as_deref(), request)
                 }
-                Wanted::Waiting(after) => Ok(missed::serve(&mempool, *after, room)),
+                Query::Mempool(after) => Ok(missed::serve(&mempool, *after, room)),
             };
             match response {
-                Ok(response) => Done::Served {
+                Ok(response) => TaskResult::ResponseBuilt {
                     peer,
                     protocol,
                     ticket,
-                    bytes: answer_bytes(&response),
+                    bytes: response_bytes(&response),
                     channel,
                     response,
                 },
-                Err(error) => Done::ChainGone(error.to_string()),
+                Err(error) => TaskResult::ChainStopped(error.to_string()),
             }
         });
     }
@@ -191,14 +193,14 @@ impl Service {
         };
         self.forget_serving(id, key);
         let now = self.now();
-        if self.log_budget.allows(now) {
+        if self.log_limiter.allows(now) {
             tracing::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
         }
         self.disconnect(id);
     }
 
     /// Sends a response and charges its size to the peer's quota.
-    pub(super) fn send_answer(
+    pub(super) fn send_response(
         &mut self,
         peer: PeerId,
         protocol: Protocol,
@@ -209,7 +211,7 @@ impl Service {
             peer.sent += 1;
             match &response {
                 Response::Headers(_) | Response::RawBlocks(_) => {
-                    peer.quotas.chain.charge(answer_bytes(&response) as u64);
+                    peer.quotas.chain.charge(response_bytes(&response) as u64);
                 }
                 Response::Status(_)
                 | Response::Blocks(_)
@@ -257,22 +259,22 @@ impl Service {
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
 fn admit(peer: &mut Peer, now: u64, request: &Request) -> bool {
     match request {
-        Request::Status(_) => peer.quotas.status.take(now, 1),
+        Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
         // Only status requests are allowed before the handshake.
         _ if peer.status.is_none() => false,
-        Request::Headers(_) => peer.quotas.chain.take(now, REQUEST_COST),
+        Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
         Request::Blocks(hashes) => {
             let cost = blocks_request_cost(hashes.len());
-            peer.quotas.chain.take(now, cost)
+            peer.quotas.chain.try_acquire(now, cost)
         }
-        Request::BlockTransactions(_) => peer.quotas.block_transactions.take(now, 1),
-        Request::Mempool(_) => peer.quotas.mempool.take(now, 1),
-        Request::Addresses(_) => peer.quotas.addresses.take(now, 1),
+        Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
+        Request::Mempool(_) => peer.quotas.mempool.try_acquire(now, 1),
+        Request::Addresses(_) => peer.quotas.addresses.try_acquire(now, 1),
     }
 }
 
 /// Payload size of a response built by a background task, excluding protobuf overhead.
-fn answer_bytes(response: &Response) -> usize {
+fn response_bytes(response: &Response) -> usize {
     match response {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
         Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
@@ -311,12 +313,15 @@ mod tests {
             address: socket_address(([203, 0, 113, 5], 7667).into()),
             inbound: true,
             since: 0,
-            again: false,
+            is_reconnect: false,
         };
         peers.connect(id, connection, false);
         let peer = peers.get_mut(&id).expect("the peer is connected");
         let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
-        assert!(!admit(peer, 0, &request), "no requests before the handshake");
+        assert!(
+            !admit(peer, 0, &request),
+            "no requests before the handshake"
+        );
         peer.status = Some(Status {
             chain_id: ChainId::from_bytes([0; 32]),
             genesis: BlockHash::default(),
@@ -340,7 +345,7 @@ mod tests {
             let answer =
                 calls::serve_blocks(chain.reader(), &hashes, room).expect("the blocks are stored");
             match &answer {
-                Response::RawBlocks(list) => (list.len(), answer_bytes(&answer)),
+                Response::RawBlocks(list) => (list.len(), response_bytes(&answer)),
                 other => panic!("unexpected {other:?}"),
             }
         };

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::{
-    Chance, NetworkId, Service, answering::Answering, clock::Clock, facts::FactsSource,
+    Chance, NetworkId, Service, answering::InboundRequests, clock::Clock, facts::SnapshotSource,
     gossip::Gossip, own_addresses::OwnAddresses, sync::Syncing,
 };
 use crate::{
@@ -27,18 +27,18 @@ use crate::{
     network::{
         AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
         behaviour,
-        compact::Compact,
+        compact::CompactBlocks,
         gossip::MeshSize,
-        limits::{COMMAND_BUFFER, OWN_LINES, STRANGER_LINES},
-        log_budget::LogBudget,
-        missed::Missed,
+        limits::{COMMAND_BUFFER, MANUAL_PEER_LOG_LINES, UNTRUSTED_LOG_LINES},
+        log_budget::LogLimiter,
+        missed::MempoolSync,
         network_key::NetworkKey,
         peers::{
-            AddressBook, Dialer, PeerTable, Route, Scores, Source, is_dialable,
+            Dialer, PeerStore, PeerTable, Route, Scores, Source, is_dialable,
             load_or_create_identity, quic_address, socket_address,
         },
         sync::SyncState,
-        traffic::Traffic,
+        traffic::Bandwidth,
     },
     primitives::unix_now,
 };
@@ -60,35 +60,35 @@ pub fn spawn(
     let key = load_or_create_identity(&config.identity_file)?;
     let network_key = config.network_key_file.as_deref();
     let network_key = network_key.map(NetworkKey::load).transpose()?;
-    let book = AddressBook::load(&config.peers_file);
-    let known = book.reached();
+    let book = PeerStore::load(&config.peers_file);
+    let known = book.tried();
     let id = chain.reader().spec().chain_id();
-    let mesh = MeshSize::for_known_peers(book.table().len());
-    let traffic = Traffic::default();
+    let mesh = MeshSize::for_known_peers(book.address_book().len());
+    let bandwidth = Bandwidth::default();
     let mut swarm = behaviour::build(
         &config,
         &id,
         key,
         network_key.as_ref(),
         mesh,
-        traffic.clone(),
+        bandwidth.clone(),
     )?;
     for ban in book.bans(unix_now()) {
         let left = ban.1.until.saturating_sub(unix_now());
         let gate = &mut swarm.behaviour_mut().gate;
-        gate.refuse(ban.0, Duration::from_secs(left));
+        gate.block(ban.0, Duration::from_secs(left));
     }
     let mut dialer = Dialer::default();
     for (source, list) in [
-        (Source::Reserved, &config.peers),
+        (Source::Manual, &config.peers),
         (Source::Bootnode, &config.bootnodes),
     ] {
         for address in list {
             let route = Route::parse(address)?;
-            if source == Source::Reserved
+            if source == Source::Manual
                 && let Some(peer) = route.peer()
             {
-                swarm.behaviour_mut().gate.keep(&peer);
+                swarm.behaviour_mut().gate.add_manual(&peer);
             }
             dialer.add(source, route, 0);
         }
@@ -143,13 +143,13 @@ pub fn spawn(
         commands,
         status: watched,
         local_peer_id: local_peer_id.to_string(),
-        traffic: traffic.clone(),
+        bandwidth: bandwidth.clone(),
     };
     let reader = chain.reader().clone();
     let task = async move {
-        let source = Arc::new(FactsSource::new(config.minimum_work, salt));
+        let source = Arc::new(SnapshotSource::new(config.minimum_work, salt));
         let first = Arc::clone(&source);
-        let facts = tokio::task::spawn_blocking(move || first.read(&reader))
+        let snapshot = tokio::task::spawn_blocking(move || first.read(&reader))
             .await
             .map_err(|error| NetworkError::Task(error.to_string()))?;
         let service = Service {
@@ -170,15 +170,15 @@ pub fn spawn(
                 addresses: address_salt,
                 peers: RandomState::new(),
             },
-            traffic,
-            log_budget: LogBudget::about("misbehaving and incompatible peers", STRANGER_LINES),
-            own_log_budget: LogBudget::about("incompatible manual peers", OWN_LINES),
+            bandwidth,
+            log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
+            manual_log_limiter: LogLimiter::new("incompatible manual peers", MANUAL_PEER_LOG_LINES),
             outgoing: HashMap::new(),
-            answering: Answering::default(),
-            syncing: Syncing::new(facts, source),
+            answering: InboundRequests::default(),
+            syncing: Syncing::new(snapshot, source),
             gossip: Gossip::new(&id),
-            compact: Compact::default(),
-            missed: Missed::default(),
+            compact: CompactBlocks::default(),
+            missed: MempoolSync::default(),
             config,
             swarm,
             chain,

@@ -50,8 +50,8 @@ impl Service {
                 .count(),
             silent_links: self.gossip.silent_links,
             bans: self.book.bans(unix_now()).len(),
-            addresses: self.book.table().len(),
-            bytes: self.traffic.total(),
+            addresses: self.book.address_book().len(),
+            bytes: self.bandwidth.total(),
         }
     }
 }

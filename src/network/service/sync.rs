@@ -6,13 +6,13 @@ use tokio::sync::oneshot;
 
 use super::{
     Outgoing, Service,
-    calls::{self, Turn},
-    facts::FactsSource,
+    calls::{self, SubmitOrder},
+    facts::SnapshotSource,
 };
 use crate::{
     network::{
-        peers::Fault,
-        sync::{Action, Event, Facts, PeerKey, RequestFailure, RequestId, Sync},
+        peers::Misbehavior,
+        sync::{Action, ChainSnapshot, Event, PeerKey, RequestFailure, RequestId, Sync},
     },
     primitives::{Block, BlockHash},
     wire::{HeadersRequest, Request},
@@ -22,7 +22,7 @@ use crate::{
 pub(super) struct Syncing {
     pub(super) machine: Sync,
     /// Reads the chain for it.
-    facts: Arc<FactsSource>,
+    snapshot: Arc<SnapshotSource>,
     /// A reading is under way.
     is_reading: bool,
     /// The chain has changed since it began.
@@ -35,10 +35,10 @@ pub(super) struct Syncing {
 
 impl Syncing {
     /// `first` is what `facts` has read.
-    pub(super) fn new(first: Facts, facts: Arc<FactsSource>) -> Self {
+    pub(super) fn new(first: ChainSnapshot, snapshot: Arc<SnapshotSource>) -> Self {
         Self {
             machine: Sync::new(first),
-            facts,
+            snapshot,
             is_reading: false,
             is_stale: false,
             blocks_sent: None,
@@ -47,11 +47,11 @@ impl Syncing {
     }
 
     /// For a helper task that reads the chain.
-    pub(super) fn facts(&self) -> Arc<FactsSource> {
-        Arc::clone(&self.facts)
+    pub(super) fn snapshot(&self) -> Arc<SnapshotSource> {
+        Arc::clone(&self.snapshot)
     }
 
-    pub(super) fn is_catching_up(&self) -> bool {
+    pub(super) fn is_initial_block_download(&self) -> bool {
         self.behind_since.is_some()
     }
 
@@ -69,10 +69,10 @@ impl Syncing {
     }
 
     /// Returns the ordering token for the next batch of blocks.
-    fn next_turn(&mut self) -> Turn {
+    fn next_order(&mut self) -> SubmitOrder {
         let (sent, all_sent) = oneshot::channel();
         let before = self.blocks_sent.replace(all_sent);
-        Turn { before, sent }
+        SubmitOrder { before, sent }
     }
 
     /// Returns whether to start a snapshot now. If one is in progress, another follows it.
@@ -99,13 +99,13 @@ impl Service {
     fn follow_sync(&mut self, actions: Vec<Action>) {
         self.sync_actions(actions);
         // The sync target depends on which tips peers have.
-        let ends = self.syncing.machine.ends();
-        if self.syncing.facts.set_ends(ends) {
-            self.refresh_facts();
+        let tips = self.syncing.machine.candidate_tips();
+        if self.syncing.snapshot.set_tips(tips) {
+            self.refresh_snapshot();
         }
         let reader = self.chain.reader();
         if self.syncing.has_caught_up(|| reader.tip().hash) {
-            self.missed.begin();
+            self.missed.reset();
             // Our new tip was not announced block by block.
             self.tell_status();
         }
@@ -133,22 +133,26 @@ impl Service {
                 Action::JudgeHeaders {
                     peer,
                     headers,
-                    least,
-                    weighing,
+                    least: min_work,
+                    weighing: presync,
                 } => {
-                    let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-                    let call = calls::judge_headers(chain, facts, peer, headers, least, weighing);
+                    let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+                    let call =
+                        calls::validate_headers(chain, snapshot, peer, headers, min_work, presync);
                     self.tasks.spawn(call);
                 }
                 Action::JudgeBlocks { blocks, more } => {
-                    let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-                    let turn = self.syncing.next_turn();
-                    let call = calls::judge_blocks(chain, facts, blocks, more, turn);
+                    let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+                    let order = self.syncing.next_order();
+                    let call = calls::validate_blocks(chain, snapshot, blocks, more, order);
                     self.tasks.spawn(call);
                 }
-                Action::Misbehaved { peer, fault } => {
-                    if let Some(peer) = self.peers.blamed(peer) {
-                        self.punish(peer, Fault::Sync(fault));
+                Action::Misbehaved {
+                    peer,
+                    fault: misbehavior,
+                } => {
+                    if let Some(peer) = self.peers.by_key_or_recent(peer) {
+                        self.punish(peer, Misbehavior::Sync(misbehavior));
                     }
                 }
             }
@@ -164,20 +168,20 @@ impl Service {
     }
 
     /// Takes a new chain snapshot in the background, at most one at a time.
-    pub(super) fn refresh_facts(&mut self) {
+    pub(super) fn refresh_snapshot(&mut self) {
         if !self.syncing.begin_reading() {
             return;
         }
-        let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-        self.tasks.spawn(calls::refresh(chain, facts));
+        let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
+        self.tasks.spawn(calls::refresh(chain, snapshot));
     }
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
-    pub(super) fn on_facts(&mut self, facts: Facts) {
+    pub(super) fn on_snapshot(&mut self, snapshot: ChainSnapshot) {
         self.syncing.is_reading = false;
-        self.sync_event(Event::Facts(facts));
+        self.sync_event(Event::Facts(snapshot));
         if self.syncing.is_stale {
-            self.refresh_facts();
+            self.refresh_snapshot();
         }
         self.publish_status();
     }

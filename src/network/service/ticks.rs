@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 
-use super::{Service, done::Done, transactions};
+use super::{Service, done::TaskResult, transactions};
 use crate::{
     network::{gossip::Publication, peers::Peer},
     os::files::{Readers, write_whole},
@@ -121,13 +121,13 @@ impl Service {
         let patience = silence.max(Duration::from_secs(spacing * 10));
         let mut dead = Vec::new();
         for (id, peer) in self.peers.iter_mut() {
-            let Some((told, _)) = peer.untold else {
+            let Some((told, _)) = peer.ungossiped_tip else {
                 continue;
             };
             if now < told + GOSSIP_GRACE {
                 continue;
             }
-            peer.untold = None;
+            peer.ungossiped_tip = None;
             if peer.delivered_at >= told {
                 peer.missed = 0;
                 continue;
@@ -143,7 +143,7 @@ impl Service {
             let gossip = &self.swarm.behaviour().gossip;
             if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
                 // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
-                if self.log_budget.allows(now) {
+                if self.log_limiter.allows(now) {
                     tracing::warn!(peer = %id, "peer delivers no block gossip; reconnecting");
                 }
                 self.gossip.silent_links += 1;
@@ -154,16 +154,17 @@ impl Service {
 
     fn save_book(&mut self) {
         self.book.renew(&self.peers, unix_now());
-        self.book.table_mut().expire(unix_now());
+        self.book.address_book_mut().expire(unix_now());
         // Manual peers are dialed anyway and need not be anchors.
-        let chosen = |peer: &Peer| !peer.inbound() && !peer.reserved && peer.status.is_some();
+        let chosen = |peer: &Peer| !peer.inbound() && !peer.manual && peer.status.is_some();
         let mut outbound: Vec<_> = self.peers.iter().filter(|(_, p)| chosen(p)).collect();
         outbound.sort_by_key(|(_, peer)| peer.key);
         self.book
             .set_anchors(outbound.into_iter().map(|(id, _)| *id));
         if let Some((path, content)) = self.book.take_changes() {
             let write = move || write_whole(&path, &content, Readers::AsUsual);
-            self.tasks.spawn_blocking(move || Done::BookSaved(write()));
+            self.tasks
+                .spawn_blocking(move || TaskResult::PeersFileSaved(write()));
         }
     }
 
@@ -184,7 +185,7 @@ impl Service {
 
     async fn end_tasks(&mut self) {
         while let Some(done) = self.tasks.join_next().await {
-            if let Ok(Done::BookSaved(Err(error))) = done {
+            if let Ok(TaskResult::PeersFileSaved(Err(error))) = done {
                 tracing::warn!(%error, "cannot write the peers file");
             }
         }

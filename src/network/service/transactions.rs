@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use libp2p::{PeerId, gossipsub::MessageId};
 
-use super::done::{BatchVerdict, Done, Relay};
+use super::done::{BatchResult, Relay, TaskResult};
 use crate::{
     mempool::{Accepted, MempoolHandle, RejectError, TxSource},
-    network::peers::Fault,
+    network::peers::Misbehavior,
     primitives::Transaction,
     wire::{WaitingTransactions, decode_transaction_batch},
 };
@@ -17,24 +17,24 @@ use crate::{
 /// A batch is relayed only if every transaction is valid. A peer that relays a transaction invalid
 /// in any chain state has therefore skipped validation and is penalized. State-dependent rejections
 /// are never penalized; we announce the accepted transactions in our own batch.
-pub(super) async fn judge_gossip_transactions(
+pub(super) async fn validate_batch(
     mempool: MempoolHandle,
     source: PeerId,
     id: MessageId,
     data: Vec<u8>,
-) -> Done {
+) -> TaskResult {
     let bytes = data.len();
     let transactions: Vec<_> = match decode_transaction_batch(&data) {
         Ok(transactions) => transactions.into_iter().map(Arc::new).collect(),
         Err(error) => {
             tracing::debug!(%error, "malformed transaction gossip");
-            return Done::GossipTransactions {
+            return TaskResult::BatchValidated {
                 source,
                 id,
                 bytes,
-                verdict: BatchVerdict {
+                result: BatchResult {
                     relay: Relay::Reject,
-                    fault: Some(Fault::BadGossip),
+                    misbehavior: Some(Misbehavior::BadGossip),
                     new: Vec::new(),
                 },
             };
@@ -43,78 +43,92 @@ pub(super) async fn judge_gossip_transactions(
     drop(data);
     let from = TxSource::Peer(source.to_string().into());
     let results = mempool.submit_many(transactions.clone(), from).await;
-    let verdict = batch_verdict(transactions.into_iter().zip(results));
-    Done::GossipTransactions {
+    let result = batch_result(transactions.into_iter().zip(results));
+    TaskResult::BatchValidated {
         source,
         id,
         bytes,
-        verdict,
+        result,
     }
 }
 
 /// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
 /// state is penalized.
-pub(super) async fn judge_waiting(
+pub(super) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
-    told: WaitingTransactions,
-) -> Done {
-    let transactions = told.transactions;
+    page: WaitingTransactions,
+) -> TaskResult {
+    let transactions = page.transactions;
     let from = TxSource::Peer(source.to_string().into());
     let results = mempool.submit_many(transactions.clone(), from).await;
-    let Judged { fault, new, .. } = judged(transactions.into_iter().zip(results));
-    Done::Missed {
+    let MempoolSummary {
+        misbehavior, new, ..
+    } = summarize(transactions.into_iter().zip(results));
+    TaskResult::MempoolPageValidated {
         source,
-        fault,
+        misbehavior,
         new,
-        next: told.next,
+        next: page.next,
     }
 }
 
 /// A summary of the mempool's results for a peer's transactions.
-struct Judged {
+struct MempoolSummary {
     /// Whether every transaction was accepted or already known.
-    whole: bool,
-    fault: Option<Fault>,
+    all_valid: bool,
+    misbehavior: Option<Misbehavior>,
     new: Vec<Arc<Transaction>>,
 }
 
-fn judged(
+fn summarize(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
-) -> Judged {
-    let (mut whole, mut fault) = (true, None);
+) -> MempoolSummary {
+    let (mut all_valid, mut misbehavior) = (true, None);
     let mut new = Vec::new();
     for (transaction, result) in results {
         match result {
             Ok(accepted) if accepted.newly => new.push(transaction),
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
-                whole = false;
+                all_valid = false;
                 if error.is_senders_fault() {
                     tracing::debug!(%error, "batch contains an invalid transaction");
-                    fault = Some(Fault::InvalidTransaction);
+                    misbehavior = Some(Misbehavior::InvalidTransaction);
                 }
             }
         }
     }
-    Judged { whole, fault, new }
+    MempoolSummary {
+        all_valid,
+        misbehavior,
+        new,
+    }
 }
 
-fn batch_verdict(
+fn batch_result(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
-) -> BatchVerdict {
-    let Judged { whole, fault, new } = judged(results);
-    let relay = match fault {
+) -> BatchResult {
+    let MempoolSummary {
+        all_valid,
+        misbehavior,
+        new,
+    } = summarize(results);
+    let relay = match misbehavior {
         Some(_) => Relay::Reject,
-        None if whole && !new.is_empty() => Relay::Accept,
+        None if all_valid && !new.is_empty() => Relay::Accept,
         None => Relay::Ignore,
     };
-    BatchVerdict { relay, fault, new }
+    BatchResult {
+        relay,
+        misbehavior,
+        new,
+    }
 }
 
 /// Fetches the mempool transactions that were submitted locally.
-pub(super) async fn own_transactions(mempool: MempoolHandle) -> Done {
-    Done::OwnTransactions(mempool.own_transactions().await)
+pub(super) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
+    TaskResult::OwnTransactions(mempool.own_transactions().await)
 }
 
 #[cfg(test)]
@@ -126,14 +140,14 @@ mod tests {
         primitives::{Amount, OutPoint, Txid},
     };
 
-    fn judge(results: Vec<Result<Accepted, RejectError>>) -> BatchVerdict {
+    fn result_of(results: Vec<Result<Accepted, RejectError>>) -> BatchResult {
         let transaction = Arc::new(Transaction {
             version: 1,
             inputs: Vec::new(),
             outputs: Vec::new(),
             lock_time: 0,
         });
-        batch_verdict(results.into_iter().map(|r| (Arc::clone(&transaction), r)))
+        batch_result(results.into_iter().map(|r| (Arc::clone(&transaction), r)))
     }
 
     /// If we relayed a transaction that we could not verify, the next peer might find a bad
@@ -153,11 +167,11 @@ mod tests {
                 outpoint: OutPoint::NULL,
             })
         };
-        let check = |results, relay, fault, announced| {
-            let verdict = judge(results);
-            assert_eq!((verdict.relay, verdict.fault), (relay, fault));
+        let check = |results, relay, misbehavior, announced| {
+            let result = result_of(results);
+            assert_eq!((result.relay, result.misbehavior), (relay, misbehavior));
             let is_relayed = relay == Relay::Accept;
-            assert_eq!(verdict.left_to_announce(is_relayed).len(), announced);
+            assert_eq!(result.left_to_announce(is_relayed).len(), announced);
         };
         let (good, known) = (accepted(true), accepted(false));
         check(vec![good.clone(), known.clone()], Relay::Accept, None, 0);
@@ -165,9 +179,9 @@ mod tests {
         check(vec![good.clone(), in_chain], Relay::Accept, None, 0);
         check(vec![known], Relay::Ignore, None, 0);
         check(vec![good.clone(), unknown()], Relay::Ignore, None, 1);
-        let fault = Some(Fault::InvalidTransaction);
+        let misbehavior = Some(Misbehavior::InvalidTransaction);
         let bad = Err(RejectError::Coinbase);
-        check(vec![good, unknown(), bad], Relay::Reject, fault, 1);
+        check(vec![good, unknown(), bad], Relay::Reject, misbehavior, 1);
     }
 
     /// Gossipsub does not forward a message whose validation finishes late, as with a busy mempool.
@@ -179,9 +193,9 @@ mod tests {
             size: 100,
             newly: true,
         });
-        let verdict = judge(vec![new]);
-        assert_eq!(verdict.relay, Relay::Accept);
-        assert_eq!(verdict.left_to_announce(false).len(), 1);
+        let result = result_of(vec![new]);
+        assert_eq!(result.relay, Relay::Accept);
+        assert_eq!(result.left_to_announce(false).len(), 1);
     }
 
     /// Only locally submitted transactions are rebroadcast.
@@ -191,16 +205,16 @@ mod tests {
         let blocks = chain.extend(3);
         let running = Running::over(&chain);
         let mempool = running.handle();
-        let payment = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 1_000_000)]);
-        let (ours, theirs) = (payment(0), payment(1));
+        let transaction = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 1_000_000)]);
+        let (ours, theirs) = (transaction(0), transaction(1));
         mempool
-            .submit_blocking(ours.clone(), TxSource::Local)
+            .submit_blocking(ours.clone(), TxSource::Mdns)
             .unwrap();
         let peer = TxSource::Peer("a peer".into());
         mempool.submit_blocking(theirs, peer).unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         match runtime.block_on(own_transactions(mempool.clone())) {
-            Done::OwnTransactions(own) => assert_eq!(own, [Arc::new(ours)]),
+            TaskResult::OwnTransactions(own) => assert_eq!(own, [Arc::new(ours)]),
             other => panic!("unexpected {other:?}"),
         }
     }

@@ -3,11 +3,11 @@
 use std::{collections::HashSet, sync::Arc};
 
 use super::{
-    downloads::Able,
+    downloads::BlockSource,
     machine::Sync,
-    patience::{STALL, retry_after},
+    patience::{STALL_TIMEOUT, retry_after},
     peer::{NextHeaders, Peer},
-    types::{Action, BlockVerdict, PeerKey, SyncFault},
+    types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior},
 };
 use crate::{
     network::limits::blocks_request_cost,
@@ -18,35 +18,36 @@ use crate::{
 /// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;
 /// Throughput of the slowest link that does not count as stalled, in bytes per ms (4 Mbit/s).
-const SLOW_LINE: usize = 500;
+const MIN_THROUGHPUT: usize = 500;
 /// A response faster than this doubles the peer's request size.
-const QUICK: u64 = 1_000;
+const FAST_RESPONSE: u64 = 1_000;
 /// Minimum request size in bytes. Below it, size is not what makes a response slow.
-const LEAST_PORTION: usize = 64 << 10;
+const MIN_REQUEST_BYTES: usize = 64 << 10;
 
 /// Time after which a request for `bytes` counts as stalled and other peers are tried too.
-pub(super) fn patience_for(bytes: usize) -> u64 {
-    STALL + (bytes.min(BLOCKS_SOFT_LIMIT) / SLOW_LINE) as u64
+pub(super) fn stall_timeout_for(bytes: usize) -> u64 {
+    STALL_TIMEOUT + (bytes.min(BLOCKS_SOFT_LIMIT) / MIN_THROUGHPUT) as u64
 }
 
 impl Peer {
     /// Whether a block request can be sent now. A peer whose request size is below the average
     /// `block` size gets only one request at a time.
     fn is_free(&self, now: u64, block: usize) -> bool {
-        let most = match self.portion < block {
-            true => 1,
-            false => MAX_REQUESTS_PER_PEER,
+        let max = if self.request_bytes < block {
+            1
+        } else {
+            MAX_REQUESTS_PER_PEER
         };
-        self.paused_until <= now && self.block_requests < most
+        self.paused_until <= now && self.block_requests < max
     }
 
     /// Adapts the request size to the peer's throughput, so that responses arrive before they count
     /// as stalled.
-    pub(super) fn learn_portion(&mut self, elapsed: u64) {
-        if elapsed <= QUICK {
-            self.portion = (self.portion * 2).min(BLOCKS_SOFT_LIMIT);
-        } else if elapsed > STALL {
-            self.portion = (self.portion / 2).max(LEAST_PORTION);
+    pub(super) fn adapt_request_size(&mut self, elapsed: u64) {
+        if elapsed <= FAST_RESPONSE {
+            self.request_bytes = (self.request_bytes * 2).min(BLOCKS_SOFT_LIMIT);
+        } else if elapsed > STALL_TIMEOUT {
+            self.request_bytes = (self.request_bytes / 2).max(MIN_REQUEST_BYTES);
         }
     }
 }
@@ -58,33 +59,33 @@ impl Sync {
         if !blocks.is_empty() {
             out.push(Action::JudgeBlocks { blocks, more });
         }
-        let awaited = self.downloads.awaited(&self.able(now));
-        self.stuck.look(now, awaited);
+        let awaited = self.downloads.awaited(&self.sources(now));
+        self.unavailable.update(now, awaited);
     }
 
-    fn able(&self, now: u64) -> Vec<Able> {
+    fn sources(&self, now: u64) -> Vec<BlockSource> {
         let block = self.downloads.average();
-        let able = self.peers.iter().map(|(key, peer)| Able {
+        let sources = self.peers.iter().map(|(key, peer)| BlockSource {
             key: *key,
             height: peer.best().best_height,
             is_free: peer.is_free(now, block),
-            is_sending: peer.is_sending(now),
+            is_responsive: peer.is_responsive(now),
         });
-        able.collect()
+        sources.collect()
     }
 
     fn assign_blocks(&mut self, now: u64, out: &mut Vec<Action>) {
         if self.downloads.is_empty() {
             return;
         }
-        let able = self.able(now);
-        self.downloads.forgive(now, &able);
-        let free = able.iter().filter(|able| able.is_free);
+        let sources = self.sources(now);
+        self.downloads.allow_retries(now, &sources);
+        let free = sources.iter().filter(|source| source.is_free);
         let mut usable: Vec<_> = free
-            .filter_map(|able| {
-                let peer = self.peers.get(&able.key)?;
-                let elsewhere = peer.best().best_hash != self.facts.goal;
-                Some((peer.block_requests, peer.stalls, elsewhere, able.key))
+            .filter_map(|source| {
+                let peer = self.peers.get(&source.key)?;
+                let elsewhere = peer.best().best_hash != self.snapshot.goal;
+                Some((peer.block_requests, peer.stalls, elsewhere, source.key))
             })
             .collect();
         // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
@@ -104,18 +105,22 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        let share = share.min(peer.portion / block).max(1);
+        let share = share.min(peer.request_bytes / block).max(1);
         let height = peer.best().best_height;
         let hashes = self.downloads.choose(now, key, height, share);
-        if hashes.is_empty() || !peer.quota.take(now, blocks_request_cost(hashes.len())) {
+        if hashes.is_empty()
+            || !peer
+                .quota
+                .try_acquire(now, blocks_request_cost(hashes.len()))
+        {
             return;
         }
         for hash in &hashes {
-            self.downloads.ask(hash, key);
+            self.downloads.mark_requested(hash, key);
         }
         let request = self.request_id();
-        let patience = patience_for(hashes.len() * block);
-        self.record_blocks_request(now, request, key, hashes.clone(), patience);
+        let timeout = stall_timeout_for(hashes.len() * block);
+        self.record_blocks_request(now, request, key, hashes.clone(), timeout);
         out.push(Action::RequestBlocks {
             peer: key,
             request,
@@ -127,14 +132,14 @@ impl Sync {
         &mut self,
         now: u64,
         key: PeerKey,
-        asked: &[BlockHash],
+        requested: &[BlockHash],
         elapsed: u64,
         blocks: Vec<Arc<Block>>,
         out: &mut Vec<Action>,
     ) {
         let mut cost = 0;
         let mut unsolicited = false;
-        let expected: HashSet<_> = asked.iter().copied().collect();
+        let expected: HashSet<_> = requested.iter().copied().collect();
         let mut sent = HashSet::new();
         for block in blocks {
             let hash = block.header.hash();
@@ -143,14 +148,14 @@ impl Sync {
                 continue;
             }
             sent.insert(hash);
-            self.stuck.forget(&hash);
+            self.unavailable.forget(&hash);
             cost += self.downloads.arrived(&hash, key, block) as u64;
         }
         // Responses keep the request's order and may be truncated by size, so only skipped blocks
         // count as unavailable.
-        let last = asked.iter().rposition(|hash| sent.contains(hash));
-        for (place, hash) in asked.iter().enumerate() {
-            let is_passed = last.is_none_or(|last| place < last) && !sent.contains(hash);
+        let last = requested.iter().rposition(|hash| sent.contains(hash));
+        for (index, hash) in requested.iter().enumerate() {
+            let is_passed = last.is_none_or(|last| index < last) && !sent.contains(hash);
             self.downloads.end(hash, key, is_passed);
         }
         let Some(peer) = self.peers.get_mut(&key) else {
@@ -161,10 +166,10 @@ impl Sync {
             // Not misbehavior: peers relay announcements before they have the block.
             peer.paused_until = peer.paused_until.max(now + retry_after(peer.empty));
             peer.empty = peer.empty.saturating_add(1);
-            peer.failed_to_send(now, &self.facts.goal);
+            peer.failed_to_send(now, &self.snapshot.goal);
         } else {
             peer.has_delivered(now);
-            peer.learn_portion(elapsed);
+            peer.adapt_request_size(elapsed);
             peer.empty = 0;
             peer.stalls = 0;
         }
@@ -172,59 +177,64 @@ impl Sync {
             peer.back_off(now);
             out.push(Action::Misbehaved {
                 peer: key,
-                fault: SyncFault::UnsolicitedBlock,
+                fault: SyncMisbehavior::UnsolicitedBlock,
             });
         }
     }
 
-    pub(super) fn on_blocks_judged(
+    pub(super) fn on_blocks_validated(
         &mut self,
         now: u64,
-        verdicts: &[(BlockHash, BlockVerdict)],
+        results: &[(BlockHash, BlockValidationResult)],
         out: &mut Vec<Action>,
     ) {
         let mut failed = false;
-        for (hash, verdict) in verdicts {
-            failed |= *verdict != BlockVerdict::Accepted;
-            self.on_block_judged(now, hash, *verdict, out);
+        for (hash, result) in results {
+            failed |= *result != BlockValidationResult::Accepted;
+            self.on_block_validated(now, hash, *result, out);
         }
         if failed {
-            self.downloads.give_up_judged(now);
+            self.downloads.reset_validating(now);
         }
     }
 
-    fn on_block_judged(
+    fn on_block_validated(
         &mut self,
         now: u64,
         hash: &BlockHash,
-        verdict: BlockVerdict,
+        result: BlockValidationResult,
         out: &mut Vec<Action>,
     ) {
-        let retry_at = match verdict {
-            BlockVerdict::Accepted => None,
-            BlockVerdict::Mutated => Some(now),
-            BlockVerdict::OurFault => Some(now + STALL),
-            BlockVerdict::Invalid | BlockVerdict::UnknownParent | BlockVerdict::Future => {
-                Some(now + 2 * STALL)
-            }
+        let retry_at = match result {
+            BlockValidationResult::Accepted => None,
+            BlockValidationResult::Mutated => Some(now),
+            BlockValidationResult::OurFault => Some(now + STALL_TIMEOUT),
+            BlockValidationResult::Invalid
+            | BlockValidationResult::UnknownParent
+            | BlockValidationResult::Future => Some(now + 2 * STALL_TIMEOUT),
         };
-        let from = self.downloads.judged(hash, retry_at);
-        if verdict == BlockVerdict::Accepted {
+        let from = self.downloads.validated(hash, retry_at);
+        if result == BlockValidationResult::Accepted {
             self.progress_at = Some(now);
         }
         let Some(peer) = from else { return };
-        let fault = match verdict {
-            BlockVerdict::Mutated => SyncFault::MutatedBlock,
-            BlockVerdict::Invalid => SyncFault::InvalidBlock,
-            BlockVerdict::UnknownParent => {
+        let misbehavior = match result {
+            BlockValidationResult::Mutated => SyncMisbehavior::MutatedBlock,
+            BlockValidationResult::Invalid => SyncMisbehavior::InvalidBlock,
+            BlockValidationResult::UnknownParent => {
                 if let Some(peer) = self.peers.get_mut(&peer) {
                     peer.next = NextHeaders::Restart;
                 }
                 return;
             }
-            BlockVerdict::Accepted | BlockVerdict::Future | BlockVerdict::OurFault => return,
+            BlockValidationResult::Accepted
+            | BlockValidationResult::Future
+            | BlockValidationResult::OurFault => return,
         };
         self.downloads.end(hash, peer, true);
-        out.push(Action::Misbehaved { peer, fault });
+        out.push(Action::Misbehaved {
+            peer,
+            fault: misbehavior,
+        });
     }
 }

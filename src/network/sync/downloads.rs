@@ -12,11 +12,11 @@ use crate::primitives::{Block, BlockHash, Encode};
 const WINDOW_BYTES: usize = 32 << 20;
 /// Maximum blocks under validation: enough to keep the chain's threads busy during downloads, and
 /// few enough to react quickly to a failure.
-const MAX_JUDGED: usize = 512;
+const MAX_VALIDATING: usize = 512;
 /// Maximum bytes under validation. A larger block is submitted once nothing else is pending.
-const MAX_JUDGED_BYTES: usize = 16 << 20;
+const MAX_VALIDATING_BYTES: usize = 16 << 20;
 /// Initial estimate of the average block size, in bytes.
-const FIRST_GUESS: usize = 64 << 10;
+const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 
 /// The download state of a block.
 #[derive(Debug)]
@@ -24,11 +24,11 @@ enum Stage {
     /// Not assigned to a peer, and not to be requested before this time.
     Open { not_before: u64 },
     /// Requested from this peer, which has not stalled.
-    Asked(PeerKey),
+    Requested(PeerKey),
     /// Downloaded, and waiting to be submitted in order.
     Ready { block: Arc<Block>, bytes: usize },
     /// Submitted to the chain.
-    Judging { bytes: usize },
+    Validating { bytes: usize },
 }
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ struct Wanted {
     hash: BlockHash,
     stage: Stage,
     /// Peers with a request in flight for this block, including stalled peers.
-    asked: Vec<PeerKey>,
+    requested: Vec<PeerKey>,
     /// Connected peers that failed to deliver this block, skipped while other peers are available.
     failed: Vec<PeerKey>,
     /// Connected peers that have ever failed to deliver this block.
@@ -48,14 +48,14 @@ struct Wanted {
 
 /// A connected peer as a source of blocks.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Able {
+pub(super) struct BlockSource {
     pub(super) key: PeerKey,
     /// The height up to which the peer is believed to have blocks.
     pub(super) height: u32,
     /// Whether a request can be sent to the peer now.
     pub(super) is_free: bool,
     /// Whether the peer is responsive.
-    pub(super) is_sending: bool,
+    pub(super) is_responsive: bool,
 }
 
 /// The missing blocks by height. They belong to one chain, so heights are unique.
@@ -72,7 +72,7 @@ impl Default for Downloads {
         Self {
             wanted: BTreeMap::new(),
             heights: HashMap::new(),
-            average: FIRST_GUESS,
+            average: INITIAL_BLOCK_SIZE,
         }
     }
 }
@@ -92,21 +92,21 @@ impl Downloads {
             .values()
             .map(|wanted| match &wanted.stage {
                 Stage::Ready { bytes, .. } => *bytes,
-                Stage::Open { .. } | Stage::Asked(_) | Stage::Judging { .. } => 0,
+                Stage::Open { .. } | Stage::Requested(_) | Stage::Validating { .. } => 0,
             })
             .sum()
     }
 
     /// The first missing block, unless it is already downloaded, and whether a responsive peer in
     /// `sources` has not yet failed to deliver it.
-    pub(super) fn awaited(&self, able: &[Able]) -> Option<(BlockHash, bool)> {
+    pub(super) fn awaited(&self, sources: &[BlockSource]) -> Option<(BlockHash, bool)> {
         let (height, first) = self.wanted.first_key_value()?;
-        let may_come = |peer: &Able| {
-            peer.is_sending && peer.height >= *height && !first.tried.contains(&peer.key)
+        let may_come = |peer: &BlockSource| {
+            peer.is_responsive && peer.height >= *height && !first.tried.contains(&peer.key)
         };
         first
             .is_absent()
-            .then(|| (first.hash, able.iter().any(may_come)))
+            .then(|| (first.hash, sources.iter().any(may_come)))
     }
 
     /// Height of the first missing block.
@@ -126,7 +126,7 @@ impl Downloads {
             self.wanted.entry(*height).or_insert_with(|| Wanted {
                 hash: *hash,
                 stage: Stage::Open { not_before: 0 },
-                asked: Vec::new(),
+                requested: Vec::new(),
                 failed: Vec::new(),
                 tried: Vec::new(),
                 from: None,
@@ -139,17 +139,17 @@ impl Downloads {
     pub(super) fn forget_peer(&mut self, peer: PeerKey) {
         for wanted in self.wanted.values_mut() {
             wanted.give_up_on(peer);
-            for list in [&mut wanted.asked, &mut wanted.failed, &mut wanted.tried] {
+            for list in [&mut wanted.requested, &mut wanted.failed, &mut wanted.tried] {
                 list.retain(|key| *key != peer);
             }
         }
     }
 
     /// Records that `hash` was requested from `peer`.
-    pub(super) fn ask(&mut self, hash: &BlockHash, peer: PeerKey) {
+    pub(super) fn mark_requested(&mut self, hash: &BlockHash, peer: PeerKey) {
         if let Some(wanted) = self.get_mut(hash) {
-            wanted.stage = Stage::Asked(peer);
-            wanted.asked.push(peer);
+            wanted.stage = Stage::Requested(peer);
+            wanted.requested.push(peer);
         }
     }
 
@@ -167,7 +167,7 @@ impl Downloads {
             return;
         };
         wanted.give_up_on(peer);
-        wanted.asked.retain(|key| *key != peer);
+        wanted.requested.retain(|key| *key != peer);
         if failed && !wanted.failed.contains(&peer) {
             wanted.failed.push(peer);
         }
@@ -182,10 +182,10 @@ impl Downloads {
         let bytes = block.encoded_len();
         self.average = (self.average * 15 + bytes) / 16;
         let is_next = self.heights.get(hash).copied() == self.first_height();
-        let has_room = is_next || self.held_bytes() + bytes <= WINDOW_BYTES;
+        let fits = is_next || self.held_bytes() + bytes <= WINDOW_BYTES;
         if let Some(wanted) = self.get_mut(hash)
             && wanted.is_absent()
-            && has_room
+            && fits
         {
             wanted.stage = Stage::Ready { block, bytes };
             wanted.from = Some(peer);
@@ -195,7 +195,7 @@ impl Downloads {
 
     /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
     /// delivered the block, unless the block was already reset because an earlier one failed.
-    pub(super) fn judged(&mut self, hash: &BlockHash, retry_at: Option<u64>) -> Option<PeerKey> {
+    pub(super) fn validated(&mut self, hash: &BlockHash, retry_at: Option<u64>) -> Option<PeerKey> {
         let height = *self.heights.get(hash)?;
         let wanted = self.wanted.get_mut(&height)?;
         let Some(not_before) = retry_at else {
@@ -203,7 +203,7 @@ impl Downloads {
             return self.wanted.remove(&height)?.from;
         };
         // The block was reset when an earlier one failed, so only a success would matter.
-        if !matches!(wanted.stage, Stage::Judging { .. }) {
+        if !matches!(wanted.stage, Stage::Validating { .. }) {
             return None;
         }
         wanted.stage = Stage::Open { not_before };
@@ -212,9 +212,9 @@ impl Downloads {
 
     /// Resets all submitted blocks after a failure: they were skipped or failed with their
     /// ancestor.
-    pub(super) fn give_up_judged(&mut self, now: u64) {
+    pub(super) fn reset_validating(&mut self, now: u64) {
         for wanted in self.wanted.values_mut() {
-            if matches!(wanted.stage, Stage::Judging { .. }) {
+            if matches!(wanted.stage, Stage::Validating { .. }) {
                 wanted.stage = Stage::Open { not_before: now };
             }
         }
@@ -243,8 +243,8 @@ impl Downloads {
         self.wanted
             .values()
             .map(|wanted| match &wanted.stage {
-                Stage::Open { .. } | Stage::Judging { .. } => 0,
-                Stage::Asked(_) => self.average,
+                Stage::Open { .. } | Stage::Validating { .. } => 0,
+                Stage::Requested(_) => self.average,
                 Stage::Ready { bytes, .. } => *bytes,
             })
             .sum()
@@ -256,17 +256,17 @@ impl Downloads {
         now: u64,
         peer: PeerKey,
         best_height: u32,
-        most: usize,
+        max: usize,
     ) -> Vec<BlockHash> {
         let first = self.first_height();
         let mut load = self.load();
         let mut chosen = Vec::new();
         for (height, wanted) in &self.wanted {
-            if chosen.len() >= most || *height > best_height {
+            if chosen.len() >= max || *height > best_height {
                 break;
             }
             let open = matches!(wanted.stage, Stage::Open { not_before } if not_before <= now);
-            if !open || wanted.asked.contains(&peer) || wanted.failed.contains(&peer) {
+            if !open || wanted.requested.contains(&peer) || wanted.failed.contains(&peer) {
                 continue;
             }
             if load + self.average > WINDOW_BYTES && Some(*height) != first {
@@ -280,17 +280,17 @@ impl Downloads {
 
     /// Allows retries, with exponential backoff, from peers that failed to deliver a block when no
     /// other peer is available. A stalled or busy peer must not block those retries.
-    pub(super) fn forgive(&mut self, now: u64, able: &[Able]) {
+    pub(super) fn allow_retries(&mut self, now: u64, sources: &[BlockSource]) {
         for (height, wanted) in &mut self.wanted {
-            let can_be_asked = |peer: &Able| {
-                let lists = [&wanted.failed, &wanted.asked];
+            let is_usable = |peer: &BlockSource| {
+                let lists = [&wanted.failed, &wanted.requested];
                 peer.is_free
                     && peer.height >= *height
                     && !lists.iter().any(|list| list.contains(&peer.key))
             };
             if matches!(wanted.stage, Stage::Open { not_before } if not_before <= now)
                 && !wanted.failed.is_empty()
-                && !able.iter().any(can_be_asked)
+                && !sources.iter().any(is_usable)
             {
                 wanted.failed.clear();
                 wanted.stage = Stage::Open {
@@ -304,26 +304,27 @@ impl Downloads {
     /// Takes the next consecutive downloaded blocks, within the validation limits. Also returns
     /// whether more blocks follow.
     pub(super) fn take_ready(&mut self) -> (Vec<Arc<Block>>, bool) {
-        let (mut judged, mut judged_bytes) = (0, 0);
+        let (mut validated, mut validated_bytes) = (0, 0);
         let mut blocks = Vec::new();
         for wanted in self.wanted.values_mut() {
             match &wanted.stage {
-                Stage::Judging { bytes } => {
-                    judged += 1;
-                    judged_bytes += bytes;
+                Stage::Validating { bytes } => {
+                    validated += 1;
+                    validated_bytes += bytes;
                 }
                 Stage::Ready { block, bytes } => {
                     let bytes = *bytes;
-                    let full = judged >= MAX_JUDGED || judged_bytes + bytes > MAX_JUDGED_BYTES;
-                    if full && judged > 0 {
+                    let full = validated >= MAX_VALIDATING
+                        || validated_bytes + bytes > MAX_VALIDATING_BYTES;
+                    if full && validated > 0 {
                         return (blocks, true);
                     }
                     blocks.push(Arc::clone(block));
-                    wanted.stage = Stage::Judging { bytes };
-                    judged += 1;
-                    judged_bytes += bytes;
+                    wanted.stage = Stage::Validating { bytes };
+                    validated += 1;
+                    validated_bytes += bytes;
                 }
-                Stage::Open { .. } | Stage::Asked(_) => return (blocks, true),
+                Stage::Open { .. } | Stage::Requested(_) => return (blocks, true),
             }
         }
         (blocks, false)
@@ -332,12 +333,12 @@ impl Downloads {
 
 impl Wanted {
     fn is_absent(&self) -> bool {
-        matches!(self.stage, Stage::Open { .. } | Stage::Asked(_))
+        matches!(self.stage, Stage::Open { .. } | Stage::Requested(_))
     }
 
     /// See [`Downloads::reopen`].
     fn give_up_on(&mut self, peer: PeerKey) -> bool {
-        let was_awaited = matches!(self.stage, Stage::Asked(asked) if asked == peer);
+        let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
         if was_awaited {
             self.stage = Stage::Open { not_before: 0 };
         }
@@ -366,7 +367,7 @@ mod tests {
         downloads.set_missing(&missing);
         let peer = PeerKey(1);
         for block in blocks.iter().rev() {
-            downloads.ask(&block.hash(), peer);
+            downloads.mark_requested(&block.hash(), peer);
             downloads.arrived(&block.hash(), peer, Arc::clone(block));
             downloads.end(&block.hash(), peer, false);
         }

@@ -2,10 +2,10 @@
 
 use super::{
     machine::Sync,
-    patience::patience,
-    peer::{HeaderTalk, NextHeaders, Peer},
-    types::{Action, HeadersVerdict, PeerKey, SyncFault},
-    weighing::Weighing,
+    patience::stall_timeout,
+    peer::{HeaderState, NextHeaders, Peer},
+    types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior},
+    weighing::HeadersPresync,
 };
 use crate::{
     network::limits::REQUEST_COST,
@@ -15,9 +15,9 @@ use crate::{
 
 /// Maximum concurrent header requests to peers that claim more work. Two, so that one lying or slow
 /// peer cannot delay sync; more would mostly return duplicates.
-const MAX_TALKS: usize = 2;
+const MAX_HEADER_DOWNLOADS: usize = 2;
 /// The higher limit that applies when continuing a download or resolving an unknown parent.
-const MAX_FORCED_TALKS: usize = 8;
+const MAX_FORCED_HEADER_DOWNLOADS: usize = 8;
 /// Consecutive unconnecting responses that count as misbehavior. One is normal, because our chain
 /// may have changed since the locator was built.
 const MAX_UNCONNECTED: u32 = 3;
@@ -31,26 +31,26 @@ const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 impl Peer {
     /// Whether the peer occupies a header download slot. A presync does not, because its chain may
     /// be arbitrarily long and worthless.
-    fn is_talking(&self) -> bool {
-        match self.talk {
-            HeaderTalk::Idle => false,
-            HeaderTalk::Asking { stalled, .. } => !stalled && self.weighing.is_none(),
-            HeaderTalk::Judging { weighed, .. } => !weighed,
+    fn uses_header_slot(&self) -> bool {
+        match self.header_state {
+            HeaderState::Idle => false,
+            HeaderState::Requested { stalled, .. } => !stalled && self.presync.is_none(),
+            HeaderState::Validating { in_presync, .. } => !in_presync,
         }
     }
 }
 
 impl Sync {
     pub(super) fn drive_headers(&mut self, now: u64, out: &mut Vec<Action>) {
-        let facts = &self.facts;
-        if facts.goal_height.saturating_sub(facts.tip_height) >= MAX_AHEAD {
+        let snapshot = &self.snapshot;
+        if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
             return;
         }
         let mut candidates: Vec<_> = self
             .peers
             .iter()
             .filter(|(_, peer)| {
-                matches!(peer.talk, HeaderTalk::Idle)
+                matches!(peer.header_state, HeaderState::Idle)
                     && peer.paused_until <= now
                     && (peer.next != NextHeaders::IfBetter || self.claims_more(peer))
             })
@@ -62,27 +62,33 @@ impl Sync {
             (forced(a.1), a.2, b.3).cmp(&(forced(b.1), b.2, a.3))
         });
         for (key, next, ..) in candidates {
-            self.start_talk(now, key, next, out);
+            self.request_headers(now, key, next, out);
         }
     }
 
-    fn start_talk(&mut self, now: u64, key: PeerKey, next: NextHeaders, out: &mut Vec<Action>) {
+    fn request_headers(
+        &mut self,
+        now: u64,
+        key: PeerKey,
+        next: NextHeaders,
+        out: &mut Vec<Action>,
+    ) {
         let Some(peer) = self.peers.get(&key) else {
             return;
         };
         let tip = peer.claimed.best_hash;
-        let next = match &peer.weighing {
-            Some(weighing) => NextHeaders::After(weighing.next()),
+        let next = match &peer.presync {
+            Some(presync) => NextHeaders::After(presync.next()),
             None => next,
         };
-        let talking = self.peers.values().filter(|peer| peer.is_talking());
+        let active = self.peers.values().filter(|peer| peer.uses_header_slot());
         let limit = match next {
-            _ if peer.weighing.is_some() => usize::MAX,
-            NextHeaders::IfBetter => MAX_TALKS,
-            NextHeaders::After(_) | NextHeaders::Restart => MAX_FORCED_TALKS,
+            _ if peer.presync.is_some() => usize::MAX,
+            NextHeaders::IfBetter => MAX_HEADER_DOWNLOADS,
+            NextHeaders::After(_) | NextHeaders::Restart => MAX_FORCED_HEADER_DOWNLOADS,
         };
         let (mut count, mut same) = (0, false);
-        for peer in talking {
+        for peer in active {
             count += 1;
             same |= peer.claimed.best_hash == tip;
         }
@@ -94,22 +100,22 @@ impl Sync {
         let locator = match next {
             NextHeaders::After(hash) => {
                 let mut locator = vec![hash];
-                locator.extend(self.facts.locator.iter().copied());
+                locator.extend(self.snapshot.locator.iter().copied());
                 locator.truncate(crate::wire::limits::MAX_LOCATOR);
                 locator
             }
-            NextHeaders::IfBetter | NextHeaders::Restart => self.facts.locator.clone(),
+            NextHeaders::IfBetter | NextHeaders::Restart => self.snapshot.locator.clone(),
         };
         let request = self.request_id();
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        if !peer.quota.take(now, REQUEST_COST) {
+        if !peer.quota.try_acquire(now, REQUEST_COST) {
             return;
         }
         peer.next = NextHeaders::IfBetter;
-        peer.talk = HeaderTalk::Asking {
-            stall_at: now + patience(peer.stalls),
+        peer.header_state = HeaderState::Requested {
+            stall_at: now + stall_timeout(peer.stalls),
             stalled: false,
         };
         self.record_headers_request(request, key);
@@ -122,7 +128,7 @@ impl Sync {
 
     pub(super) fn check_header_stalls(&mut self, now: u64) {
         for peer in self.peers.values_mut() {
-            if let HeaderTalk::Asking { stall_at, stalled } = &mut peer.talk
+            if let HeaderState::Requested { stall_at, stalled } = &mut peer.header_state
                 && !*stalled
                 && now >= *stall_at
             {
@@ -143,107 +149,110 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        peer.talk = HeaderTalk::Idle;
+        peer.header_state = HeaderState::Idle;
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
         let Some(last) = headers.last().map(BlockHeader::hash) else {
-            let weighing = peer.weighing.take();
-            self.settle_claim(now, key, weighing.as_deref(), out);
+            let presync = peer.presync.take();
+            self.settle_claim(now, key, presync.as_deref(), out);
             return;
         };
         let continuous = headers
             .windows(2)
             .all(|pair| pair[1].prev_block == pair[0].hash());
         if !continuous {
-            peer.weighing = None;
+            peer.presync = None;
             peer.refute(now, false);
             peer.back_off(now);
             out.push(Action::Misbehaved {
                 peer: key,
-                fault: SyncFault::DiscontinuousHeaders,
+                fault: SyncMisbehavior::DiscontinuousHeaders,
             });
             return;
         }
-        peer.talk = HeaderTalk::Judging {
+        peer.header_state = HeaderState::Validating {
             last,
             full: headers.len() >= MAX_HEADERS,
-            weighed: peer.weighing.is_some(),
+            in_presync: peer.presync.is_some(),
         };
         out.push(Action::JudgeHeaders {
             peer: key,
             headers,
-            least: self.facts.goal_work.max(peer.sent_work()),
-            weighing: peer.weighing.take(),
+            least: self.snapshot.goal_work.max(peer.sent_work()),
+            weighing: peer.presync.take(),
         });
     }
 
-    pub(super) fn on_headers_judged(
+    pub(super) fn on_headers_validated(
         &mut self,
         now: u64,
         key: PeerKey,
-        verdict: HeadersVerdict,
-        weighing: Option<Box<Weighing>>,
+        result: HeadersValidationResult,
+        presync: Option<Box<HeadersPresync>>,
         out: &mut Vec<Action>,
     ) {
-        let goes_on = weighing.as_ref().is_none_or(|weighing| {
+        let goes_on = presync.as_ref().is_none_or(|presync| {
             self.peers
                 .get(&key)
-                .is_some_and(|peer| self.is_worth_weighing(peer, weighing))
+                .is_some_and(|peer| self.should_continue_presync(peer, presync))
         });
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        let HeaderTalk::Judging { last, full, .. } =
-            std::mem::replace(&mut peer.talk, HeaderTalk::Idle)
+        let HeaderState::Validating { last, full, .. } =
+            std::mem::replace(&mut peer.header_state, HeaderState::Idle)
         else {
             return;
         };
-        let fault = match verdict {
-            HeadersVerdict::Accepted => {
+        let misbehavior = match result {
+            HeadersValidationResult::Accepted => {
                 peer.stalls = 0;
-                if weighing.is_none() {
+                if presync.is_none() {
                     peer.unconnected = 0;
                 }
-                let is_turning = weighing
+                let is_redownload_starting = presync
                     .as_ref()
-                    .is_some_and(|weighing| weighing.is_turning());
-                if (full || is_turning) && goes_on {
-                    let next = weighing.as_ref().map_or(last, |weighing| weighing.next());
+                    .is_some_and(|presync| presync.is_redownload_starting());
+                if (full || is_redownload_starting) && goes_on {
+                    let next = presync.as_ref().map_or(last, |presync| presync.next());
                     peer.next = NextHeaders::After(next);
-                    peer.weighing = weighing;
+                    peer.presync = presync;
                 } else {
-                    self.settle_claim(now, key, weighing.as_deref(), out);
+                    self.settle_claim(now, key, presync.as_deref(), out);
                 }
                 return;
             }
-            HeadersVerdict::Unconnected => {
+            HeadersValidationResult::Unconnected => {
                 peer.unconnected += 1;
                 if peer.unconnected < MAX_UNCONNECTED {
                     peer.next = NextHeaders::Restart;
                     return;
                 }
                 peer.unconnected = 0;
-                SyncFault::UnconnectedHeaders
+                SyncMisbehavior::UnconnectedHeaders
             }
-            HeadersVerdict::Invalid => SyncFault::InvalidHeaders,
-            HeadersVerdict::OtherChain => SyncFault::FalseClaim,
-            HeadersVerdict::OnInvalid => {
+            HeadersValidationResult::Invalid => SyncMisbehavior::InvalidHeaders,
+            HeadersValidationResult::OtherChain => SyncMisbehavior::FalseClaim,
+            HeadersValidationResult::OnInvalid => {
                 peer.found_on_invalid(now);
                 return;
             }
-            HeadersVerdict::Future | HeadersVerdict::OurFault => {
+            HeadersValidationResult::Future | HeadersValidationResult::OurFault => {
                 peer.back_off(now);
                 return;
             }
         };
         peer.refute(now, false);
         peer.back_off(now);
-        out.push(Action::Misbehaved { peer: key, fault });
+        out.push(Action::Misbehaved {
+            peer: key,
+            fault: misbehavior,
+        });
     }
 
     /// A presync continues only while the peer claims more work than the sync target, and only up
     /// to its claimed height.
-    fn is_worth_weighing(&self, peer: &Peer, weighing: &Weighing) -> bool {
-        self.claims_more(peer) && weighing.height() < peer.claimed.best_height
+    fn should_continue_presync(&self, peer: &Peer, presync: &HeadersPresync) -> bool {
+        self.claims_more(peer) && presync.height() < peer.claimed.best_height
     }
 
     /// Checks the peer's claim after it has sent all its headers. A presynced chain may match the
@@ -252,7 +261,7 @@ impl Sync {
         &mut self,
         now: u64,
         key: PeerKey,
-        weighed: Option<&Weighing>,
+        presync: Option<&HeadersPresync>,
         out: &mut Vec<Action>,
     ) {
         let Some(peer) = self.peers.get(&key) else {
@@ -261,9 +270,9 @@ impl Sync {
         if !self.claims_more(peer) {
             return;
         }
-        let is_light = weighed.is_some_and(|weighed| !peer.claims_above(weighed.work()));
+        let is_light = presync.is_some_and(|presync| !peer.claims_above(presync.work()));
         // An empty response is honest if we already have all the peer's headers.
-        let is_false = !is_light && peer.claims_above(self.facts.best_header_work);
+        let is_false = !is_light && peer.claims_above(self.snapshot.best_header_work);
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.refute(now, false);
             if is_light {
@@ -273,7 +282,7 @@ impl Sync {
         if is_false {
             out.push(Action::Misbehaved {
                 peer: key,
-                fault: SyncFault::FalseClaim,
+                fault: SyncMisbehavior::FalseClaim,
             });
         }
     }

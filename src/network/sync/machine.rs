@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{
     downloads::Downloads,
-    peer::{HeaderTalk, NextHeaders, Peer},
-    stuck::Stuck,
+    peer::{HeaderState, NextHeaders, Peer},
+    stuck::UnavailableBlocks,
     types::{
-        Action, Ends, Event, Facts, PeerKey, PeerStatus, RequestFailure, RequestId, SyncFault,
-        SyncState,
+        Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure,
+        RequestId, SyncMisbehavior, SyncState,
     },
 };
 use crate::primitives::{BlockHash, Work};
@@ -16,7 +16,7 @@ use crate::primitives::{BlockHash, Work};
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
 /// Block download counts as inactive after this long without progress.
-const PROGRESS: u64 = 15_000;
+const PROGRESS_TIMEOUT: u64 = 15_000;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ enum Pending {
     Blocks {
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        asked_at: u64,
+        requested_at: u64,
         stall_at: u64,
         stalled: bool,
     },
@@ -49,10 +49,10 @@ pub struct Sizes {
 /// The headers-first sync state machine. See the [module documentation](super) for its contract.
 #[derive(Debug)]
 pub struct Sync {
-    pub(super) facts: Facts,
+    pub(super) snapshot: ChainSnapshot,
     pub(super) peers: BTreeMap<PeerKey, Peer>,
     pub(super) downloads: Downloads,
-    pub(super) stuck: Stuck,
+    pub(super) unavailable: UnavailableBlocks,
     pending: BTreeMap<RequestId, Pending>,
     next_request: u64,
     /// The latest time passed in by the caller.
@@ -66,14 +66,14 @@ pub struct Sync {
 
 impl Sync {
     /// Creates a state machine for the given chain state, with no peers.
-    pub fn new(facts: Facts) -> Self {
+    pub fn new(snapshot: ChainSnapshot) -> Self {
         let mut downloads = Downloads::default();
-        downloads.set_missing(&facts.missing);
+        downloads.set_missing(&snapshot.missing);
         Self {
-            facts,
+            snapshot,
             peers: BTreeMap::new(),
             downloads,
-            stuck: Stuck::default(),
+            unavailable: UnavailableBlocks::default(),
             pending: BTreeMap::new(),
             next_request: 0,
             now: 0,
@@ -90,7 +90,7 @@ impl Sync {
             Event::PeerStatus { peer, status } => self.on_status(peer, status),
             Event::PeerHas { peer, status } => self.on_has(peer, status),
             Event::PeerGone { peer } => self.on_gone(peer),
-            Event::Facts(facts) => self.on_facts(facts),
+            Event::Facts(snapshot) => self.on_snapshot(snapshot),
             Event::UnknownParent { peer } => self.on_unknown_parent(peer),
             Event::HeadersAnswered { request, headers } => {
                 if let Some(Pending::Headers(peer)) = self.pending.remove(&request) {
@@ -101,7 +101,7 @@ impl Sync {
                 if let Some(Pending::Blocks {
                     peer,
                     hashes,
-                    asked_at,
+                    requested_at,
                     stalled,
                     ..
                 }) = self.pending.remove(&request)
@@ -114,7 +114,7 @@ impl Sync {
                         // The peer was only slow, so lift its backoff.
                         peer.paused_until = now;
                     }
-                    let elapsed = now.saturating_sub(asked_at);
+                    let elapsed = now.saturating_sub(requested_at);
                     self.on_blocks(now, peer, &hashes, elapsed, blocks, &mut out);
                 }
             }
@@ -123,21 +123,24 @@ impl Sync {
             }
             Event::HeadersJudged {
                 peer,
-                verdict,
-                weighing,
+                verdict: result,
+                weighing: presync,
                 has,
-                facts,
+                facts: snapshot,
             } => {
                 if let (Some(status), Some(peer)) = (has, self.peers.get_mut(&peer)) {
                     peer.has_sent(status);
                 }
-                self.on_facts(facts);
-                self.on_headers_judged(now, peer, verdict, weighing, &mut out);
+                self.on_snapshot(snapshot);
+                self.on_headers_validated(now, peer, result, presync, &mut out);
             }
-            Event::BlocksJudged { verdicts, facts } => {
+            Event::BlocksJudged {
+                verdicts: results,
+                facts: snapshot,
+            } => {
                 // Apply the results first, so that the snapshot decides what is still missing.
-                self.on_blocks_judged(now, &verdicts, &mut out);
-                self.on_facts(facts);
+                self.on_blocks_validated(now, &results, &mut out);
+                self.on_snapshot(snapshot);
             }
         }
         self.drive(now, &mut out);
@@ -156,7 +159,7 @@ impl Sync {
 
     /// Returns the progress of sync.
     pub fn state(&self) -> SyncState {
-        let height = self.facts.tip_height;
+        let height = self.snapshot.tip_height;
         let better = self
             .peers
             .values()
@@ -166,12 +169,12 @@ impl Sync {
         match better {
             _ if self.peers.is_empty() => SyncState::Alone,
             Some(target) => SyncState::Headers {
-                height: self.facts.goal_height,
+                height: self.snapshot.goal_height,
                 target,
             },
             None if self.is_downloading() => SyncState::Blocks {
                 height,
-                target: self.facts.goal_height,
+                target: self.snapshot.goal_height,
             },
             None => SyncState::Synced { height },
         }
@@ -181,7 +184,7 @@ impl Sync {
     /// claimed.
     pub fn blocks_behind(&self) -> u32 {
         let goal = if self.is_downloading() {
-            self.facts.goal_height
+            self.snapshot.goal_height
         } else {
             0
         };
@@ -189,21 +192,18 @@ impl Sync {
             SyncState::Headers { target, .. } => target.max(goal),
             SyncState::Blocks { .. } | SyncState::Alone | SyncState::Synced { .. } => goal,
         };
-        target.saturating_sub(self.facts.tip_height)
+        target.saturating_sub(self.snapshot.tip_height)
     }
 
     /// Returns the sizes of the internal collections.
     pub fn sizes(&self) -> Sizes {
-        let weighings = self
-            .peers
-            .values()
-            .filter_map(|peer| peer.weighing.as_ref());
+        let presyncs = self.peers.values().filter_map(|peer| peer.presync.as_ref());
         Sizes {
             peers: self.peers.len(),
             requests: self.pending.len(),
             wanted: self.downloads.len(),
             held_bytes: self.downloads.held_bytes(),
-            weighing_bytes: weighings.map(|weighing| weighing.bytes()).sum(),
+            weighing_bytes: presyncs.map(|presync| presync.bytes()).sum(),
         }
     }
 
@@ -215,7 +215,7 @@ impl Sync {
         };
         let comes = self
             .progress_at
-            .is_some_and(|at| self.now < at.saturating_add(PROGRESS));
+            .is_some_and(|at| self.now < at.saturating_add(PROGRESS_TIMEOUT));
         comes
             && self
                 .peers
@@ -225,7 +225,7 @@ impl Sync {
 
     /// Returns the chains that could be downloaded. When they change, the caller must supply a new
     /// [`ChainSnapshot`].
-    pub fn ends(&self) -> Ends {
+    pub fn candidate_tips(&self) -> CandidateTips {
         let peers = self.peers.values();
         let mut ends: Vec<_> = peers
             .filter(|peer| !peer.is_withholding(self.now))
@@ -235,17 +235,17 @@ impl Sync {
             .collect();
         ends.sort_unstable();
         ends.dedup();
-        Ends {
+        CandidateTips {
             had: ends,
-            stuck: self.stuck.blocks(self.now),
+            stuck: self.unavailable.blocks(self.now),
         }
     }
 
     /// Whether the peer claims more work than the sync target.
     pub(super) fn claims_more(&self, peer: &Peer) -> bool {
-        peer.claims_above(self.facts.goal_work)
+        peer.claims_above(self.snapshot.goal_work)
             // A known tip needs no headers.
-            && ![self.facts.best_header, self.facts.goal].contains(&peer.claimed.best_hash)
+            && ![self.snapshot.best_header, self.snapshot.goal].contains(&peer.claimed.best_hash)
     }
 
     pub(super) fn request_id(&mut self) -> RequestId {
@@ -268,7 +268,7 @@ impl Sync {
         request: RequestId,
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        patience: u64,
+        timeout: u64,
     ) {
         if let Some(state) = self.peers.get_mut(&peer) {
             state.block_requests += 1;
@@ -278,8 +278,8 @@ impl Sync {
             Pending::Blocks {
                 peer,
                 hashes,
-                asked_at: now,
-                stall_at: now + patience,
+                requested_at: now,
+                stall_at: now + timeout,
                 stalled: false,
             },
         );
@@ -304,27 +304,27 @@ impl Sync {
         self.downloads.forget_peer(key);
     }
 
-    fn on_facts(&mut self, facts: Facts) {
-        if facts.stamp < self.facts.stamp {
+    fn on_snapshot(&mut self, snapshot: ChainSnapshot) {
+        if snapshot.stamp < self.snapshot.stamp {
             return;
         }
-        self.downloads.set_missing(&facts.missing);
-        if facts.best_header_work > self.facts.best_header_work {
+        self.downloads.set_missing(&snapshot.missing);
+        if snapshot.best_header_work > self.snapshot.best_header_work {
             // The cause may be `reconsiderblock`.
             for peer in self.peers.values_mut() {
                 peer.reconsider(self.now);
             }
         }
-        if facts.best_header_work < self.facts.best_header_work {
+        if snapshot.best_header_work < self.snapshot.best_header_work {
             // A block was invalidated. Headers that peers sent on top of it must not set the work
             // threshold for their next chain.
             for peer in self.peers.values_mut() {
                 peer.sent = None;
             }
         }
-        self.facts = facts;
-        if !self.downloads.is_empty() && self.facts.goal_work > self.begun {
-            self.begun = self.facts.goal_work;
+        self.snapshot = snapshot;
+        if !self.downloads.is_empty() && self.snapshot.goal_work > self.begun {
+            self.begun = self.snapshot.goal_work;
             if !self.is_downloading() {
                 self.progress_at = Some(self.now);
             }
@@ -335,7 +335,7 @@ impl Sync {
         // Do not restart a presync, or every newly mined block would reset it.
         if let Some(peer) = self.peers.get_mut(&key)
             && matches!(peer.next, NextHeaders::IfBetter)
-            && peer.weighing.is_none()
+            && peer.presync.is_none()
         {
             peer.next = NextHeaders::Restart;
         }
@@ -354,7 +354,7 @@ impl Sync {
         let key = match pending {
             Pending::Headers(peer) => {
                 if let Some(state) = self.peers.get_mut(&peer) {
-                    state.talk = HeaderTalk::Idle;
+                    state.header_state = HeaderState::Idle;
                     if failure != RequestFailure::RateLimited {
                         state.end_credit(now);
                     }
@@ -364,7 +364,7 @@ impl Sync {
             Pending::Blocks {
                 peer,
                 hashes,
-                asked_at,
+                requested_at,
                 ..
             } => {
                 self.end_block_request(peer);
@@ -377,9 +377,9 @@ impl Sync {
                     && failed
                 {
                     if failure == RequestFailure::Timeout {
-                        peer.learn_portion(now.saturating_sub(asked_at));
+                        peer.adapt_request_size(now.saturating_sub(requested_at));
                     }
-                    peer.failed_to_send(now, &self.facts.goal);
+                    peer.failed_to_send(now, &self.snapshot.goal);
                 }
                 peer
             }
@@ -387,12 +387,15 @@ impl Sync {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.back_off(now);
         }
-        let fault = match failure {
-            RequestFailure::Timeout => SyncFault::Silent,
-            RequestFailure::Malformed => SyncFault::Malformed,
+        let misbehavior = match failure {
+            RequestFailure::Timeout => SyncMisbehavior::Silent,
+            RequestFailure::Malformed => SyncMisbehavior::Malformed,
             RequestFailure::RateLimited | RequestFailure::Broken => return,
         };
-        out.push(Action::Misbehaved { peer: key, fault });
+        out.push(Action::Misbehaved {
+            peer: key,
+            fault: misbehavior,
+        });
     }
 
     fn end_block_request(&mut self, key: PeerKey) {
@@ -425,7 +428,7 @@ impl Sync {
             }
             if open && let Some(peer) = self.peers.get_mut(peer) {
                 peer.back_off(now);
-                peer.failed_to_send(now, &self.facts.goal);
+                peer.failed_to_send(now, &self.snapshot.goal);
             }
         }
     }
@@ -434,7 +437,7 @@ impl Sync {
     fn check_claims(&mut self, now: u64) {
         for peer in self.peers.values_mut() {
             peer.give_another_chance(now);
-            peer.check_claim(now, self.facts.goal_work);
+            peer.check_claim(now, self.snapshot.goal_work);
         }
     }
 

@@ -24,6 +24,7 @@
 //! - Call [`Sync::tick`] a few times per second.
 
 mod blocks;
+mod compat;
 mod downloads;
 mod headers;
 mod machine;
@@ -37,10 +38,12 @@ mod weighing;
 #[cfg(test)]
 mod tests;
 
+#[allow(deprecated)]
+pub use compat::*;
 pub use machine::{Sizes, Sync};
-pub use news::oldest_news;
+pub use news::min_relay_height;
 pub use types::{
-    Action, BlockVerdict, Ends, Event, Facts, HeadersVerdict, PeerKey, PeerStatus, RequestFailure,
-    RequestId, SyncFault, SyncState,
+    Action, BlockValidationResult, CandidateTips, ChainSnapshot, Event, HeadersValidationResult,
+    PeerKey, PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
 };
-pub use weighing::{Weighed, Weighing, WeighingError, weigh};
+pub use weighing::{HeadersPresync, PresyncError, PresyncOutcome, check_headers_work};

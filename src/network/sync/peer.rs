@@ -1,38 +1,38 @@
 //! Per-peer sync state.
 
 use super::{
-    patience::{WITHHELD, patience},
+    patience::{WITHHOLD_TIMEOUT, stall_timeout},
     types::PeerStatus,
-    weighing::Weighing,
+    weighing::HeadersPresync,
 };
 use crate::{
-    network::{limits, quota::Quota},
+    network::{limits, quota::TokenBucket},
     primitives::{BlockHash, Work},
 };
 
 /// How long an unproven work claim affects the sync state: the time for one headers request.
-const CREDIT: u64 = 15_000;
+const CLAIM_GRACE: u64 = 15_000;
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
-const REFUTED: u64 = 60_000;
+const REFUTED_TIMEOUT: u64 = 60_000;
 /// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
 const MAX_WITHHELD: u32 = 6;
 
 /// Initial block request size in bytes, before the peer's throughput is known.
-const FIRST_PORTION: usize = 256 << 10;
+const INITIAL_REQUEST_BYTES: usize = 256 << 10;
 
 /// The state of header download from a peer.
 #[derive(Debug)]
-pub(super) enum HeaderTalk {
+pub(super) enum HeaderState {
     /// No request is in flight.
     Idle,
     /// A request is in flight. After `stall_at` it no longer occupies a download slot.
-    Asking { stall_at: u64, stalled: bool },
+    Requested { stall_at: u64, stalled: bool },
     /// The response is being validated; `in_presync` is whether it continues a presync.
-    Judging {
+    Validating {
         last: BlockHash,
         full: bool,
-        weighed: bool,
+        in_presync: bool,
     },
 }
 
@@ -69,10 +69,10 @@ pub(super) struct Peer {
     pub(super) sent: Option<PeerStatus>,
     /// End of the grace period for an unproven claim, once the peer has made one.
     pub(super) credit_until: Option<u64>,
-    pub(super) talk: HeaderTalk,
+    pub(super) header_state: HeaderState,
     pub(super) next: NextHeaders,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
-    pub(super) weighing: Option<Box<Weighing>>,
+    pub(super) presync: Option<Box<HeadersPresync>>,
     pub(super) refuted: Option<Refuted>,
     /// Consecutive responses with unconnecting headers.
     pub(super) unconnected: u32,
@@ -87,17 +87,17 @@ pub(super) struct Peer {
     /// Consecutive responses with none of the requested blocks.
     pub(super) empty: u32,
     /// Since when the peer has delivered none of the requested blocks of its own chain.
-    barren_since: Option<u64>,
+    undelivered_since: Option<u64>,
     /// How many times in a row the peer was found to be withholding blocks.
     withheld: u32,
     /// When the peer last delivered a block.
     delivered_at: Option<u64>,
     /// Target size of a block request, in bytes.
-    pub(super) portion: usize,
+    pub(super) request_bytes: usize,
     /// Block requests in flight.
     pub(super) block_requests: usize,
     /// Limits our downloads to 80% of the peer's serving quota.
-    pub(super) quota: Quota,
+    pub(super) quota: TokenBucket,
 }
 
 impl Peer {
@@ -107,9 +107,9 @@ impl Peer {
             proven: None,
             sent: None,
             credit_until: None,
-            talk: HeaderTalk::Idle,
+            header_state: HeaderState::Idle,
             next: NextHeaders::IfBetter,
-            weighing: None,
+            presync: None,
             refuted: None,
             unconnected: 0,
             stalls: 0,
@@ -117,12 +117,12 @@ impl Peer {
             on_invalid: false,
             reconsidered_at: None,
             empty: 0,
-            barren_since: None,
+            undelivered_since: None,
             delivered_at: None,
             withheld: 0,
-            portion: FIRST_PORTION,
+            request_bytes: INITIAL_REQUEST_BYTES,
             block_requests: 0,
-            quota: limits::chain_quota().own_share(),
+            quota: limits::chain_quota().with_margin(),
         }
     }
 
@@ -145,10 +145,10 @@ impl Peer {
 
     /// Records that the peer's headers do not support its claim.
     pub(super) fn refute(&mut self, now: u64, on_invalid: bool) {
-        self.weighing = None;
+        self.presync = None;
         self.refuted = Some(Refuted {
             claim: self.claimed.best_hash,
-            until: now + REFUTED,
+            until: now + REFUTED_TIMEOUT,
             on_invalid,
         });
     }
@@ -156,7 +156,7 @@ impl Peer {
     /// Pauses requests to a peer whose chain has too little work. Otherwise each new tip would
     /// trigger a presync of the whole chain.
     pub(super) fn wait_for_more(&mut self, now: u64) {
-        self.paused_until = self.paused_until.max(now + REFUTED);
+        self.paused_until = self.paused_until.max(now + REFUTED_TIMEOUT);
     }
 
     /// Backs off from a peer whose chain contains a block marked invalid.
@@ -171,10 +171,12 @@ impl Peer {
     /// each retry downloads up to 2,000 headers.
     pub(super) fn reconsider(&mut self, now: u64) {
         self.refuted = self.refuted.filter(|refuted| !refuted.on_invalid);
-        let is_time = self.reconsidered_at.is_none_or(|at| now >= at + REFUTED);
+        let is_time = self
+            .reconsidered_at
+            .is_none_or(|at| now >= at + REFUTED_TIMEOUT);
         if self.on_invalid && is_time {
             self.reconsidered_at = Some(now);
-            self.paused_until = self.paused_until.min(now + patience(0));
+            self.paused_until = self.paused_until.min(now + stall_timeout(0));
         }
     }
 
@@ -183,7 +185,7 @@ impl Peer {
     pub(super) fn check_claim(&mut self, now: u64, goal: Work) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
         if self.claims_above(goal) {
-            self.credit_until.get_or_insert(now + CREDIT);
+            self.credit_until.get_or_insert(now + CLAIM_GRACE);
         }
     }
 
@@ -225,43 +227,43 @@ impl Peer {
     pub(super) fn failed_to_send(&mut self, now: u64, goal: &BlockHash) {
         let sent = self.sent.map(|sent| sent.best_hash);
         if [Some(self.claimed.best_hash), sent].contains(&Some(*goal)) {
-            self.barren_since.get_or_insert(now);
+            self.undelivered_since.get_or_insert(now);
         }
     }
 
     /// Records that the peer delivered a block.
     pub(super) fn has_delivered(&mut self, now: u64) {
         self.delivered_at = Some(now);
-        self.barren_since = None;
+        self.undelivered_since = None;
         self.withheld = 0;
     }
 
     /// Whether the peer is responsive: its last request did not stall, or it recently sent a block.
-    pub(super) fn is_sending(&self, now: u64) -> bool {
-        let lately = |at: u64| now < at.saturating_add(WITHHELD);
+    pub(super) fn is_responsive(&self, now: u64) -> bool {
+        let lately = |at: u64| now < at.saturating_add(WITHHOLD_TIMEOUT);
         self.stalls == 0 || self.delivered_at.is_some_and(lately)
     }
 
     pub(super) fn is_withholding(&self, now: u64) -> bool {
-        self.barren_since
-            .is_some_and(|since| now >= since.saturating_add(WITHHELD))
+        self.undelivered_since
+            .is_some_and(|since| now >= since.saturating_add(WITHHOLD_TIMEOUT))
     }
 
     /// Clears the withholding flag after an exponentially growing pause.
     pub(super) fn give_another_chance(&mut self, now: u64) {
-        let pause = REFUTED << self.withheld.min(MAX_WITHHELD);
+        let pause = REFUTED_TIMEOUT << self.withheld.min(MAX_WITHHELD);
         if self
-            .barren_since
-            .is_some_and(|since| now >= since.saturating_add(WITHHELD + pause))
+            .undelivered_since
+            .is_some_and(|since| now >= since.saturating_add(WITHHOLD_TIMEOUT + pause))
         {
-            self.barren_since = None;
+            self.undelivered_since = None;
             self.withheld = self.withheld.saturating_add(1);
         }
     }
 
     /// Records a stall or failure and pauses requests to the peer.
     pub(super) fn back_off(&mut self, now: u64) {
-        self.paused_until = self.paused_until.max(now + patience(self.stalls));
+        self.paused_until = self.paused_until.max(now + stall_timeout(self.stalls));
         self.stalls = self.stalls.saturating_add(1);
         self.on_invalid = false;
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::weighing::Weighing;
+use super::weighing::HeadersPresync;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
 /// Identifies a connected peer. Keys are never reused.
@@ -26,7 +26,7 @@ pub struct PeerStatus {
 
 /// The chains that could be chosen as the sync target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ends {
+pub struct CandidateTips {
     /// Sorted, deduplicated tips that connected peers have claimed or proven, excluding peers that
     /// withhold blocks.
     pub had: Vec<BlockHash>,
@@ -35,9 +35,9 @@ pub struct Ends {
     pub stuck: Vec<BlockHash>,
 }
 
-impl Ends {
+impl CandidateTips {
     /// Whether a chain is excluded because no peer delivers its first missing block.
-    pub fn is_stuck(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
+    pub fn is_unavailable(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
         // The list is usually empty, which avoids the chain lookup.
         !self.stuck.is_empty() && first_missing().is_some_and(|hash| self.stuck.contains(&hash))
     }
@@ -45,7 +45,7 @@ impl Ends {
 
 /// A snapshot of the local chain state, as input to sync.
 #[derive(Debug, Clone)]
-pub struct Facts {
+pub struct ChainSnapshot {
     /// Sequence number. A snapshot older than the latest one received is ignored.
     pub stamp: u64,
     /// Height of the active tip.
@@ -95,7 +95,7 @@ pub enum Event {
         peer: PeerKey,
     },
     /// A new snapshot of the local chain.
-    Facts(Facts),
+    Facts(ChainSnapshot),
     /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
     UnknownParent {
         /// The peer.
@@ -127,20 +127,20 @@ pub enum Event {
         /// The peer that sent the headers.
         peer: PeerKey,
         /// The validation result.
-        verdict: HeadersVerdict,
+        verdict: HeadersValidationResult,
         /// Presync state to use with the next response, if the chain has not been fully verified.
-        weighing: Option<Box<Weighing>>,
+        weighing: Option<Box<HeadersPresync>>,
         /// The chain that the stored headers prove the peer to have.
         has: Option<PeerStatus>,
         /// The chain state after validation.
-        facts: Facts,
+        facts: ChainSnapshot,
     },
     /// Block validation has finished, with a result for each block up to the first failure.
     BlocksJudged {
         /// The validation results by block hash.
-        verdicts: Vec<(BlockHash, BlockVerdict)>,
+        verdicts: Vec<(BlockHash, BlockValidationResult)>,
         /// The chain state after validation.
-        facts: Facts,
+        facts: ChainSnapshot,
     },
 }
 
@@ -159,7 +159,7 @@ pub enum RequestFailure {
 
 /// The result of validating a batch of headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HeadersVerdict {
+pub enum HeadersValidationResult {
     /// The headers are valid. They have been stored, unless they are in presync.
     Accepted,
     /// The parent of the first header is unknown.
@@ -179,7 +179,7 @@ pub enum HeadersVerdict {
 
 /// The result of validating a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BlockVerdict {
+pub enum BlockValidationResult {
     /// The block was stored or already known.
     Accepted,
     /// The block or one of its ancestors violates a consensus rule.
@@ -226,7 +226,7 @@ pub enum Action {
         /// the peer's earlier headers.
         least: Work,
         /// Presync state from earlier responses for the same chain, if any.
-        weighing: Option<Box<Weighing>>,
+        weighing: Option<Box<HeadersPresync>>,
     },
     /// Submit blocks to the chain in order, after the blocks of all earlier actions.
     JudgeBlocks {
@@ -240,13 +240,13 @@ pub enum Action {
         /// The peer.
         peer: PeerKey,
         /// The violation.
-        fault: SyncFault,
+        fault: SyncMisbehavior,
     },
 }
 
 /// A protocol violation detected during sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SyncFault {
+pub enum SyncMisbehavior {
     /// A request timed out.
     Silent,
     /// The peer claims more work than its headers prove.
@@ -269,7 +269,7 @@ pub enum SyncFault {
 
 /// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
 /// mining.
-const CATCH_UP_GAP: u32 = 6;
+const IBD_THRESHOLD: u32 = 6;
 
 /// The progress of chain sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -302,7 +302,7 @@ pub enum SyncState {
 impl SyncState {
     /// Whether the node is in initial block download: it is downloading many blocks for validated
     /// headers, so mining on its tip would only create forks. Unproven claims do not count.
-    pub const fn is_catching_up(&self) -> bool {
+    pub const fn is_initial_block_download(&self) -> bool {
         matches!(self, Self::Blocks { .. }) && self.is_behind()
     }
 
@@ -311,7 +311,7 @@ impl SyncState {
     pub const fn is_behind(&self) -> bool {
         match self {
             Self::Blocks { height, target } | Self::Headers { height, target } => {
-                target.saturating_sub(*height) > CATCH_UP_GAP
+                target.saturating_sub(*height) > IBD_THRESHOLD
             }
             Self::Alone | Self::Synced { .. } => false,
         }
@@ -324,21 +324,21 @@ mod tests {
 
     #[test]
     fn ibd_requires_validated_headers() {
-        let (height, target) = (10, 10 + CATCH_UP_GAP);
+        let (height, target) = (10, 10 + IBD_THRESHOLD);
         let more = target + 1;
-        assert!(!SyncState::Blocks { height, target }.is_catching_up());
+        assert!(!SyncState::Blocks { height, target }.is_initial_block_download());
         let far = SyncState::Blocks {
             height,
             target: more,
         };
-        assert!(far.is_catching_up());
+        assert!(far.is_initial_block_download());
         let claimed = SyncState::Headers {
             height,
             target: u32::MAX,
         };
-        assert!(!claimed.is_catching_up());
-        assert!(!SyncState::Alone.is_catching_up());
+        assert!(!claimed.is_initial_block_download());
+        assert!(!SyncState::Alone.is_initial_block_download());
         // The state machine also reports `Synced` when the blocks for known headers are withheld.
-        assert!(!SyncState::Synced { height }.is_catching_up());
+        assert!(!SyncState::Synced { height }.is_initial_block_download());
     }
 }

@@ -22,11 +22,11 @@ use crate::{
 };
 
 /// One commitment bit is stored per this many headers.
-const MARK_EVERY: u32 = 64;
+const COMMITMENT_PERIOD: u32 = 64;
 /// Headers buffered during redownload, so that 32 commitments are checked before any is released.
-const HELD_BACK: usize = 32 * MARK_EVERY as usize;
+const REDOWNLOAD_BUFFER: usize = 32 * COMMITMENT_PERIOD as usize;
 /// Maximum commitments, which bounds memory if an attacker sends low-work headers for months.
-const MAX_MARKS: usize = 1 << 20;
+const MAX_COMMITMENTS: usize = 1 << 20;
 
 /// A packed bit vector.
 #[derive(Debug, Default)]
@@ -55,9 +55,9 @@ impl Bits {
 #[derive(Debug)]
 enum Pass {
     /// Headers are validated and discarded.
-    First,
+    Presync,
     /// Headers are checked against the commitments.
-    Second {
+    Redownload {
         /// Commitments verified so far.
         matched: usize,
         /// Headers not yet released, oldest first.
@@ -69,7 +69,7 @@ enum Pass {
 
 /// The reason that a presync was aborted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum WeighingError {
+pub enum PresyncError {
     /// A header does not connect to the previous one.
     #[error("the headers do not connect to the previous ones")]
     Unconnected,
@@ -86,35 +86,36 @@ pub enum WeighingError {
 
 /// The presync state of a header chain that has not yet proven enough work.
 #[derive(Debug)]
-pub struct Weighing {
+pub struct HeadersPresync {
     spec: Arc<ChainSpec>,
     salt: [u8; 32],
-    least: Work,
+    min_work: Work,
     /// The known block from which the chain forks.
     start: HeaderChain,
     /// The last header processed in the current pass.
     end: HeaderChain,
-    marks: Bits,
+    commitments: Bits,
     pass: Pass,
 }
 
-impl Weighing {
+impl HeadersPresync {
     /// Upper bound on memory use: the commitments, plus the redownload buffer and one response,
     /// doubled to allow for vector growth.
-    pub const MOST_BYTES: usize =
-        2 * (MAX_MARKS / 8 + (HELD_BACK + MAX_HEADERS) * size_of::<BlockHeader>()) + 1_024;
+    pub const MAX_BYTES: usize = 2
+        * (MAX_COMMITMENTS / 8 + (REDOWNLOAD_BUFFER + MAX_HEADERS) * size_of::<BlockHeader>())
+        + 1_024;
 
     /// Starts a presync of the headers that follow the known block `start`. They may be stored once
     /// their chain work exceeds `min_work`. `salt` must be random and secret.
-    pub fn new(spec: Arc<ChainSpec>, salt: [u8; 32], least: Work, start: HeaderChain) -> Self {
+    pub fn new(spec: Arc<ChainSpec>, salt: [u8; 32], min_work: Work, start: HeaderChain) -> Self {
         Self {
             spec,
             salt,
-            least,
+            min_work,
             end: start.clone(),
             start,
-            marks: Bits::default(),
-            pass: Pass::First,
+            commitments: Bits::default(),
+            pass: Pass::Presync,
         }
     }
 
@@ -123,30 +124,30 @@ impl Weighing {
     ///
     /// # Errors
     /// [`PresyncError`], after which the presync must be discarded.
-    pub fn take(
+    pub fn process(
         &mut self,
         headers: &[BlockHeader],
         now: u64,
-    ) -> Result<Vec<BlockHeader>, WeighingError> {
+    ) -> Result<Vec<BlockHeader>, PresyncError> {
         for header in headers {
             if header.prev_block != self.end.hash() {
-                return Err(WeighingError::Unconnected);
+                return Err(PresyncError::Unconnected);
             }
             let hash = header.hash();
             self.end.extend(&self.spec, header, &hash, now)?;
-            let mark = self.mark(&hash);
-            let enough_now = self.end.work() > self.least;
+            let commitment = self.commitment(&hash);
+            let enough_now = self.end.work() > self.min_work;
             match &mut self.pass {
-                Pass::First => {
-                    if self.marks.len >= MAX_MARKS {
-                        return Err(WeighingError::TooLong);
+                Pass::Presync => {
+                    if self.commitments.len >= MAX_COMMITMENTS {
+                        return Err(PresyncError::TooLong);
                     }
-                    if let Some(bit) = mark {
-                        self.marks.push(bit);
+                    if let Some(bit) = commitment {
+                        self.commitments.push(bit);
                     }
                     if enough_now {
                         self.end = self.start.clone();
-                        self.pass = Pass::Second {
+                        self.pass = Pass::Redownload {
                             matched: 0,
                             held: VecDeque::new(),
                             enough: false,
@@ -154,15 +155,15 @@ impl Weighing {
                         return Ok(Vec::new());
                     }
                 }
-                Pass::Second {
+                Pass::Redownload {
                     matched,
                     held,
                     enough,
                 } => {
                     // There are no commitments beyond the header that ended the presync pass.
-                    if let Some(bit) = mark.filter(|_| !*enough) {
-                        if self.marks.get(*matched) != Some(bit) {
-                            return Err(WeighingError::OtherChain);
+                    if let Some(bit) = commitment.filter(|_| !*enough) {
+                        if self.commitments.get(*matched) != Some(bit) {
+                            return Err(PresyncError::OtherChain);
                         }
                         *matched += 1;
                     }
@@ -171,24 +172,24 @@ impl Weighing {
                 }
             }
         }
-        Ok(self.let_go())
+        Ok(self.release())
     }
 
     /// The salted commitment bit of the current header, if its height has one.
-    fn mark(&self, hash: &BlockHash) -> Option<bool> {
+    fn commitment(&self, hash: &BlockHash) -> Option<bool> {
         // The offset is secret too, so that an attacker cannot tell which heights are checked.
-        let offset = u32::from(self.salt[31]) % MARK_EVERY;
-        (self.end.height() % MARK_EVERY == offset).then(|| {
+        let offset = u32::from(self.salt[31]) % COMMITMENT_PERIOD;
+        (self.end.height() % COMMITMENT_PERIOD == offset).then(|| {
             let salted = [self.salt, hash.to_bytes()].concat();
             sha256(&salted)[0] & 1 == 1
         })
     }
 
-    fn let_go(&mut self) -> Vec<BlockHeader> {
+    fn release(&mut self) -> Vec<BlockHeader> {
         match &mut self.pass {
-            Pass::First => Vec::new(),
-            Pass::Second { held, enough, .. } => {
-                let kept = if *enough { 0 } else { HELD_BACK };
+            Pass::Presync => Vec::new(),
+            Pass::Redownload { held, enough, .. } => {
+                let kept = if *enough { 0 } else { REDOWNLOAD_BUFFER };
                 let count = held.len().saturating_sub(kept);
                 held.drain(..count).collect()
             }
@@ -198,22 +199,22 @@ impl Weighing {
     /// Whether the work is proven and all headers are released. Later headers can be stored
     /// directly.
     pub const fn is_done(&self) -> bool {
-        matches!(&self.pass, Pass::Second { enough: true, .. })
+        matches!(&self.pass, Pass::Redownload { enough: true, .. })
     }
 
     /// Current memory use, in bytes.
     pub fn bytes(&self) -> usize {
         let held = match &self.pass {
-            Pass::First => 0,
-            Pass::Second { held, .. } => held.capacity(),
+            Pass::Presync => 0,
+            Pass::Redownload { held, .. } => held.capacity(),
         };
-        size_of::<Self>() + self.marks.bytes.capacity() + held * size_of::<BlockHeader>()
+        size_of::<Self>() + self.commitments.bytes.capacity() + held * size_of::<BlockHeader>()
     }
 
     /// Whether the presync pass has just ended. The redownload must then start even if the last
     /// response was not full.
-    pub fn is_turning(&self) -> bool {
-        let is_second = matches!(&self.pass, Pass::Second { .. });
+    pub fn is_redownload_starting(&self) -> bool {
+        let is_second = matches!(&self.pass, Pass::Redownload { .. });
         is_second && self.end.hash() == self.start.hash()
     }
 
@@ -235,11 +236,11 @@ impl Weighing {
 
 /// The outcome of checking a batch of headers for sufficient work.
 #[derive(Debug)]
-pub struct Weighed {
+pub struct PresyncOutcome {
     /// The headers that may be stored, in order.
     pub store: Vec<BlockHeader>,
     /// Presync state to use with the next response, if the chain has not been fully verified.
-    pub weighing: Option<Box<Weighing>>,
+    pub weighing: Option<Box<HeadersPresync>>,
 }
 
 /// Checks contiguous, unknown headers that follow `start`. If they bring the chain work above
@@ -247,14 +248,14 @@ pub struct Weighed {
 ///
 /// # Errors
 /// [`PresyncError`] if a header is invalid or does not connect.
-pub fn weigh(
+pub fn check_headers_work(
     spec: &Arc<ChainSpec>,
     salt: [u8; 32],
-    least: Work,
+    min_work: Work,
     start: HeaderChain,
     headers: Vec<BlockHeader>,
     now: u64,
-) -> Result<Weighed, WeighingError> {
+) -> Result<PresyncOutcome, PresyncError> {
     let mut work = start.work();
     for header in &headers {
         // Verify proof of work first, or the last header could claim enough work for all the
@@ -264,16 +265,16 @@ pub fn weigh(
         let own = target.map_or(Work::ZERO, |target| target.work());
         work = work.checked_add(own).unwrap_or(work);
     }
-    if work > least {
-        return Ok(Weighed {
+    if work > min_work {
+        return Ok(PresyncOutcome {
             store: headers,
             weighing: None,
         });
     }
-    let mut weighing = Box::new(Weighing::new(Arc::clone(spec), salt, least, start));
-    weighing.take(&headers, now)?;
-    Ok(Weighed {
+    let mut presync = Box::new(HeadersPresync::new(Arc::clone(spec), salt, min_work, start));
+    presync.process(&headers, now)?;
+    Ok(PresyncOutcome {
         store: Vec::new(),
-        weighing: Some(weighing),
+        weighing: Some(presync),
     })
 }

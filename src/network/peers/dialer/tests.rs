@@ -29,7 +29,7 @@ fn attempts(source: Source, until: u64) -> Vec<u64> {
 
 #[test]
 fn manual_peers_are_redialed_every_few_seconds() {
-    let times = attempts(Source::Reserved, 600_000);
+    let times = attempts(Source::Manual, 600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(gaps[0] <= 1_300);
     assert!(gaps.iter().all(|gap| *gap <= 12_600), "{gaps:?}");
@@ -55,7 +55,7 @@ fn lost_peer_is_redialed_quickly_when_slots_are_full() {
     assert!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).is_empty());
     let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
     dialer.connected(0, id, peer);
-    dialer.ended(50_000, &peer, End::Lost);
+    dialer.ended(50_000, &peer, DisconnectReason::Lost);
     let mut dials = 0;
     for now in (50_000..110_000).step_by(100) {
         for (id, _) in dialer.due(now, OUTBOUND_TARGET, &[], |_| false) {
@@ -75,17 +75,17 @@ fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
         dialer.learn(Source::Known, *peer, address(number), 0);
     }
     let is_near = |peer: &PeerId| peers[..10].contains(peer);
-    let mut dialled = Vec::new();
+    let mut dialed = Vec::new();
     for now in (0..3_600_000).step_by(100) {
         for (id, route) in dialer.due(now, OUTBOUND_TARGET, &[], is_near) {
             dialer.failed(now, id);
-            dialled.push((now, route.peer().expect("the route has a peer ID")));
+            dialed.push((now, route.peer().expect("the route has a peer ID")));
         }
     }
-    assert_eq!(dialled.len(), 29, "one in two minutes");
-    assert_eq!(dialled[0].0, BEYOND);
+    assert_eq!(dialed.len(), 29, "one in two minutes");
+    assert_eq!(dialed[0].0, EXTRA_DIAL_INTERVAL);
     // Every target is dialed once before any is retried.
-    let first: HashSet<PeerId> = dialled.iter().take(20).map(|(_, peer)| *peer).collect();
+    let first: HashSet<PeerId> = dialed.iter().take(20).map(|(_, peer)| *peer).collect();
     assert_eq!(first.len(), 20);
 }
 
@@ -95,7 +95,7 @@ fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
 fn fake_mdns_peers_do_not_starve_other_targets() {
     let mut dialer = Dialer::default();
     for _ in 0..2 * MAX_TARGETS {
-        dialer.learn(Source::Local, PeerId::random(), address(1), 0);
+        dialer.learn(Source::Mdns, PeerId::random(), address(1), 0);
     }
     let dial = |dialer: &mut Dialer, now| -> Vec<Route> {
         let due = dialer.due(now, 0, &[], |_| false).into_iter();
@@ -110,7 +110,7 @@ fn fake_mdns_peers_do_not_starve_other_targets() {
     }
     let known = PeerId::random();
     dialer.learn(Source::Known, known, address(2), 60_000);
-    assert!(dialer.add(Source::Reserved, route(3), 60_000).is_some());
+    assert!(dialer.add(Source::Manual, route(3), 60_000).is_some());
     let mut times = (60_000..600_000).step_by(1_000);
     let is_known = |route: &Route| route.peer() == Some(known);
     assert!(times.any(|now| dial(&mut dialer, now).iter().any(is_known)));
@@ -120,31 +120,43 @@ fn fake_mdns_peers_do_not_starve_other_targets() {
 fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
     let given = Route::parse("127.0.0.1:1").expect("a valid address");
-    let id = dialer.add(Source::Reserved, given, 0).expect("the target list is not full");
-    let mut told = Vec::new();
+    let id = dialer
+        .add(Source::Manual, given, 0)
+        .expect("the target list is not full");
+    let mut logged = Vec::new();
     for now in (0..1_500_000).step_by(100) {
         for (id, _) in dialer.due(now, 0, &[], |_| false) {
-            assert_eq!(dialer.failure_to_tell(now, id), None, "the dial is in flight");
+            assert_eq!(
+                dialer.failure_to_log(now, id),
+                None,
+                "the dial is in flight"
+            );
             dialer.failed(now, id);
-            told.extend(dialer.failure_to_tell(now, id).map(|name| (now, name)));
+            logged.extend(dialer.failure_to_log(now, id).map(|name| (now, name)));
         }
     }
-    assert_eq!(told.len(), 3, "{told:?}");
-    assert_eq!(told[0], (0, "127.0.0.1:1".to_owned()));
+    assert_eq!(logged.len(), 3, "{logged:?}");
+    assert_eq!(logged[0], (0, "127.0.0.1:1".to_owned()));
     dialer.connected(2_000_000, id, PeerId::random());
-    assert_eq!(dialer.failure_to_tell(2_000_001, id), None);
+    assert_eq!(dialer.failure_to_log(2_000_001, id), None);
 
     let found = Route::parse("127.0.0.1:2").expect("a valid address");
-    let id = dialer.add(Source::Known, found, 0).expect("the target list is not full");
+    let id = dialer
+        .add(Source::Known, found, 0)
+        .expect("the target list is not full");
     dialer.failed(0, id);
-    assert_eq!(dialer.failure_to_tell(0, id), None, "discovered peers are not logged");
+    assert_eq!(
+        dialer.failure_to_log(0, id),
+        None,
+        "discovered peers are not logged"
+    );
 }
 
 #[test]
 fn connected_peers_are_not_dialed() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
+    let id = dialer.add(Source::Manual, route(1), 0).unwrap();
     assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
     assert!(
         dialer.due(0, 0, &[], |_| false).is_empty(),
@@ -156,8 +168,8 @@ fn connected_peers_are_not_dialed() {
             .due(99_999, 0, &[], |other| *other == peer)
             .is_empty()
     );
-    assert!(dialer.is_reserved(&peer));
-    dialer.ended(100_000, &peer, End::Lost);
+    assert!(dialer.is_manual(&peer));
+    dialer.ended(100_000, &peer, DisconnectReason::Lost);
     assert!(dialer.due(100_999, 0, &[], |_| false).is_empty());
     assert_eq!(dialer.due(101_000, 0, &[], |_| false).len(), 1);
 }
@@ -167,9 +179,9 @@ fn manual_target_can_be_removed_before_connecting() {
     let mut dialer = Dialer::default();
     assert_eq!(dialer.remove(&route(1)), None);
     dialer.add(Source::Known, route(1), 0).unwrap();
-    assert!(!dialer.has_reserved(&route(1)));
-    dialer.add(Source::Reserved, route(1), 0).unwrap();
-    assert!(dialer.has_reserved(&route(1)) && !dialer.has_reserved(&route(2)));
+    assert!(!dialer.has_manual(&route(1)));
+    dialer.add(Source::Manual, route(1), 0).unwrap();
+    assert!(dialer.has_manual(&route(1)) && !dialer.has_manual(&route(2)));
     assert_eq!(dialer.remove(&route(1)), Some(Vec::new()));
     assert_eq!(dialer.remove(&route(1)), None);
 }
@@ -180,7 +192,7 @@ fn one_shot_target_is_dialed_once_without_a_slot() {
     for _ in 0..20 {
         dialer.learn(Source::Known, PeerId::random(), address(9), u64::MAX);
     }
-    let id = dialer.add(Source::Once, route(1), 0).unwrap();
+    let id = dialer.add(Source::OneShot, route(1), 0).unwrap();
     assert_eq!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).len(), 1);
     dialer.failed(0, id);
     assert!(
@@ -189,16 +201,19 @@ fn one_shot_target_is_dialed_once_without_a_slot() {
             .is_empty()
     );
     assert!(dialer.route(id).is_none(), "the target is removed");
-    let id = dialer.add(Source::Once, route(1), 0).unwrap();
+    let id = dialer.add(Source::OneShot, route(1), 0).unwrap();
     dialer.connected(0, id, PeerId::random());
     dialer.failed(0, id);
-    assert!(dialer.route(id).is_some(), "the target is kept after connecting");
+    assert!(
+        dialer.route(id).is_some(),
+        "the target is kept after connecting"
+    );
 }
 
 /// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.
 #[test]
 fn p15_outbound_slots_are_shared_by_netgroup() {
-    let place = |text: String| -> Multiaddr { text.parse().unwrap() };
+    let address_of = |text: String| -> Multiaddr { text.parse().unwrap() };
     let mut dialer = Dialer::default();
     let mut peers = Vec::new();
     for i in 0..107_u8 {
@@ -208,12 +223,12 @@ fn p15_outbound_slots_are_shared_by_netgroup() {
         } else {
             format!("/ip4/{i}.1.1.1/tcp/7667")
         };
-        dialer.learn(Source::Known, peer, place(text), 0);
+        dialer.learn(Source::Known, peer, address_of(text), 0);
         peers.push(peer);
     }
     peers[..100]
         .iter()
-        .for_each(|peer| dialer.ended(0, peer, End::Lost));
+        .for_each(|peer| dialer.ended(0, peer, DisconnectReason::Lost));
     let due = dialer.due(5_000, 0, &[], |_| false);
     let attackers = due
         .iter()
@@ -224,7 +239,7 @@ fn p15_outbound_slots_are_shared_by_netgroup() {
         dialer.connected(6_000, id, route.peer().unwrap());
     }
     // With a connection in each attacker netgroup, no further attacker is dialed.
-    let groups = [Group::V4(0x0900), Group::V4(0x0901)];
+    let groups = [NetGroup::V4(0x0900), NetGroup::V4(0x0901)];
     let connected = |peer: &PeerId| peers[100..].contains(peer);
     assert!(dialer.due(7_000, 0, &groups, connected).is_empty());
 }
@@ -233,25 +248,25 @@ fn p15_outbound_slots_are_shared_by_netgroup() {
 /// be dialed ahead of honest peers.
 #[test]
 fn p15_disconnected_inbound_peer_is_not_dialed() {
-    let place =
+    let address_of =
         |first: u8| -> Multiaddr { format!("/ip4/{first}.1.1.1/tcp/7667").parse().unwrap() };
     let mut dialer = Dialer::default();
     let honest: Vec<_> = (100..112)
         .map(|first| {
             let peer = PeerId::random();
-            dialer.learn(Source::Known, peer, place(first), 0);
+            dialer.learn(Source::Known, peer, address_of(first), 0);
             peer
         })
         .collect();
     for first in 1..=16 {
         let peer = PeerId::random();
-        dialer.identified(peer, place(first), 0, true);
-        dialer.ended(0, &peer, End::Left);
+        dialer.identified(peer, address_of(first), 0, true);
+        dialer.ended(0, &peer, DisconnectReason::InboundClosed);
         assert!(!dialer.knows(&peer));
     }
     // A known peer that connects from a new address gains no priority either.
-    dialer.identified(honest[0], place(99), 0, true);
-    dialer.ended(0, &honest[0], End::Left);
+    dialer.identified(honest[0], address_of(99), 0, true);
+    dialer.ended(0, &honest[0], DisconnectReason::InboundClosed);
     let due = dialer.due(5_000, 0, &[], |_| false);
     assert_eq!(due.len(), OUTBOUND_TARGET);
     assert!(
@@ -277,11 +292,11 @@ fn dials_back_off_when_the_peer_closes_before_the_handshake() {
         for (id, _) in dialer.due(now, 0, &[], |_| false) {
             dials += 1;
             dialer.connected(now, id, peer);
-            dialer.ended(now, &peer, End::Refused);
+            dialer.ended(now, &peer, DisconnectReason::Rejected);
         }
     }
     assert!((5..10).contains(&dials), "{dials} in ten minutes");
-    dialer.ended(600_000, &peer, End::Spared);
+    dialer.ended(600_000, &peer, DisconnectReason::Evicted);
     assert!(dialer.due(899_999, 0, &[], |_| false).is_empty());
 }
 
@@ -289,8 +304,8 @@ fn dials_back_off_when_the_peer_closes_before_the_handshake() {
 fn single_netgroup_gets_all_slots() {
     let mut dialer = Dialer::default();
     for i in 0..50_u8 {
-        let place = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
-        dialer.learn(Source::Known, PeerId::random(), place, 0);
+        let address_of = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
+        dialer.learn(Source::Known, PeerId::random(), address_of, 0);
     }
     assert_eq!(dialer.due(0, 0, &[], |_| false).len(), OUTBOUND_TARGET);
 }
@@ -313,7 +328,7 @@ fn offline_peers_do_not_starve_advertised_peers() {
         dial(&mut dialer, now);
     }
     let heard = PeerId::random();
-    dialer.learn(Source::Heard, heard, address(200), 4_000_000);
+    dialer.learn(Source::Advertised, heard, address(200), 4_000_000);
     let mut times = (4_000_000..4_600_000).step_by(5_000);
     assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(heard))));
 }
@@ -323,7 +338,7 @@ fn advertised_peer_is_dialed_once() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     assert_eq!(dialer.wants(0, 0), CONNECT_TO_ALL);
-    dialer.learn(Source::Heard, peer, address(1), 0);
+    dialer.learn(Source::Advertised, peer, address(1), 0);
     let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
     assert!(dialer.knows(&peer) && dialer.wants(0, 0) == CONNECT_TO_ALL - 1);
     dialer.failed(0, id);
@@ -334,11 +349,11 @@ fn advertised_peer_is_dialed_once() {
 fn suspended_peer_is_not_dialed_until_expiry() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Local, peer, address(1), 0);
+    dialer.learn(Source::Mdns, peer, address(1), 0);
     let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
     dialer.connected(0, id, peer);
-    dialer.bar(0, &peer, 3_600_000);
-    dialer.ended(1, &peer, End::Lost);
+    dialer.suspend(0, &peer, 3_600_000);
+    dialer.ended(1, &peer, DisconnectReason::Lost);
     assert!(dialer.due(3_599_999, 0, &[], |_| false).is_empty());
     assert_eq!(dialer.due(3_600_000, 0, &[], |_| false).len(), 1);
 }
@@ -348,11 +363,11 @@ fn suspended_peer_is_not_dialed_until_expiry() {
 fn target_without_peer_id_is_not_suspended() {
     let mut dialer = Dialer::default();
     let id = dialer.add(Source::Bootnode, route(1), 0).unwrap();
-    let stranger = PeerId::random();
+    let incompatible = PeerId::random();
     assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
-    dialer.connected(0, id, stranger);
-    dialer.bar(0, &stranger, 3_600_000);
-    dialer.ended(0, &stranger, End::Refused);
+    dialer.connected(0, id, incompatible);
+    dialer.suspend(0, &incompatible, 3_600_000);
+    dialer.ended(0, &incompatible, DisconnectReason::Rejected);
     assert_eq!(dialer.due(60_000, 0, &[], |_| false).len(), 1);
 }
 
@@ -362,9 +377,9 @@ fn unlimited_suspension_does_not_overflow() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     dialer.learn(Source::Known, peer, address(1), 0);
-    dialer.bar(1_000, &peer, u64::MAX);
+    dialer.suspend(1_000, &peer, u64::MAX);
     assert!(dialer.due(u64::MAX - 1, 0, &[], |_| false).is_empty());
-    dialer.unbar(&peer);
+    dialer.resume(&peer);
     assert_eq!(dialer.due(2_000, 0, &[], |_| false).len(), 1);
 }
 
@@ -373,7 +388,7 @@ fn unlimited_suspension_does_not_overflow() {
 fn peer_rediscovered_by_mdns_is_dialed_immediately() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Local, peer, address(1), 0);
+    dialer.learn(Source::Mdns, peer, address(1), 0);
     let mut now = 0;
     for _ in 0..200 {
         while dialer.due(now, 0, &[], |_| false).is_empty() {
@@ -385,7 +400,7 @@ fn peer_rediscovered_by_mdns_is_dialed_immediately() {
     assert!(dialer.due(now + 200_000, 0, &[], |_| false).is_empty());
     dialer.learn(Source::Known, peer, address(1), now);
     assert!(dialer.due(now, 0, &[], |_| false).is_empty());
-    dialer.learn(Source::Local, peer, address(1), now);
+    dialer.learn(Source::Mdns, peer, address(1), now);
     let (id, _) = dialer.due(now, 0, &[], |_| false)[0];
     dialer.failed(now, id);
     assert_eq!(dialer.due(now + 2_000, 0, &[], |_| false).len(), 1);
@@ -394,10 +409,10 @@ fn peer_rediscovered_by_mdns_is_dialed_immediately() {
 #[test]
 fn manual_target_with_our_own_id_is_dropped() {
     let mut dialer = Dialer::default();
-    let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
+    let id = dialer.add(Source::Manual, route(1), 0).unwrap();
     dialer.due(0, 0, &[], |_| false);
     dialer.failed(0, id);
-    dialer.forget_ourselves(id, &address(1));
+    dialer.remove_own_address(id, &address(1));
     assert!(dialer.due(99_999, 0, &[], |_| false).is_empty());
 }
 
@@ -410,11 +425,11 @@ fn manual_target_keeps_its_configured_route() {
         addresses: vec![address(1)],
         peer: Some(peer),
     };
-    dialer.add(Source::Reserved, given.clone(), 0);
+    dialer.add(Source::Manual, given.clone(), 0);
     dialer.learn(Source::Known, peer, address(2), 0);
     dialer.forget(&peer, &address(1));
-    assert!(dialer.has_reserved(&given));
-    assert_eq!(dialer.reserved(), [(given.clone(), vec![peer])]);
+    assert!(dialer.has_manual(&given));
+    assert_eq!(dialer.manual(), [(given.clone(), vec![peer])]);
     let due = dialer.due(0, 0, &[], |_| false);
     assert!(
         matches!(&due[..], [(_, Route::Addresses { addresses, .. })] if addresses.contains(&address(1)))

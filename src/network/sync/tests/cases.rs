@@ -1,8 +1,8 @@
 //! Sync scenarios with honest, slow and malicious peers.
 
 use super::node::{branch, work};
-use super::{peer::Manner, simulation::Simulation};
-use crate::network::sync::{Event, PeerKey, PeerStatus, SyncFault, SyncState};
+use super::{peer::Behavior, simulation::Simulation};
+use crate::network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState};
 use crate::primitives::BlockHash;
 
 #[test]
@@ -10,7 +10,7 @@ fn ibd_downloads_from_all_peers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 5_000);
     let keys: Vec<_> = (1..=3)
-        .map(|key| sim.connect(key, chain.clone(), Manner::Honest))
+        .map(|key| sim.connect(key, chain.clone(), Behavior::Honest))
         .collect();
     sim.run(30_000);
     assert_eq!(sim.tip(), (5_000, chain[4_999].hash()));
@@ -18,18 +18,18 @@ fn ibd_downloads_from_all_peers() {
         sim.sync.state(),
         SyncState::Synced { height: 5_000 }
     ));
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     for key in keys {
-        assert!(sim.asked[&key] > 1_000, "{:?}", sim.asked);
+        assert!(sim.requested[&key] > 1_000, "{:?}", sim.requested);
     }
-    let asked: usize = sim.asked.values().sum();
-    assert_eq!(asked, 5_000, "each block is requested once");
-    assert!(sim.most_in_flight <= 10);
+    let requested: usize = sim.requested.values().sum();
+    assert_eq!(requested, 5_000, "each block is requested once");
+    assert!(sim.peak_in_flight <= 10);
     // At most 512 blocks under validation, plus one response.
     assert!(
-        (65..=512 + 256).contains(&sim.most_judging),
+        (65..=512 + 256).contains(&sim.peak_validating),
         "{}",
-        sim.most_judging
+        sim.peak_validating
     );
 }
 
@@ -38,9 +38,9 @@ fn equal_chain_triggers_no_requests() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     sim.own(&chain);
-    sim.connect(1, chain, Manner::Honest);
+    sim.connect(1, chain, Behavior::Honest);
     sim.run(5_000);
-    assert_eq!(sim.most_in_flight, 0);
+    assert_eq!(sim.peak_in_flight, 0);
 }
 
 /// P5: a peer announces blocks and withholds them. Other peers deliver them within seconds.
@@ -48,17 +48,17 @@ fn equal_chain_triggers_no_requests() {
 fn p05_withheld_blocks_are_reassigned() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
-    let bad = sim.connect(1, chain.clone(), Manner::WithholdsBlocks);
-    sim.connect(2, chain.clone(), Manner::Honest);
+    let bad = sim.connect(1, chain.clone(), Behavior::WithholdsBlocks);
+    sim.connect(2, chain.clone(), Behavior::Honest);
     sim.run(6_000);
     assert_eq!(sim.tip().0, 100);
     sim.run(60_000);
     assert!(
-        sim.faults
+        sim.misbehaviors
             .iter()
-            .all(|(peer, fault)| *peer == bad && *fault == SyncFault::Silent)
+            .all(|(peer, misbehavior)| *peer == bad && *misbehavior == SyncMisbehavior::Silent)
     );
-    assert!(!sim.faults.is_empty());
+    assert!(!sim.misbehaviors.is_empty());
 }
 
 /// P5: the only honest peer exceeds the stall timeout and sends truncated responses. Withholding
@@ -68,17 +68,21 @@ fn p05_withholding_peers_do_not_starve_a_slow_peer() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
     for key in 1..=3 {
-        sim.connect(key, chain.clone(), Manner::WithholdsBlocks);
+        sim.connect(key, chain.clone(), Behavior::WithholdsBlocks);
     }
-    let slow = sim.connect(4, chain, Manner::Honest);
+    let slow = sim.connect(4, chain, Behavior::Honest);
     let peer = sim.peers.get_mut(&slow).unwrap();
-    (peer.delay, peer.most) = (2_500, 5);
+    (peer.delay, peer.max) = (2_500, 5);
     while sim.tip().0 < 300 {
         sim.run(sim.now + 1_000);
         assert!(sim.now < 240_000, "at {:?}", sim.tip());
-        assert!(sim.sync.ends().stuck.is_empty(), "at {} ms", sim.now);
+        assert!(
+            sim.sync.candidate_tips().stuck.is_empty(),
+            "at {} ms",
+            sim.now
+        );
     }
-    assert!(sim.faults.iter().all(|(peer, _)| *peer != slow));
+    assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer != slow));
 }
 
 /// P5: a peer that skips the first requested block is not retried for it ahead of other peers.
@@ -87,12 +91,12 @@ fn p05_skipped_block_is_requested_from_other_peers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 400);
     for key in 1..=8 {
-        sim.connect(key, chain.clone(), Manner::PassesOver);
+        sim.connect(key, chain.clone(), Behavior::SkipsFirstBlock);
     }
-    sim.connect(9, chain, Manner::Honest);
+    sim.connect(9, chain, Behavior::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip().0, 400);
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
 }
 
 /// P5: the first two peers never respond, and the third is honest.
@@ -100,9 +104,9 @@ fn p05_skipped_block_is_requested_from_other_peers() {
 fn p05_unresponsive_peers_do_not_block_header_sync() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
-    sim.connect(1, chain.clone(), Manner::Silent);
-    sim.connect(2, chain.clone(), Manner::Silent);
-    sim.connect(3, chain.clone(), Manner::Honest);
+    sim.connect(1, chain.clone(), Behavior::Silent);
+    sim.connect(2, chain.clone(), Behavior::Silent);
+    sim.connect(3, chain.clone(), Behavior::Honest);
     sim.run(12_000);
     assert_eq!(sim.tip().0, 300);
 }
@@ -117,10 +121,10 @@ fn p17_branch_with_more_work_is_downloaded_from_the_fork_point() {
     let ours = branch(&[], 1, 50);
     let theirs = branch(&[], 2, 70);
     sim.own(&ours);
-    sim.connect(1, theirs.clone(), Manner::Honest);
+    sim.connect(1, theirs.clone(), Behavior::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip(), (70, theirs[69].hash()));
-    assert!(sim.faults.is_empty());
+    assert!(sim.misbehaviors.is_empty());
 }
 
 /// Peer 2 is on a branch with less work and lacks the requested blocks, which is not misbehavior.
@@ -129,11 +133,11 @@ fn peer_on_another_branch_is_not_penalized() {
     let mut sim = Simulation::new();
     let best = branch(&[], 1, 200);
     let other = branch(&[], 2, 199);
-    sim.connect(1, best.clone(), Manner::Honest);
-    sim.connect(2, other, Manner::Honest);
+    sim.connect(1, best.clone(), Behavior::Honest);
+    sim.connect(2, other, Behavior::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip(), (200, best[199].hash()));
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
 }
 
 /// P16: a claim that the headers do not support is penalized once and does not stop sync.
@@ -141,11 +145,11 @@ fn peer_on_another_branch_is_not_penalized() {
 fn p16_false_work_claim_is_detected() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 150);
-    let liar = sim.connect(1, chain[..10].to_vec(), Manner::Claims(1_000_000));
-    sim.connect(2, chain.clone(), Manner::Honest);
+    let liar = sim.connect(1, chain[..10].to_vec(), Behavior::Claims(1_000_000));
+    sim.connect(2, chain.clone(), Behavior::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip().0, 150);
-    assert_eq!(sim.faults, [(liar, SyncFault::FalseClaim)]);
+    assert_eq!(sim.misbehaviors, [(liar, SyncMisbehavior::FalseClaim)]);
     assert!(matches!(sim.sync.state(), SyncState::Synced { .. }));
 }
 
@@ -154,16 +158,16 @@ fn p16_false_work_claim_is_detected() {
 fn h06_discontinuous_headers_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 30);
-    let bad = sim.connect(1, chain.clone(), Manner::Discontinuous);
-    sim.connect(2, chain, Manner::Honest);
+    let bad = sim.connect(1, chain.clone(), Behavior::Discontinuous);
+    sim.connect(2, chain, Behavior::Honest);
     sim.run(20_000);
     assert_eq!(sim.tip().0, 30);
     assert!(
-        sim.faults
+        sim.misbehaviors
             .iter()
-            .all(|entry| *entry == (bad, SyncFault::DiscontinuousHeaders))
+            .all(|entry| *entry == (bad, SyncMisbehavior::DiscontinuousHeaders))
     );
-    assert_eq!(sim.faults.len(), 1);
+    assert_eq!(sim.misbehaviors.len(), 1);
 }
 
 /// H6: headers that ignore our locator cause a retry, and eventually a penalty.
@@ -171,13 +175,16 @@ fn h06_discontinuous_headers_are_penalized() {
 fn h06_unconnecting_headers_are_retried_then_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
-    let bad = sim.connect(1, chain.clone(), Manner::IgnoresLocator);
+    let bad = sim.connect(1, chain.clone(), Behavior::IgnoresLocator);
     sim.run(5_000);
-    assert_eq!(sim.faults, [(bad, SyncFault::UnconnectedHeaders)]);
+    assert_eq!(
+        sim.misbehaviors,
+        [(bad, SyncMisbehavior::UnconnectedHeaders)]
+    );
     // Once the peer behaves and reports a new tip, it is queried again.
     let longer = branch(&[], 0, 101);
     let peer = sim.peers.get_mut(&bad).unwrap();
-    peer.manner = Manner::Honest;
+    peer.behavior = Behavior::Honest;
     peer.chain.clone_from(&longer);
     let status = PeerStatus {
         best_hash: longer[100].hash(),
@@ -194,7 +201,7 @@ fn h06_unconnecting_headers_are_retried_then_penalized() {
 #[test]
 fn received_headers_override_an_outdated_status() {
     let mut sim = Simulation::new();
-    let peer = sim.connect(1, Vec::new(), Manner::Honest);
+    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
     let chain = branch(&[], 0, 30);
     sim.peers.get_mut(&peer).unwrap().chain.clone_from(&chain);
     sim.event(Event::UnknownParent { peer });
@@ -208,7 +215,7 @@ fn received_headers_override_an_outdated_status() {
     sim.event(Event::PeerStatus { peer, status });
     sim.run(2_000);
     assert_eq!(sim.tip().0, 30);
-    assert!(sim.faults.is_empty());
+    assert!(sim.misbehaviors.is_empty());
 }
 
 /// P4: only the sender of a mutated block is penalized, and the real block is accepted.
@@ -216,15 +223,15 @@ fn received_headers_override_an_outdated_status() {
 fn p04_mutated_block_penalizes_only_its_sender() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 40);
-    let bad = sim.connect(1, chain.clone(), Manner::Mutates);
-    sim.connect(2, chain, Manner::Honest);
+    let bad = sim.connect(1, chain.clone(), Behavior::Mutates);
+    sim.connect(2, chain, Behavior::Honest);
     sim.run(30_000);
     assert_eq!(sim.tip().0, 40);
-    assert!(!sim.faults.is_empty());
+    assert!(!sim.misbehaviors.is_empty());
     assert!(
-        sim.faults
+        sim.misbehaviors
             .iter()
-            .all(|entry| *entry == (bad, SyncFault::MutatedBlock))
+            .all(|entry| *entry == (bad, SyncMisbehavior::MutatedBlock))
     );
 }
 
@@ -233,10 +240,13 @@ fn p04_mutated_block_penalizes_only_its_sender() {
 fn p03_unsolicited_blocks_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
-    let bad = sim.connect(1, chain, Manner::Unsolicited);
+    let bad = sim.connect(1, chain, Behavior::Unsolicited);
     sim.run(60_000);
     assert_eq!(sim.tip().0, 20);
-    assert!(sim.faults.contains(&(bad, SyncFault::UnsolicitedBlock)));
+    assert!(
+        sim.misbehaviors
+            .contains(&(bad, SyncMisbehavior::UnsolicitedBlock))
+    );
 }
 
 /// P3: responses with an unknown request ID are ignored.
@@ -245,7 +255,7 @@ fn p03_responses_to_unknown_requests_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let request = crate::network::sync::RequestId(999);
-    sim.connect(1, chain.clone(), Manner::Honest);
+    sim.connect(1, chain.clone(), Behavior::Honest);
     sim.event(Event::HeadersAnswered {
         request,
         headers: chain,
@@ -256,7 +266,7 @@ fn p03_responses_to_unknown_requests_are_ignored() {
     });
     sim.run(5_000);
     assert_eq!(sim.tip().0, 20);
-    assert!(sim.faults.is_empty());
+    assert!(sim.misbehaviors.is_empty());
 }
 
 /// P3: responses to a request that has already failed are ignored.
@@ -264,7 +274,7 @@ fn p03_responses_to_unknown_requests_are_ignored() {
 fn p03_late_and_duplicate_responses_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
-    let silent = sim.connect(1, chain.clone(), Manner::Silent);
+    let silent = sim.connect(1, chain.clone(), Behavior::Silent);
     let request = *sim.in_flight.keys().next().unwrap();
     let failure = crate::network::sync::RequestFailure::Timeout;
     sim.event(Event::RequestFailed { request, failure });
@@ -275,31 +285,31 @@ fn p03_late_and_duplicate_responses_are_ignored() {
     }
     sim.run(1_000);
     assert_eq!(sim.header_count(), 0);
-    assert_eq!(sim.faults, [(silent, SyncFault::Silent)]);
+    assert_eq!(sim.misbehaviors, [(silent, SyncMisbehavior::Silent)]);
 }
 
 #[test]
 fn rate_limiting_peer_is_not_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 60);
-    sim.connect(1, chain, Manner::RateLimits);
+    sim.connect(1, chain, Behavior::RateLimits);
     sim.run(120_000);
     assert_eq!(sim.tip().0, 60);
-    assert!(sim.faults.is_empty());
+    assert!(sim.misbehaviors.is_empty());
 }
 
 #[test]
 fn sync_resumes_after_a_peer_disconnects() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 3_000);
-    let first = sim.connect(1, chain.clone(), Manner::Honest);
+    let first = sim.connect(1, chain.clone(), Behavior::Honest);
     sim.run(1_000);
     sim.disconnect(first);
     sim.run(2_000);
-    sim.connect(2, chain, Manner::Honest);
+    sim.connect(2, chain, Behavior::Honest);
     sim.run(30_000);
     assert_eq!(sim.tip().0, 3_000);
-    assert!(sim.faults.is_empty());
+    assert!(sim.misbehaviors.is_empty());
 }
 
 /// P16.
@@ -315,11 +325,14 @@ fn p16_best_valid_branch_replaces_an_invalid_branch_with_more_work() {
     let mut bad = vec![good[0]];
     bad.extend(branch(&good[..1], 2, 59));
     sim.make_invalid(bad[1].hash());
-    let liar = sim.connect(1, bad, Manner::Honest);
+    let liar = sim.connect(1, bad, Behavior::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip().0, 1);
-    assert!(sim.faults.contains(&(liar, SyncFault::InvalidBlock)));
-    sim.connect(2, good.clone(), Manner::Honest);
+    assert!(
+        sim.misbehaviors
+            .contains(&(liar, SyncMisbehavior::InvalidBlock))
+    );
+    sim.connect(2, good.clone(), Behavior::Honest);
     sim.run(40_000);
     assert_eq!(sim.tip(), (20, good[19].hash()));
 }
@@ -332,7 +345,7 @@ fn unknown_parent_triggers_a_headers_request() {
     let ours = branch(&[], 1, 5);
     let theirs = branch(&[], 2, 9);
     sim.own(&ours);
-    let key = sim.connect(1, theirs[..5].to_vec(), Manner::Honest);
+    let key = sim.connect(1, theirs[..5].to_vec(), Behavior::Honest);
     sim.run(1_000);
     assert_eq!(sim.tip(), (5, ours[4].hash()), "equal work: the first wins");
     sim.peers.get_mut(&key).unwrap().chain.clone_from(&theirs);
@@ -360,7 +373,7 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
     let good = branch(&[], 1, 15);
     let withheld = branch(&[], 2, 40);
     sim.own(&good[..10]);
-    let bad = sim.connect(1, withheld, Manner::WithholdsBlocks);
+    let bad = sim.connect(1, withheld, Behavior::WithholdsBlocks);
     sim.run(1_000);
     assert!(matches!(
         sim.sync.state(),
@@ -374,12 +387,12 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
     // Reconnecting does not count as progress.
     sim.run(21_000);
     let again = branch(&[], 2, 40);
-    let bad = sim.connect(3, again, Manner::WithholdsBlocks);
+    let bad = sim.connect(3, again, Behavior::WithholdsBlocks);
     sim.run(22_000);
     assert!(!sim.sync.is_downloading());
     sim.disconnect(bad);
     // The best available chain is downloaded, although headers with more work are known.
-    sim.connect(2, good.clone(), Manner::Honest);
+    sim.connect(2, good.clone(), Behavior::Honest);
     sim.run(25_000);
     assert_eq!(sim.tip(), (15, good[14].hash()));
     assert_eq!(sim.sync.state(), SyncState::Synced { height: 15 });
@@ -398,9 +411,9 @@ fn p05_peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3));
     let (theirs, withheld) = (branch(&[], 2, 5), branch(&[], 3, 7));
-    sim.connect(2, withheld.clone(), Manner::SendsNoBlocks);
+    sim.connect(2, withheld.clone(), Behavior::SendsNoBlocks);
     sim.run(1_000);
-    let honest = sim.connect(1, theirs.clone(), Manner::Honest);
+    let honest = sim.connect(1, theirs.clone(), Behavior::Honest);
     let status = PeerStatus {
         best_hash: withheld[6].hash(),
         best_height: 7,
@@ -410,7 +423,7 @@ fn p05_peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     sim.event(Event::PeerHas { peer, status });
     sim.run(60_000);
     assert_eq!(sim.tip(), (5, theirs[4].hash()));
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     // The withheld chain is retried periodically, but new blocks on the honest chain still arrive.
     let longer = [theirs.clone(), branch(&theirs, 4, 1)].concat();
     sim.peers.get_mut(&peer).unwrap().chain.clone_from(&longer);
@@ -430,7 +443,7 @@ fn p16_unproven_claim_expires() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 10);
     sim.own(&chain);
-    let key = sim.connect(1, branch(&[], 7, 90), Manner::Silent);
+    let key = sim.connect(1, branch(&[], 7, 90), Behavior::Silent);
     assert!(matches!(
         sim.sync.state(),
         SyncState::Headers { target: 90, .. }
@@ -453,10 +466,10 @@ fn p16_unproven_claim_expires() {
 fn refuted_claim_is_retried() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 30);
-    let key = sim.connect(1, chain, Manner::Discontinuous);
+    let key = sim.connect(1, chain, Behavior::Discontinuous);
     sim.run(50_000);
     assert_eq!(sim.tip().0, 0);
-    sim.peers.get_mut(&key).unwrap().manner = Manner::Honest;
+    sim.peers.get_mut(&key).unwrap().behavior = Behavior::Honest;
     sim.run(70_000);
     assert_eq!(sim.tip().0, 30);
 }
@@ -466,7 +479,7 @@ fn refuted_claim_is_retried() {
 fn delayed_status_does_not_undo_proven_headers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 2_000);
-    let peer = sim.connect(1, chain, Manner::Honest);
+    let peer = sim.connect(1, chain, Behavior::Honest);
     sim.run(200);
     let status = PeerStatus {
         best_hash: sim.genesis(),
@@ -484,12 +497,15 @@ fn blocks_are_retried_after_many_peers_fail() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 3);
     for key in 1..=12 {
-        sim.connect(key, chain.clone(), Manner::SendsNoBlocks);
+        sim.connect(key, chain.clone(), Behavior::SendsNoBlocks);
     }
     sim.run(10_000);
-    let asked: usize = sim.asked.values().sum();
-    assert!((36..2_000).contains(&asked), "{requested} blocks requested");
-    sim.peers.get_mut(&PeerKey(4)).unwrap().manner = Manner::Honest;
+    let requested: usize = sim.requested.values().sum();
+    assert!(
+        (36..2_000).contains(&requested),
+        "{requested} blocks requested"
+    );
+    sim.peers.get_mut(&PeerKey(4)).unwrap().behavior = Behavior::Honest;
     sim.run(20_000);
     assert_eq!(sim.tip().0, 3);
 }

@@ -1,7 +1,7 @@
 //! Sync tests with `invalidateblock` and `reconsiderblock`.
 
 use super::node::{branch, flat};
-use super::{peer::Manner, simulation::Simulation};
+use super::{peer::Behavior, simulation::Simulation};
 use crate::network::sync::Event;
 
 /// Each new tip on an invalid chain doubles the peer's backoff, up to a minute. After
@@ -15,7 +15,7 @@ fn reconsidered_chain_is_downloaded_promptly() {
     let mut sim = Simulation::new();
     let mut chain = branch(&[], 1, 5);
     sim.make_invalid(chain[2].hash());
-    let peer = sim.connect(1, chain.clone(), Manner::Honest);
+    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
     for _ in 0..7 {
         sim.run(sim.now + 70_000);
         chain.extend(branch(&chain, 1, 1));
@@ -44,7 +44,7 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
     let (ours, theirs) = (branch(&[], 2, 40), branch(&[], 1, 530));
     sim.own(&ours[..10]);
     sim.make_invalid(theirs[2].hash());
-    let peer = sim.connect(1, theirs[..500].to_vec(), Manner::Honest);
+    let peer = sim.connect(1, theirs[..500].to_vec(), Behavior::Honest);
     for (mine, next) in ours[10..].iter().zip(501..) {
         sim.run(sim.now + 10_000);
         sim.own(std::slice::from_ref(mine));
@@ -54,8 +54,11 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
         sim.event(Event::PeerStatus { peer, status });
     }
     assert_eq!(sim.tip().0, 40);
-    let answers = sim.peers[&peer].headers_sent / 500;
-    assert!((2..=14).contains(&answers), "{responses} responses in five minutes");
+    let responses = sim.peers[&peer].headers_sent / 500;
+    assert!(
+        (2..=14).contains(&responses),
+        "{responses} responses in five minutes"
+    );
 }
 
 /// The work of the peer's old, now invalid chain must not be the threshold for its new chain.
@@ -68,7 +71,7 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
 fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
     let mut sim = Simulation::new();
     let old = branch(&[], 1, 100);
-    let peer = sim.connect(1, old.clone(), Manner::Honest);
+    let peer = sim.connect(1, old.clone(), Behavior::Honest);
     sim.run(sim.now + 20_000);
     assert_eq!(sim.tip().0, 100);
     let mut new = old[..49].to_vec();

@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 use proptest::prelude::*;
 
 use super::node::{NOW, branch, flat, grow, steep, work};
-use super::{peer::Manner, simulation::Simulation};
+use super::{peer::Behavior, simulation::Simulation};
 use crate::consensus::HeaderChain;
-use crate::network::sync::{SyncFault, Weighing, WeighingError};
+use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
 use crate::primitives::BlockHeader;
 
 /// Minimum number of headers that the attacker sends in each test.
@@ -48,15 +48,18 @@ fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
 fn h05_long_low_work_chain_is_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
-    let attacker = sim.connect(1, flood(), Manner::Boasts);
-    sim.connect(2, honest().to_vec(), Manner::Honest);
+    let attacker = sim.connect(1, flood(), Behavior::InflatesWork);
+    sim.connect(2, honest().to_vec(), Behavior::Honest);
     run_flood(&mut sim, attacker);
     assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
     assert_eq!(sim.tip().0, 420, "honest blocks are fetched meanwhile");
-    assert!((1..=Weighing::MOST_BYTES).contains(&sim.most_weighing));
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
     sim.run(sim.now + 10_000);
-    assert!(sim.faults.contains(&(attacker, SyncFault::FalseClaim)));
-    assert!(sim.faults.iter().all(|(peer, _)| *peer == attacker));
+    assert!(
+        sim.misbehaviors
+            .contains(&(attacker, SyncMisbehavior::FalseClaim))
+    );
+    assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer == attacker));
 }
 
 /// ```text
@@ -69,14 +72,16 @@ fn h05_long_low_work_chain_is_not_stored() {
 fn h05_low_work_branches_are_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
-    let attacker = sim.connect(1, Vec::new(), Manner::Branches);
-    sim.connect(2, honest().to_vec(), Manner::Honest);
+    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
+    sim.connect(2, honest().to_vec(), Behavior::Honest);
     run_flood(&mut sim, attacker);
     assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
     assert_eq!(sim.tip().0, 420);
-    assert!((1..=Weighing::MOST_BYTES).contains(&sim.most_weighing));
-    let fault = (attacker, SyncFault::UnconnectedHeaders);
-    assert!(!sim.faults.is_empty() && sim.faults.iter().all(|found| *found == fault));
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
+    let misbehavior = (attacker, SyncMisbehavior::UnconnectedHeaders);
+    assert!(
+        !sim.misbehaviors.is_empty() && sim.misbehaviors.iter().all(|found| *found == misbehavior)
+    );
 }
 
 /// Attackers respond just within the stall timeout. Their presyncs must not occupy download slots.
@@ -86,11 +91,11 @@ fn h05_slow_floods_do_not_delay_honest_peers() {
     sim.own(&honest()[..400]);
     let flood = flood();
     for key in 1..=3 {
-        let attacker = sim.connect(key, flood.clone(), Manner::Boasts);
+        let attacker = sim.connect(key, flood.clone(), Behavior::InflatesWork);
         sim.peers.get_mut(&attacker).unwrap().delay = 1_900;
     }
     sim.run(10_000);
-    sim.connect(4, honest().to_vec(), Manner::Honest);
+    sim.connect(4, honest().to_vec(), Behavior::Honest);
     sim.run(20_000);
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
@@ -105,11 +110,11 @@ fn h05_minimum_chain_work_protects_a_new_node() {
         known.extend(&spec, header, &header.hash(), NOW).unwrap();
     }
     sim.minimum = known.work();
-    let line = sim.connect(1, flood(), Manner::Boasts);
-    let branches = sim.connect(2, Vec::new(), Manner::Branches);
+    let line = sim.connect(1, flood(), Behavior::InflatesWork);
+    let branches = sim.connect(2, Vec::new(), Behavior::Branches);
     run_flood(&mut sim, line);
     assert_eq!(sim.header_count(), 0);
-    sim.connect(3, honest().to_vec(), Manner::Honest);
+    sim.connect(3, honest().to_vec(), Behavior::Honest);
     run_flood(&mut sim, branches);
     assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
 }
@@ -119,12 +124,12 @@ fn h05_minimum_chain_work_protects_a_new_node() {
 #[test]
 fn h05_new_node_stores_few_branches() {
     let mut sim = Simulation::new();
-    let attacker = sim.connect(1, Vec::new(), Manner::Branches);
+    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
     run_flood(&mut sim, attacker);
     assert!((2_000..=FLOOD / 5).contains(&sim.header_count()));
     // The attacker withholds its blocks, so the honest chain is the sync target despite less work.
     let chain = branch(&[], 1, 300);
-    sim.connect(2, chain.clone(), Manner::Honest);
+    sim.connect(2, chain.clone(), Behavior::Honest);
     sim.run(sim.now + 120_000);
     assert_eq!(sim.tip(), (300, chain[299].hash()));
 }
@@ -138,13 +143,13 @@ fn most_work_chain_wins_across_many_responses() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3_000));
     let heavier = branch(&[], 2, 7_000);
-    let peer = sim.connect(1, heavier.clone(), Manner::Honest);
+    let peer = sim.connect(1, heavier.clone(), Behavior::Honest);
     sim.run(60_000);
     assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
-    assert!(sim.most_weighing > 0, "the chain needed a presync");
+    assert!(sim.peak_presync_bytes > 0, "the chain needed a presync");
     // The headers needed to prove the work are sent twice, and the rest once.
     assert_eq!(sim.peers[&peer].headers_sent, 4_000 + 7_000);
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
 }
 
 /// Newly mined blocks with unknown parents must not restart a presync.
@@ -154,7 +159,7 @@ fn block_announcements_do_not_restart_presync() {
     // The last response of the presync pass is not full.
     sim.minimum = work(4_500);
     let chain = branch(&[], 2, 5_000);
-    let peer = sim.connect(1, chain, Manner::Honest);
+    let peer = sim.connect(1, chain, Behavior::Honest);
     for _ in 0..50 {
         sim.run(sim.now + 100);
         sim.event(crate::network::sync::Event::UnknownParent { peer });
@@ -168,10 +173,10 @@ fn h05_headers_that_differ_on_redownload_are_not_stored() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3_000));
     let theirs = branch(&[], 2, 5_000);
-    let attacker = sim.connect(1, theirs, Manner::ChangesItsMind);
+    let attacker = sim.connect(1, theirs, Behavior::SwitchesChain);
     sim.run(20_000);
     assert_eq!(sim.header_count(), 3_000);
-    assert_eq!(sim.faults, [(attacker, SyncFault::FalseClaim)]);
+    assert_eq!(sim.misbehaviors, [(attacker, SyncMisbehavior::FalseClaim)]);
 }
 
 /// Peers in IBD can be below our minimum chain work. Their tips must not count as false claims,
@@ -181,8 +186,8 @@ fn honest_peers_below_minimum_work_are_not_penalized() {
     let mut sim = Simulation::new();
     sim.minimum = work(4_500);
     let mut chain = branch(&[], 1, 2_000);
-    let peer = sim.connect(1, chain.clone(), Manner::Honest);
-    let tell = |sim: &mut Simulation, chain: &[BlockHeader]| {
+    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
+    let send_status = |sim: &mut Simulation, chain: &[BlockHeader]| {
         let sender = sim.peers.get_mut(&peer).unwrap();
         sender.chain = chain.to_vec();
         let status = sender.status(&flat());
@@ -191,15 +196,15 @@ fn honest_peers_below_minimum_work_are_not_penalized() {
     };
     for _ in 0..12 {
         chain.extend(branch(&chain, 1, 10));
-        tell(&mut sim, &chain);
+        send_status(&mut sim, &chain);
     }
-    assert!(sim.faults.is_empty(), "{:?}", sim.faults);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
     assert_eq!(sim.header_count(), 0);
     let sent = sim.peers[&peer].headers_sent;
     assert!(sent < 4 * chain.len(), "{sent} headers for as many tips");
     chain.extend(branch(&chain, 1, 3_000));
     for _ in 0..12 {
-        tell(&mut sim, &chain);
+        send_status(&mut sim, &chain);
     }
     assert_eq!(sim.tip().0, 5_120);
 }
@@ -209,10 +214,10 @@ fn long() -> &'static [BlockHeader] {
     CHAIN.get_or_init(|| branch(&[], 5, 9_000))
 }
 
-fn weighing(least: usize, salt: [u8; 32]) -> Weighing {
+fn presync(min_work: usize, salt: [u8; 32]) -> HeadersPresync {
     let spec = flat();
     let start = HeaderChain::of_genesis(&spec);
-    Weighing::new(Arc::new(spec), salt, work(least as u64), start)
+    HeadersPresync::new(Arc::new(spec), salt, work(min_work as u64), start)
 }
 
 proptest! {
@@ -220,51 +225,51 @@ proptest! {
 
     // For any response size, presync releases nothing and redownload releases each header once.
     #[test]
-    fn honest_chain_passes_presync_intact(least in 0..8_000_usize, salt: [u8; 32], size in 1..2_500_usize) {
-        let mut weighing = weighing(least, salt);
+    fn honest_chain_passes_presync_intact(min_work in 0..8_000_usize, salt: [u8; 32], size in 1..2_500_usize) {
+        let mut presync = presync(min_work, salt);
         let mut stored = Vec::new();
         for _pass in 0..2 {
             let mut sent = 0;
-            while !weighing.is_done() {
-                let answer = &long()[sent..(sent + size).min(long().len())];
-                stored.extend(weighing.take(answer, NOW).unwrap());
-                prop_assert!(weighing.bytes() <= Weighing::MOST_BYTES);
-                sent += answer.len();
-                if weighing.height() == 0 {
+            while !presync.is_done() {
+                let response = &long()[sent..(sent + size).min(long().len())];
+                stored.extend(presync.process(response, NOW).unwrap());
+                prop_assert!(presync.bytes() <= HeadersPresync::MAX_BYTES);
+                sent += response.len();
+                if presync.height() == 0 {
                     break;
                 }
             }
         }
-        prop_assert!(weighing.is_done());
-        prop_assert!(stored.len() > least);
+        prop_assert!(presync.is_done());
+        prop_assert!(stored.len() > min_work);
         prop_assert_eq!(&stored[..], &long()[..stored.len()]);
     }
 
     // Wherever the redownloaded chain forks, only headers from the presync pass are released.
     #[test]
     fn h05_only_presynced_headers_are_released(fork in 0..6_000_usize, salt: [u8; 32]) {
-        let mut weighing = weighing(6_500, salt);
-        for answer in long().chunks(2_000) {
-            weighing.take(answer, NOW).unwrap();
-            if weighing.height() == 0 {
+        let mut presync = presync(6_500, salt);
+        for response in long().chunks(2_000) {
+            presync.process(response, NOW).unwrap();
+            if presync.height() == 0 {
                 break;
             }
         }
         let mut other = long()[..fork].to_vec();
         other.extend(branch(&long()[..fork], 6, 9_000 - fork));
         let mut stored = Vec::new();
-        let mut refused = false;
-        for answer in other.chunks(2_000) {
-            match weighing.take(answer, NOW) {
-                Ok(let_go) => stored.extend(let_go),
+        let mut rejected = false;
+        for response in other.chunks(2_000) {
+            match presync.process(response, NOW) {
+                Ok(released) => stored.extend(released),
                 Err(error) => {
-                    prop_assert_eq!(error, WeighingError::OtherChain);
-                    refused = true;
+                    prop_assert_eq!(error, PresyncError::OtherChain);
+                    rejected = true;
                     break;
                 }
             }
         }
-        prop_assert!(refused && stored.len() <= fork);
+        prop_assert!(rejected && stored.len() <= fork);
         prop_assert_eq!(&stored[..], &long()[..stored.len()]);
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     consensus::{BLOCK_VERSION, ChainSpec, HeaderChain, Retarget, required_bits},
     network::{
         limits::MISSING_WINDOW,
-        sync::{Ends, Facts},
+        sync::{CandidateTips, ChainSnapshot},
     },
     primitives::{BlockHash, BlockHeader, MerkleRoot, Work},
 };
@@ -149,9 +149,9 @@ impl Node {
     pub(super) fn invalidate(&mut self, hash: BlockHash) {
         self.invalid.insert(hash);
         let best_of = |is_ready: &dyn Fn(&BlockHash) -> bool| {
-            let ends = self.chains.keys().filter(|end| is_ready(end));
+            let tips = self.chains.keys().filter(|end| is_ready(end));
             let valid =
-                ends.filter(|end| self.chain(**end).iter().all(|h| !self.invalid.contains(h)));
+                tips.filter(|end| self.chain(**end).iter().all(|h| !self.invalid.contains(h)));
             *valid.max_by_key(|end| self.work(end)).unwrap()
         };
         let best = best_of(&|_| true);
@@ -186,8 +186,8 @@ impl Node {
     }
 
     /// The sync target: the best available chain in `tips`, or our own tip.
-    pub(super) fn goal(&self, ends: &Ends) -> BlockHash {
-        let had = ends.had.iter();
+    pub(super) fn goal(&self, tips: &CandidateTips) -> BlockHash {
+        let had = tips.had.iter();
         had.filter(|end| self.work(end) > self.work(&self.tip))
             .filter(|end| {
                 let chain = self.chain(**end);
@@ -195,7 +195,7 @@ impl Node {
             })
             .filter(|end| {
                 let absent = |hash: &BlockHash| !self.bodies.contains(hash);
-                !ends.is_stuck(|| self.chain(**end).into_iter().find(absent))
+                !tips.is_unavailable(|| self.chain(**end).into_iter().find(absent))
             })
             .max_by_key(|end| self.work(end))
             .copied()
@@ -203,9 +203,9 @@ impl Node {
     }
 
     /// Takes a snapshot of the chain for the given candidate tips.
-    pub(super) fn facts(&mut self, ends: &Ends) -> Facts {
+    pub(super) fn snapshot(&mut self, tips: &CandidateTips) -> ChainSnapshot {
         self.stamp += 1;
-        let goal = self.goal(ends);
+        let goal = self.goal(tips);
         let missing = (1..)
             .zip(self.chain(goal))
             .filter(|(_, hash)| !self.bodies.contains(hash))
@@ -215,7 +215,7 @@ impl Node {
         let mut locator: Vec<_> = best.iter().rev().step_by(7).take(30).copied().collect();
         locator.push(self.genesis);
         let height = |hash| self.height(&hash).unwrap();
-        Facts {
+        ChainSnapshot {
             stamp: self.stamp,
             tip_height: height(self.tip),
             best_header: self.best,

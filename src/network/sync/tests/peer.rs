@@ -11,14 +11,14 @@ use crate::{
 
 /// The behavior of a simulated peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum Behavior {
     Honest,
     /// Serves headers, but lets block requests time out.
     WithholdsBlocks,
     /// Responds to block requests promptly with no blocks.
     SendsNoBlocks,
     /// Sends all requested blocks except the first.
-    PassesOver,
+    SkipsFirstBlock,
     /// Never responds.
     Silent,
     /// Claims the work of this many blocks, regardless of its chain.
@@ -34,25 +34,25 @@ pub(super) enum Manner {
     /// Rate-limits every second request.
     RateLimits,
     /// Claims far more work and height than it has.
-    Boasts,
+    InflatesWork,
     /// Claims far more work, and responds to each request with a new branch from the genesis block.
     Branches,
     /// Claims its real chain, but sends a different chain of the same length on redownload.
-    ChangesItsMind,
+    SwitchesChain,
 }
 
 pub(super) struct SimPeer {
     /// The peer's headers, excluding the genesis block.
     pub(super) chain: Vec<BlockHeader>,
-    pub(super) manner: Manner,
+    pub(super) behavior: Behavior,
     pub(super) delay: u64,
     /// Maximum blocks per response.
-    pub(super) most: usize,
-    pub(super) answered: u64,
+    pub(super) max: usize,
+    pub(super) responses: u64,
     /// Total headers sent.
     pub(super) headers_sent: usize,
     /// Heights by hash, rebuilt when the chain's length changes.
-    pub(super) places: HashMap<BlockHash, usize>,
+    pub(super) heights: HashMap<BlockHash, usize>,
 }
 
 impl SimPeer {
@@ -64,13 +64,13 @@ impl SimPeer {
                 .unwrap()
         });
         let height = self.chain.len() as u32;
-        let (best_height, work) = match self.manner {
-            Manner::Claims(blocks) => (height, work(blocks)),
-            Manner::Boasts | Manner::Branches => (1_000_000, work(1 << 60)),
+        let (best_height, work) = match self.behavior {
+            Behavior::Claims(blocks) => (height, work(blocks)),
+            Behavior::InflatesWork | Behavior::Branches => (1_000_000, work(1 << 60)),
             _ => (height, shown),
         };
-        let best_hash = match self.manner {
-            Manner::Branches => BlockHash::from_bytes([0xbb; 32]),
+        let best_hash = match self.behavior {
+            Behavior::Branches => BlockHash::from_bytes([0xbb; 32]),
             _ => chain().next_back().unwrap().hash(),
         };
         PeerStatus {
@@ -87,18 +87,18 @@ impl SimPeer {
     ) -> Vec<BlockHeader> {
         let mut start = HeaderChain::of_genesis(spec);
         let genesis = start.hash();
-        if self.manner == Manner::Branches {
+        if self.behavior == Behavior::Branches {
             self.headers_sent += 2_000;
-            return grow(spec, &mut start, self.answered, 10, 2_000);
+            return grow(spec, &mut start, self.responses, 10, 2_000);
         }
-        if self.manner == Manner::ChangesItsMind && self.answered > 2 {
+        if self.behavior == Behavior::SwitchesChain && self.responses > 2 {
             self.chain = grow(spec, &mut start, 99, 10, self.chain.len());
         }
-        if self.places.len() != self.chain.len() {
+        if self.heights.len() != self.chain.len() {
             let hashes = self.chain.iter().map(BlockHeader::hash);
-            self.places = hashes.zip(1..).collect();
+            self.heights = hashes.zip(1..).collect();
         }
-        let start = if self.manner == Manner::IgnoresLocator {
+        let start = if self.behavior == Behavior::IgnoresLocator {
             self.chain.len().saturating_sub(10)
         } else {
             locator
@@ -107,12 +107,12 @@ impl SimPeer {
                     if *hash == genesis {
                         return Some(0);
                     }
-                    self.places.get(hash).copied()
+                    self.heights.get(hash).copied()
                 })
                 .unwrap_or(0)
         };
         let mut headers: Vec<_> = self.chain[start..].iter().take(2_000).copied().collect();
-        if self.manner == Manner::Discontinuous && headers.len() > 2 {
+        if self.behavior == Behavior::Discontinuous && headers.len() > 2 {
             headers.swap(0, 1);
         }
         self.headers_sent += headers.len();

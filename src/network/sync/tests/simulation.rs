@@ -7,13 +7,14 @@ use std::{
 
 use super::{
     node::{NOW, Node, branch, flat},
-    peer::{Manner, SimPeer},
+    peer::{Behavior, SimPeer},
 };
 use crate::{
     consensus::ChainSpec,
     network::sync::{
-        Action, BlockVerdict, Ends, Event, HeadersVerdict, PeerKey, PeerStatus, RequestFailure,
-        RequestId, Sync, SyncFault, Weighed, Weighing, WeighingError, weigh,
+        Action, BlockValidationResult, CandidateTips, Event, HeadersPresync,
+        HeadersValidationResult, PeerKey, PeerStatus, PresyncError, PresyncOutcome, RequestFailure,
+        RequestId, Sync, SyncMisbehavior, check_headers_work,
     },
     primitives::{Block, BlockHash, BlockHeader, Work},
 };
@@ -26,25 +27,25 @@ pub(super) struct Simulation {
     pub(super) now: u64,
     pending: BTreeMap<(u64, u64), Event>,
     sequence: u64,
-    pub(super) faults: Vec<(PeerKey, SyncFault)>,
+    pub(super) misbehaviors: Vec<(PeerKey, SyncMisbehavior)>,
     /// Number of blocks requested, per peer.
-    pub(super) asked: BTreeMap<PeerKey, usize>,
+    pub(super) requested: BTreeMap<PeerKey, usize>,
     pub(super) in_flight: HashMap<RequestId, PeerKey>,
-    pub(super) most_in_flight: usize,
+    pub(super) peak_in_flight: usize,
     /// Number of blocks under validation.
-    judging: usize,
-    pub(super) most_judging: usize,
+    validating: usize,
+    pub(super) peak_validating: usize,
     /// Whether a block has failed validation and sync has not been notified yet.
     failed: bool,
     /// Block counts of the validation calls in flight.
-    under_judgement: VecDeque<usize>,
+    validation_batches: VecDeque<usize>,
     /// The candidate tips used for snapshots.
-    ends: Ends,
+    tips: CandidateTips,
     invalid_bodies: HashSet<BlockHash>,
     /// Minimum chain work.
     pub(super) minimum: Work,
     /// Peak memory use of a presync, in bytes.
-    pub(super) most_weighing: usize,
+    pub(super) peak_presync_bytes: usize,
 }
 
 impl Simulation {
@@ -54,7 +55,7 @@ impl Simulation {
 
     pub(super) fn with_spec(spec: ChainSpec) -> Self {
         let mut node = Node::new(spec);
-        let sync = Sync::new(node.facts(&Ends::default()));
+        let sync = Sync::new(node.snapshot(&CandidateTips::default()));
         Self {
             node,
             sync,
@@ -62,18 +63,18 @@ impl Simulation {
             now: 0,
             pending: BTreeMap::new(),
             sequence: 0,
-            faults: Vec::new(),
-            asked: BTreeMap::new(),
+            misbehaviors: Vec::new(),
+            requested: BTreeMap::new(),
             in_flight: HashMap::new(),
-            most_in_flight: 0,
-            judging: 0,
-            most_judging: 0,
+            peak_in_flight: 0,
+            validating: 0,
+            peak_validating: 0,
             failed: false,
-            under_judgement: VecDeque::new(),
-            ends: Ends::default(),
+            validation_batches: VecDeque::new(),
+            tips: CandidateTips::default(),
             invalid_bodies: HashSet::new(),
             minimum: Work::ZERO,
-            most_weighing: 0,
+            peak_presync_bytes: 0,
         }
     }
 
@@ -96,8 +97,8 @@ impl Simulation {
             assert!(self.node.add(header));
             self.node.take(header.hash());
         }
-        let facts = self.node.facts(&self.ends);
-        self.event(Event::Facts(facts));
+        let snapshot = self.node.snapshot(&self.tips);
+        self.event(Event::Facts(snapshot));
     }
 
     /// Makes this block fail validation when it is downloaded.
@@ -108,28 +109,33 @@ impl Simulation {
     /// Simulates `invalidateblock`.
     pub(super) fn invalidate(&mut self, hash: BlockHash) {
         self.node.invalidate(hash);
-        let facts = self.node.facts(&self.ends);
-        self.event(Event::Facts(facts));
+        let snapshot = self.node.snapshot(&self.tips);
+        self.event(Event::Facts(snapshot));
     }
 
     /// Simulates `reconsiderblock` for all invalid blocks.
     pub(super) fn reconsider(&mut self) {
         self.invalid_bodies.clear();
         self.node.reconsider();
-        let facts = self.node.facts(&self.ends);
-        self.event(Event::Facts(facts));
+        let snapshot = self.node.snapshot(&self.tips);
+        self.event(Event::Facts(snapshot));
     }
 
-    pub(super) fn connect(&mut self, key: u64, chain: Vec<BlockHeader>, manner: Manner) -> PeerKey {
+    pub(super) fn connect(
+        &mut self,
+        key: u64,
+        chain: Vec<BlockHeader>,
+        behavior: Behavior,
+    ) -> PeerKey {
         let key = PeerKey(key);
         let peer = SimPeer {
             chain,
-            manner,
+            behavior,
             delay: 50,
-            most: usize::MAX,
-            answered: 0,
+            max: usize::MAX,
+            responses: 0,
             headers_sent: 0,
-            places: HashMap::new(),
+            heights: HashMap::new(),
         };
         let status = peer.status(&self.node.spec);
         self.peers.insert(key, peer);
@@ -146,14 +152,14 @@ impl Simulation {
     pub(super) fn event(&mut self, event: Event) {
         let actions = self.sync.handle(self.now, event);
         self.act(actions);
-        self.follow_ends();
+        self.refresh_tips();
     }
 
-    fn follow_ends(&mut self) {
-        if self.sync.ends() != self.ends {
-            self.ends = self.sync.ends();
-            let facts = self.node.facts(&self.ends);
-            self.later(5, Event::Facts(facts));
+    fn refresh_tips(&mut self) {
+        if self.sync.candidate_tips() != self.tips {
+            self.tips = self.sync.candidate_tips();
+            let snapshot = self.node.snapshot(&self.tips);
+            self.later(5, Event::Facts(snapshot));
         }
     }
 
@@ -179,7 +185,7 @@ impl Simulation {
             if self.now.is_multiple_of(100) {
                 let actions = self.sync.tick(self.now);
                 self.act(actions);
-                self.follow_ends();
+                self.refresh_tips();
             }
         }
     }
@@ -195,35 +201,38 @@ impl Simulation {
         match event {
             Event::HeadersJudged {
                 peer,
-                verdict,
-                weighing,
+                verdict: result,
+                weighing: presync,
                 has,
                 ..
             } => {
-                self.ends
+                self.tips
                     .had
                     .extend(has.iter().map(|status: &PeerStatus| status.best_hash));
                 Event::HeadersJudged {
                     peer,
-                    verdict,
-                    weighing,
+                    verdict: result,
+                    weighing: presync,
                     has,
-                    facts: self.node.facts(&self.ends),
+                    facts: self.node.snapshot(&self.tips),
                 }
             }
-            Event::BlocksJudged { verdicts, .. } => {
-                let failed =
-                    |(_, verdict): &(BlockHash, BlockVerdict)| *verdict != BlockVerdict::Accepted;
-                if verdicts.iter().any(failed) {
+            Event::BlocksJudged {
+                verdicts: results, ..
+            } => {
+                let failed = |(_, result): &(BlockHash, BlockValidationResult)| {
+                    *result != BlockValidationResult::Accepted
+                };
+                if results.iter().any(failed) {
                     self.failed = false;
                 }
-                self.judging -= self.under_judgement.pop_front().unwrap();
+                self.validating -= self.validation_batches.pop_front().unwrap();
                 Event::BlocksJudged {
-                    verdicts,
-                    facts: self.node.facts(&self.ends),
+                    verdicts: results,
+                    facts: self.node.snapshot(&self.tips),
                 }
             }
-            Event::Facts(_) => Event::Facts(self.node.facts(&self.ends)),
+            Event::Facts(_) => Event::Facts(self.node.snapshot(&self.tips)),
             other => other,
         }
     }
@@ -235,35 +244,41 @@ impl Simulation {
                     peer,
                     request,
                     locator,
-                } => self.answer_headers(peer, request, &locator),
+                } => self.respond_headers(peer, request, &locator),
                 Action::RequestBlocks {
                     peer,
                     request,
                     hashes,
-                } => self.answer_blocks(peer, request, &hashes),
+                } => self.respond_blocks(peer, request, &hashes),
                 Action::JudgeHeaders {
                     peer,
                     headers,
-                    least,
-                    weighing,
-                } => self.judge_headers(peer, headers, least, weighing),
-                Action::JudgeBlocks { blocks, .. } => self.judge_blocks(&blocks),
-                Action::Misbehaved { peer, fault } => self.faults.push((peer, fault)),
+                    least: min_work,
+                    weighing: presync,
+                } => self.validate_headers(peer, headers, min_work, presync),
+                Action::JudgeBlocks { blocks, .. } => self.validate_blocks(&blocks),
+                Action::Misbehaved {
+                    peer,
+                    fault: misbehavior,
+                } => self.misbehaviors.push((peer, misbehavior)),
             }
         }
     }
 
-    fn judge_headers(
+    fn validate_headers(
         &mut self,
         peer: PeerKey,
         headers: Vec<BlockHeader>,
-        least: Work,
-        weighing: Option<Box<Weighing>>,
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
     ) {
-        let (verdict, weighing, has) = match self.weigh(headers, least, weighing) {
-            Ok(Weighed { store, weighing }) => {
-                let held = weighing.as_ref().map_or(0, |weighing| weighing.bytes());
-                self.most_weighing = self.most_weighing.max(held);
+        let (result, presync, has) = match self.check_headers_work(headers, min_work, presync) {
+            Ok(PresyncOutcome {
+                store,
+                weighing: presync,
+            }) => {
+                let held = presync.as_ref().map_or(0, |presync| presync.bytes());
+                self.peak_presync_bytes = self.peak_presync_bytes.max(held);
                 for header in &store {
                     assert!(self.node.add(header));
                 }
@@ -275,74 +290,77 @@ impl Simulation {
                         work: self.node.work(&hash).unwrap(),
                     }
                 });
-                (HeadersVerdict::Accepted, weighing, has)
+                (HeadersValidationResult::Accepted, presync, has)
             }
-            Err(verdict) => (verdict, None, None),
+            Err(result) => (result, None, None),
         };
-        let facts = self.node.facts(&self.ends);
+        let snapshot = self.node.snapshot(&self.tips);
         self.later(
             5,
             Event::HeadersJudged {
                 peer,
-                verdict,
-                weighing,
+                verdict: result,
+                weighing: presync,
                 has,
-                facts,
+                facts: snapshot,
             },
         );
     }
 
-    fn weigh(
+    fn check_headers_work(
         &self,
         mut headers: Vec<BlockHeader>,
-        least: Work,
-        weighing: Option<Box<Weighing>>,
-    ) -> Result<Weighed, HeadersVerdict> {
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
+    ) -> Result<PresyncOutcome, HeadersValidationResult> {
         let invalid = &self.node.invalid;
         if headers.iter().any(|h| invalid.contains(&h.hash())) {
-            return Err(HeadersVerdict::OnInvalid);
+            return Err(HeadersValidationResult::OnInvalid);
         }
-        let verdict = |error| match error {
-            WeighingError::Unconnected => HeadersVerdict::Unconnected,
-            WeighingError::OtherChain | WeighingError::TooLong => HeadersVerdict::OtherChain,
-            WeighingError::Rule(_) => HeadersVerdict::Invalid,
+        let result = |error| match error {
+            PresyncError::Unconnected => HeadersValidationResult::Unconnected,
+            PresyncError::OtherChain | PresyncError::TooLong => HeadersValidationResult::OtherChain,
+            PresyncError::Rule(_) => HeadersValidationResult::Invalid,
         };
-        if let Some(mut weighing) = weighing {
-            let store = weighing.take(&headers, NOW).map_err(verdict)?;
-            let weighing = Some(weighing).filter(|weighing| !weighing.is_done());
-            return Ok(Weighed { store, weighing });
+        if let Some(mut presync) = presync {
+            let store = presync.process(&headers, NOW).map_err(result)?;
+            let presync = Some(presync).filter(|presync| !presync.is_done());
+            return Ok(PresyncOutcome {
+                store,
+                weighing: presync,
+            });
         }
         let known = |header: &&BlockHeader| self.node.height(&header.hash()).is_some();
         let known = headers.iter().take_while(known).count();
         if known == headers.len() {
-            return Ok(Weighed {
+            return Ok(PresyncOutcome {
                 store: headers,
                 weighing: None,
             });
         }
         let new = headers.split_off(known);
         let start = self.node.chain_of(&new[0].prev_block);
-        let start = start.ok_or(HeadersVerdict::Unconnected)?.clone();
-        let least = least.max(self.minimum);
-        weigh(&self.node.spec, [7; 32], least, start, new, NOW).map_err(verdict)
+        let start = start.ok_or(HeadersValidationResult::Unconnected)?.clone();
+        let min_work = min_work.max(self.minimum);
+        check_headers_work(&self.node.spec, [7; 32], min_work, start, new, NOW).map_err(result)
     }
 
-    fn start(&mut self, peer: PeerKey, request: RequestId) -> Option<(Manner, u64, u64)> {
+    fn start(&mut self, peer: PeerKey, request: RequestId) -> Option<(Behavior, u64, u64)> {
         self.in_flight.insert(request, peer);
-        self.most_in_flight = self.most_in_flight.max(self.in_flight.len());
+        self.peak_in_flight = self.peak_in_flight.max(self.in_flight.len());
         let peer = self.peers.get_mut(&peer)?;
-        peer.answered += 1;
-        Some((peer.manner, peer.delay, peer.answered))
+        peer.responses += 1;
+        Some((peer.behavior, peer.delay, peer.responses))
     }
 
-    fn answer_headers(&mut self, peer: PeerKey, request: RequestId, locator: &[BlockHash]) {
+    fn respond_headers(&mut self, peer: PeerKey, request: RequestId, locator: &[BlockHash]) {
         assert!(locator.len() <= 64);
-        let Some((manner, delay, count)) = self.start(peer, request) else {
+        let Some((behavior, delay, count)) = self.start(peer, request) else {
             return;
         };
-        match manner {
-            Manner::Silent => self.fail(15_000, request, RequestFailure::Timeout),
-            Manner::RateLimits if count.is_multiple_of(2) => {
+        match behavior {
+            Behavior::Silent => self.fail(15_000, request, RequestFailure::Timeout),
+            Behavior::RateLimits if count.is_multiple_of(2) => {
                 self.fail(delay, request, RequestFailure::RateLimited);
             }
             _ => {
@@ -354,18 +372,18 @@ impl Simulation {
         }
     }
 
-    fn answer_blocks(&mut self, peer: PeerKey, request: RequestId, hashes: &[BlockHash]) {
+    fn respond_blocks(&mut self, peer: PeerKey, request: RequestId, hashes: &[BlockHash]) {
         assert!((1..=256).contains(&hashes.len()));
-        *self.asked.entry(peer).or_default() += hashes.len();
-        let Some((manner, delay, count)) = self.start(peer, request) else {
+        *self.requested.entry(peer).or_default() += hashes.len();
+        let Some((behavior, delay, count)) = self.start(peer, request) else {
             return;
         };
-        match manner {
-            Manner::Silent | Manner::WithholdsBlocks => {
+        match behavior {
+            Behavior::Silent | Behavior::WithholdsBlocks => {
                 self.fail(30_000, request, RequestFailure::Timeout);
                 return;
             }
-            Manner::RateLimits if count.is_multiple_of(2) => {
+            Behavior::RateLimits if count.is_multiple_of(2) => {
                 self.fail(delay, request, RequestFailure::RateLimited);
                 return;
             }
@@ -375,20 +393,20 @@ impl Simulation {
         let mut headers: Vec<BlockHeader> = sim
             .chain
             .iter()
-            .filter(|_| manner != Manner::SendsNoBlocks)
+            .filter(|_| behavior != Behavior::SendsNoBlocks)
             .filter(|header| hashes.contains(&header.hash()))
-            .skip(usize::from(manner == Manner::PassesOver))
-            .take(sim.most)
+            .skip(usize::from(behavior == Behavior::SkipsFirstBlock))
+            .take(sim.max)
             .copied()
             .collect();
-        if manner == Manner::Unsolicited {
+        if behavior == Behavior::Unsolicited {
             headers.extend(branch(&[], 666, 1));
         }
         let blocks = headers
             .into_iter()
             .map(|header| {
                 let mut transactions = Vec::new();
-                if manner == Manner::Mutates {
+                if behavior == Behavior::Mutates {
                     transactions.push(crate::primitives::Transaction {
                         version: 1,
                         inputs: Vec::new(),
@@ -410,38 +428,44 @@ impl Simulation {
     }
 
     /// Asserts that each block is submitted after its parent, unless the parent has just failed.
-    fn judge_blocks(&mut self, blocks: &[Arc<Block>]) {
-        self.judging += blocks.len();
-        self.under_judgement.push_back(blocks.len());
-        self.most_judging = self.most_judging.max(self.judging);
-        let mut verdicts = Vec::new();
+    fn validate_blocks(&mut self, blocks: &[Arc<Block>]) {
+        self.validating += blocks.len();
+        self.validation_batches.push_back(blocks.len());
+        self.peak_validating = self.peak_validating.max(self.validating);
+        let mut results = Vec::new();
         for block in blocks {
             let hash = block.header.hash();
             let parent = block.header.prev_block;
             let follows = parent == self.node.genesis || self.node.bodies.contains(&parent);
             assert!(follows || self.failed, "block submitted before its parent");
-            let verdict = if !follows {
-                BlockVerdict::UnknownParent
+            let result = if !follows {
+                BlockValidationResult::UnknownParent
             } else if !block.transactions.is_empty() {
-                BlockVerdict::Mutated
+                BlockValidationResult::Mutated
             } else if self.invalid_bodies.contains(&hash) {
                 self.node.invalid.insert(hash);
-                BlockVerdict::Invalid
+                BlockValidationResult::Invalid
             } else {
                 self.node.take(hash);
-                BlockVerdict::Accepted
+                BlockValidationResult::Accepted
             };
-            verdicts.push((hash, verdict));
-            if verdict != BlockVerdict::Accepted {
+            results.push((hash, result));
+            if result != BlockValidationResult::Accepted {
                 self.failed = true;
-                if verdict == BlockVerdict::Invalid {
+                if result == BlockValidationResult::Invalid {
                     // The chain falls back to the best header that is not invalid.
                     self.node.best = parent;
                 }
                 break;
             }
         }
-        let facts = self.node.facts(&self.ends);
-        self.later(5, Event::BlocksJudged { verdicts, facts });
+        let snapshot = self.node.snapshot(&self.tips);
+        self.later(
+            5,
+            Event::BlocksJudged {
+                verdicts: results,
+                facts: snapshot,
+            },
+        );
     }
 }
