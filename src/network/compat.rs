@@ -10,9 +10,9 @@ pub use super::BanAction as Verdict;
 
 #[doc(hidden)]
 #[deprecated(note = "moved to `quarry::util::LogLimiter`")]
-pub use super::log_budget::LogLimiter as LogBudget;
+pub use crate::util::LogLimiter as LogBudget;
 
-impl super::log_budget::LogLimiter {
+impl crate::util::LogLimiter {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `new`")]
     pub const fn about(about: &'static str, lines: u32) -> Self {

@@ -3,10 +3,11 @@
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
+    discovery::Route,
     error::AddressError,
     info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo},
-    peers::{BanTarget, Route},
-    traffic::{Bandwidth, ByteCounts},
+    peers::BanTarget,
+    transport::{Bandwidth, ByteCounts},
 };
 
 /// A command from a [`NetworkHandle`] to the network task.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{sync::SyncState, traffic::ByteCounts};
+use super::{sync::SyncState, transport::ByteCounts};
 use crate::primitives::{BlockHash, Work};
 
 /// A connected peer that has completed the status handshake.

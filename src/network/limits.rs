@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use super::quota::TokenBucket;
-use crate::wire::{Protocol, limits::MAX_BLOCKS};
+use crate::{
+    util::TokenBucket,
+    wire::{Protocol, limits::MAX_BLOCKS},
+};
 
 /// Target number of automatic outbound connections. Manual and recently lost peers are extra.
 pub(super) const OUTBOUND_TARGET: usize = 8;

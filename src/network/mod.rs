@@ -21,32 +21,22 @@
 
 pub mod sync;
 
-mod answer_room;
 mod behaviour;
-mod codec;
 mod compact;
 mod compat;
 mod config;
+mod discovery;
 mod error;
-mod farewell;
-mod gate;
 mod gossip;
 mod handle;
-mod hangup;
 mod info;
-mod kademlia;
 mod limits;
-mod log_budget;
-mod missed;
-mod network_key;
 mod peers;
-mod quota;
+mod req_resp;
 mod service;
 #[cfg(test)]
 mod testing;
-mod traffic;
 mod transport;
-mod twins;
 
 #[allow(deprecated)]
 pub use compat::*;
@@ -55,7 +45,7 @@ pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
 
-pub use network_key::{NetworkKeyError, check_network_key, create_network_key};
-pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity, check_peers_file};
+pub use discovery::check_peers_file;
+pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
 pub use service::{check_external_address, check_free, check_peer_address, spawn};
-pub use traffic::ByteCounts;
+pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};

@@ -13,7 +13,7 @@ use libp2p::{
 use super::{Behaviour, BehaviourEvent, build};
 use crate::{
     network::{
-        NetworkConfig, gossip::MeshSize, limits::max_streams, testing::listen, traffic::Bandwidth,
+        NetworkConfig, gossip::MeshSize, limits::max_streams, testing::listen, transport::Bandwidth,
     },
     primitives::{BlockHash, ChainId},
     wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response},

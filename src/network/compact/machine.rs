@@ -8,10 +8,10 @@ use std::{
 use crate::{
     network::{
         limits::{block_transactions_quota, max_streams},
-        quota::TokenBucket,
         sync::PeerKey,
     },
     primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction},
+    util::TokenBucket,
     wire::{BlockTransactionsRequest, CompactBlock, Protocol},
 };
 

@@ -10,17 +10,17 @@
 //! Received messages are handled in `service::gossip`.
 
 mod deliveries;
-mod judging;
+mod no_ip_tracking;
 mod outbox;
-mod placeless;
 mod recent;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod validation_quota;
 
 pub(super) use deliveries::{Delivery, drain_deliveries};
-pub(super) use judging::ValidationQuota;
+pub(super) use no_ip_tracking::NoIpTracking;
 pub(super) use outbox::{Outbox, Publication};
-pub(super) use placeless::NoIpTracking;
 pub(super) use recent::{Form, RecentBlocks};
 pub(super) use settings::{GossipBehaviour, MeshSize, Topics, build};
+pub(super) use validation_quota::ValidationQuota;

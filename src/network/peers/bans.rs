@@ -168,11 +168,11 @@ pub struct BanEntry {
 /// All bans, keyed by the string form of their target, as stored in the peers file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct Bans(BTreeMap<String, BanEntry>);
+pub(crate) struct Bans(BTreeMap<String, BanEntry>);
 
 impl Bans {
     /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
-    pub(super) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
+    pub(crate) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
         let ban = self.entry(&BanTarget::Peer(peer), unix);
         ban.times = ban.times.saturating_add(1);
         let hours = match ban.times {
@@ -185,7 +185,7 @@ impl Bans {
     }
 
     /// Bans `target` until the Unix time `until`.
-    pub(super) fn set(&mut self, target: &BanTarget, unix: u64, until: u64) {
+    pub(crate) fn set(&mut self, target: &BanTarget, unix: u64, until: u64) {
         self.entry(target, unix).until = until;
     }
 
@@ -209,25 +209,25 @@ impl Bans {
     }
 
     /// Lifts a ban. Returns whether it was active at `unix`.
-    pub(super) fn remove(&mut self, target: &BanTarget, unix: u64) -> bool {
+    pub(crate) fn remove(&mut self, target: &BanTarget, unix: u64) -> bool {
         let removed = self.0.remove(&target.to_string());
         removed.is_some_and(|ban| ban.until > unix)
     }
 
     /// Lifts all bans.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 
     /// The bans that are active at `unix`.
-    pub(super) fn at(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
+    pub(crate) fn at(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
         let bans = self.0.iter().filter(|(_, ban)| ban.until > unix);
         bans.filter_map(|(target, ban)| Some((target.parse().ok()?, *ban)))
             .collect()
     }
 
     /// Enforces [`MAX_BANS`] on a list loaded from disk.
-    pub(super) fn truncate(&mut self) {
+    pub(crate) fn truncate(&mut self) {
         while self.0.len() > MAX_BANS {
             self.0.pop_last();
         }

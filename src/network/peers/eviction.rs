@@ -7,7 +7,7 @@
 
 use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher};
 
-use super::addresses::NetGroup;
+use crate::network::discovery::NetGroup;
 
 /// Peers protected per criterion. The four criteria leave a third of the minimum 24 slots.
 const PROTECTED: usize = 4;

@@ -7,18 +7,18 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
 
-use super::{addresses::NetGroup, dialer::DisconnectReason, eviction::EvictionCandidate};
-
+use super::{dialer::DisconnectReason, eviction::EvictionCandidate};
 use crate::{
     network::{
+        discovery::{NetGroup, ip_of, is_local},
         limits::{
             HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota,
             ignored_quota, mempool_quota, status_quota,
         },
-        quota::TokenBucket,
         sync::PeerKey,
     },
     primitives::BlockHash,
+    util::TokenBucket,
     wire::Status,
 };
 
@@ -139,7 +139,7 @@ impl Peer {
             listens: None,
             kademlia: false,
             manual,
-            local: ip.is_some_and(super::is_local),
+            local: ip.is_some_and(is_local),
             evicted: false,
             received: 0,
             sent: 0,
@@ -179,7 +179,7 @@ impl Peer {
         Offender {
             id,
             key: self.key,
-            ip: self.address().and_then(super::ip_of),
+            ip: self.address().and_then(ip_of),
             is_ban_exempt: self.manual || self.local,
         }
     }
@@ -225,7 +225,7 @@ impl PeerTable {
         }
         self.next_key += 1;
         let key = PeerKey(self.next_key);
-        let ip = super::ip_of(&connection.address);
+        let ip = ip_of(&connection.address);
         self.peers
             .insert(id, Peer::new(key, connection, ip, manual));
         self.by_key.insert(key, id);

@@ -5,9 +5,11 @@ use libp2p::{Multiaddr, PeerId, identify};
 use super::{Outgoing, Service};
 use crate::{
     network::{
-        kademlia,
+        discovery::{
+            Confirmed, advertisable, ip_of, kademlia_protocol_id, reachable, strip_peer_id,
+        },
         limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET},
-        peers::{Confirmed, Slots, Source, advertisable, ip_of, reachable, strip_peer_id},
+        peers::{Slots, Source},
     },
     primitives::unix_now,
     wire::{PeerAddress, Request, limits::MAX_ADDRESSES},
@@ -127,7 +129,7 @@ impl Service {
         peer.listens = listens.first().cloned();
         peer.kademlia = info
             .protocols
-            .contains(&kademlia::protocol_id(&self.network.chain_id));
+            .contains(&kademlia_protocol_id(&self.network.chain_id));
         let called = !peer.is_outbound_or_local();
         for address in listens {
             self.book

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     Service, Step,
-    done::{Relay, TaskResult},
+    task_result::{Relay, TaskResult},
 };
 use crate::{
     chain::{ChainEvent, Event, Lagged, MempoolEvent},

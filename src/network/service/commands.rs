@@ -8,8 +8,9 @@ use super::Service;
 use crate::{
     network::{
         AddedPeer, BanInfo, KnownPeer, PeerInfo,
+        discovery::{Route, ip_of, socket_text},
         handle::{Command, PeerChoice, RemoveTarget},
-        peers::{BanTarget, Peer, Route, Source, ip_of, socket_text},
+        peers::{BanTarget, Peer, Source},
     },
     primitives::unix_now,
 };

@@ -7,17 +7,14 @@ use libp2p::{
     request_response::{InboundRequestId, ResponseChannel},
 };
 
-use super::{
-    Outgoing, Service,
-    answering::{DeferredRequest, Query},
-    done::TaskResult,
-};
+use super::{Outgoing, Service, task_result::TaskResult};
 use crate::{
     chain::ChainReader,
     network::{
         NetworkError,
         compact::{Action, ReconstructionId, assemble, pick},
         gossip::Publication,
+        req_resp::{DeferredRequest, Query},
         sync::PeerKey,
     },
     primitives::{Block, BlockHash, Encode},

@@ -9,16 +9,14 @@ use libp2p::{
     swarm::{ConnectionError, ConnectionId, ListenError},
 };
 
-use super::{Service, facts::chain_up_to};
+use super::{Service, chain_snapshot::chain_up_to};
 use crate::{
     chain::{Event as NodeEvent, PeerEvent},
     network::{
         behaviour::protocol_id,
+        discovery::strip_peer_id,
         limits::INCOMPATIBLE_PEER_TIMEOUT,
-        peers::{
-            BanAction, BanTarget, Connection, Misbehavior, Peer, Slots, Source, evict,
-            strip_peer_id,
-        },
+        peers::{BanAction, BanTarget, Connection, Misbehavior, Peer, Slots, Source, evict},
         sync::{Event, PeerStatus},
     },
     primitives::unix_now,

@@ -8,10 +8,10 @@ use libp2p::{
 };
 
 use super::{
-    Service, calls,
-    done::{AnnouncementResult, Relay},
-    facts::exceeds_tip_work,
-    transactions,
+    Service,
+    chain_snapshot::exceeds_tip_work,
+    task_result::{AnnouncementResult, Relay},
+    tx_validation, validation,
 };
 use crate::{
     network::{
@@ -20,10 +20,10 @@ use crate::{
             MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota,
             side_blocks_quota,
         },
-        quota::TokenBucket,
         sync::{BlockValidationResult, ChainSnapshot, Event, PeerStatus},
     },
     primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction},
+    util::TokenBucket,
     wire::BlockGossip,
 };
 
@@ -145,7 +145,7 @@ impl Service {
             }
             self.gossip.block_quota.begin(Some(source), 1);
             let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-            let call = calls::check_announcement(chain, snapshot, source, id, message.data);
+            let call = validation::check_announcement(chain, snapshot, source, id, message.data);
             self.tasks.spawn(call);
         } else if message.topic == self.gossip.topics.transactions.hash() {
             let bytes = message.data.len();
@@ -157,7 +157,7 @@ impl Service {
             }
             self.gossip.transaction_quota.begin(Some(source), bytes);
             let mempool = self.mempool.clone();
-            let call = transactions::validate_batch(mempool, source, id, message.data);
+            let call = tx_validation::validate_batch(mempool, source, id, message.data);
             self.tasks.spawn(call);
         } else {
             self.report(&id, source, Relay::Reject);
@@ -295,7 +295,7 @@ impl Service {
         }
         self.gossip.block_quota.begin(source, 1);
         let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-        let call = calls::submit_gossip_block(chain, snapshot, source, block);
+        let call = validation::submit_gossip_block(chain, snapshot, source, block);
         self.tasks.spawn(call);
     }
 
@@ -303,7 +303,7 @@ impl Service {
     pub(super) fn submit_gossip_header(&mut self, source: PeerId, header: BlockHeader) {
         self.gossip.block_quota.begin(Some(source), 1);
         let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-        let call = calls::submit_gossip_header(chain, snapshot, source, header);
+        let call = validation::submit_gossip_header(chain, snapshot, source, header);
         self.tasks.spawn(call);
     }
 

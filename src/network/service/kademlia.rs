@@ -7,9 +7,9 @@ use libp2p::{Multiaddr, PeerId};
 use super::Service;
 use crate::{
     network::{
-        kademlia::DiscoveredPeer,
+        discovery::{DiscoveredPeer, Scope, ip_of, strip_peer_id},
         limits::OUTBOUND_TARGET,
-        peers::{Peer, Scope, ip_of, strip_peer_id},
+        peers::Peer,
     },
     primitives::unix_now,
 };

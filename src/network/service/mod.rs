@@ -19,27 +19,25 @@
 //! | `done`, `chain` | what these bring back, and what is done with it and with events of chain and mempool |
 
 mod addresses;
-mod answering;
-mod calls;
 mod chain;
+mod chain_snapshot;
 mod clock;
 mod commands;
 mod compact;
 mod connections;
-mod dialling;
-mod done;
-mod facts;
+mod dialing;
 mod gossip;
 mod kademlia;
-mod missed;
-mod own_addresses;
+mod mempool_sync;
 mod requests;
 mod serving;
 mod start;
 mod status;
 mod sync;
+mod task_result;
 mod ticks;
-mod transactions;
+mod tx_validation;
+mod validation;
 
 use std::{collections::HashMap, hash::RandomState, iter};
 
@@ -57,31 +55,31 @@ use tokio_util::sync::CancellationToken;
 
 pub use start::{check_external_address, check_free, check_peer_address, spawn};
 
+use super::discovery::OwnAddresses;
+use super::req_resp::InboundRequests;
 use super::{
     NetworkConfig, NetworkError, NetworkStatus,
     behaviour::{Behaviour, BehaviourEvent},
     compact::{CompactBlocks, ReconstructionId},
+    discovery::PeerStore,
     gossip::{Delivery, drain_deliveries},
     handle::Command,
-    log_budget::LogLimiter,
-    missed::MempoolSync,
-    peers::{Dialer, PeerStore, PeerTable, Scores},
-    sync::RequestId,
-    traffic::Bandwidth,
+    peers::{Dialer, PeerTable, Scores},
+    sync::{MempoolSync, RequestId},
+    transport::Bandwidth,
 };
 use crate::{
     chain::ChainHandle,
     mempool::MempoolHandle,
     primitives::{BlockHash, ChainId},
+    util::LogLimiter,
     wire::{Protocol, Status},
 };
-use answering::InboundRequests;
 use clock::Clock;
-use dialling::Dial;
-use done::TaskResult;
+use dialing::Dial;
 use gossip::Gossip;
-use own_addresses::OwnAddresses;
 use sync::Syncing;
+use task_result::TaskResult;
 
 /// Events of chain and mempool that are handled in one turn.
 const EVENTS_AT_ONCE: usize = 256;

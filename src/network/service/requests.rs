@@ -8,8 +8,8 @@ use libp2p::{
 use super::{Outgoing, Service};
 use crate::{
     network::{
-        codec::Received,
         peers::Misbehavior,
+        req_resp::Received,
         sync::{Event, RequestFailure},
     },
     wire::{Protocol, Request, Response, Status},

@@ -7,18 +7,13 @@ use libp2p::{
     request_response::{InboundRequestId, ResponseChannel},
 };
 
-use super::{
-    Service,
-    answering::{HEADER_BYTES, Query, QueuedRequest},
-    calls, compact,
-    done::TaskResult,
-    missed,
-};
+use super::{Service, compact, mempool_sync, task_result::TaskResult, validation};
 use crate::{
     network::{
-        answer_room::{BudgetAction, Ticket},
+        discovery::NetGroup,
         limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost},
-        peers::{Misbehavior, NetGroup, Peer},
+        peers::{Misbehavior, Peer},
+        req_resp::{BudgetAction, HEADER_BYTES, Query, QueuedRequest, Ticket},
         sync::PeerKey,
     },
     primitives::{Block, Encode},
@@ -164,12 +159,12 @@ impl Service {
         let mempool = self.mempool.clone();
         self.tasks.spawn_blocking(move || {
             let response = match &query {
-                Query::Headers(request) => Ok(calls::serve_headers(&reader, request)),
-                Query::Blocks(hashes) => calls::serve_blocks(&reader, hashes, room),
+                Query::Headers(request) => Ok(validation::serve_headers(&reader, request)),
+                Query::Blocks(hashes) => validation::serve_blocks(&reader, hashes, room),
                 Query::BlockTransactions(request) => {
                     compact::block_transactions(&reader, judged.as_deref(), request)
                 }
-                Query::Mempool(after) => Ok(missed::serve(&mempool, *after, room)),
+                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, room)),
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -297,7 +292,10 @@ mod tests {
     use super::*;
     use crate::{
         chain::testing::TestChain,
-        network::peers::{Connection, PeerTable, socket_address},
+        network::{
+            discovery::socket_address,
+            peers::{Connection, PeerTable},
+        },
         primitives::{BlockHash, ChainId, Work},
         wire::{Status, limits::MAX_BLOCKS},
     };
@@ -342,8 +340,8 @@ mod tests {
         let hashes: Vec<_> = blocks.iter().map(|block| block.hash()).collect();
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
         let served = |room| {
-            let answer =
-                calls::serve_blocks(chain.reader(), &hashes, room).expect("the blocks are stored");
+            let answer = validation::serve_blocks(chain.reader(), &hashes, room)
+                .expect("the blocks are stored");
             match &answer {
                 Response::RawBlocks(list) => (list.len(), response_bytes(&answer)),
                 other => panic!("unexpected {other:?}"),

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::{
-    Chance, NetworkId, Service, answering::InboundRequests, clock::Clock, facts::SnapshotSource,
-    gossip::Gossip, own_addresses::OwnAddresses, sync::Syncing,
+    Chance, NetworkId, Service, chain_snapshot::SnapshotSource, clock::Clock, gossip::Gossip,
+    sync::Syncing,
 };
 use crate::{
     chain::ChainHandle,
@@ -28,19 +28,16 @@ use crate::{
         AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
         behaviour,
         compact::CompactBlocks,
+        discovery::{OwnAddresses, PeerStore, Route, is_dialable, quic_address, socket_address},
         gossip::MeshSize,
         limits::{COMMAND_BUFFER, MANUAL_PEER_LOG_LINES, UNTRUSTED_LOG_LINES},
-        log_budget::LogLimiter,
-        missed::MempoolSync,
-        network_key::NetworkKey,
-        peers::{
-            Dialer, PeerStore, PeerTable, Route, Scores, Source, is_dialable,
-            load_or_create_identity, quic_address, socket_address,
-        },
-        sync::SyncState,
-        traffic::Bandwidth,
+        peers::{Dialer, PeerTable, Scores, Source, load_or_create_identity},
+        req_resp::InboundRequests,
+        sync::{MempoolSync, SyncState},
+        transport::{Bandwidth, NetworkKey},
     },
     primitives::unix_now,
+    util::LogLimiter,
 };
 
 /// Starts the network task. Must be called inside a tokio runtime.

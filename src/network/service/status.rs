@@ -4,7 +4,7 @@ use libp2p::Multiaddr;
 
 use super::Service;
 use crate::{
-    network::{NetworkMetrics, NetworkStatus, peers::peer_id_of},
+    network::{NetworkMetrics, NetworkStatus, discovery::peer_id_of},
     primitives::unix_now,
 };
 

@@ -6,8 +6,8 @@ use tokio::sync::oneshot;
 
 use super::{
     Outgoing, Service,
-    calls::{self, SubmitOrder},
-    facts::SnapshotSource,
+    chain_snapshot::SnapshotSource,
+    validation::{self, SubmitOrder},
 };
 use crate::{
     network::{
@@ -137,14 +137,15 @@ impl Service {
                     weighing: presync,
                 } => {
                     let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-                    let call =
-                        calls::validate_headers(chain, snapshot, peer, headers, min_work, presync);
+                    let call = validation::validate_headers(
+                        chain, snapshot, peer, headers, min_work, presync,
+                    );
                     self.tasks.spawn(call);
                 }
                 Action::JudgeBlocks { blocks, more } => {
                     let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
                     let order = self.syncing.next_order();
-                    let call = calls::validate_blocks(chain, snapshot, blocks, more, order);
+                    let call = validation::validate_blocks(chain, snapshot, blocks, more, order);
                     self.tasks.spawn(call);
                 }
                 Action::Misbehaved {
@@ -173,7 +174,7 @@ impl Service {
             return;
         }
         let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-        self.tasks.spawn(calls::refresh(chain, snapshot));
+        self.tasks.spawn(validation::refresh(chain, snapshot));
     }
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 
-use super::{Service, done::TaskResult, transactions};
+use super::{Service, task_result::TaskResult, tx_validation};
 use crate::{
     network::{gossip::Publication, peers::Peer},
     os::files::{Readers, write_whole},
@@ -50,7 +50,7 @@ impl Service {
         }
         if self.clock.is_time_to_repeat(now) {
             let mempool = self.mempool.clone();
-            self.tasks.spawn(transactions::own_transactions(mempool));
+            self.tasks.spawn(tx_validation::own_transactions(mempool));
         }
     }
 

@@ -3,9 +3,9 @@
 use std::{collections::HashSet, sync::Arc};
 
 use super::{
+    constants::{STALL_TIMEOUT, retry_after},
     downloads::BlockSource,
     machine::Sync,
-    patience::{STALL_TIMEOUT, retry_after},
     peer::{NextHeaders, Peer},
     types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior},
 };

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{patience::retry_after, types::PeerKey};
+use super::{constants::retry_after, types::PeerKey};
 use crate::primitives::{Block, BlockHash, Encode};
 
 /// Maximum bytes of blocks buffered or in flight. The next block in order is always fetched.

@@ -1,11 +1,11 @@
 //! Header download: selects peers to request headers from, and handles their responses.
 
 use super::{
+    constants::stall_timeout,
     machine::Sync,
-    patience::stall_timeout,
     peer::{HeaderState, NextHeaders, Peer},
+    presync::HeadersPresync,
     types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior},
-    weighing::HeadersPresync,
 };
 use crate::{
     network::limits::REQUEST_COST,

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::{
     downloads::Downloads,
     peer::{HeaderState, NextHeaders, Peer},
-    stuck::UnavailableBlocks,
     types::{
         Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure,
         RequestId, SyncMisbehavior, SyncState,
     },
+    unavailable_blocks::UnavailableBlocks,
 };
 use crate::primitives::{BlockHash, Work};
 

@@ -25,25 +25,26 @@
 
 mod blocks;
 mod compat;
+mod constants;
 mod downloads;
 mod headers;
 mod machine;
-mod news;
-mod patience;
+mod mempool;
 mod peer;
-mod stuck;
+mod presync;
 mod types;
-mod weighing;
+mod unavailable_blocks;
 
 #[cfg(test)]
 mod tests;
 
 #[allow(deprecated)]
 pub use compat::*;
+pub use constants::min_relay_height;
 pub use machine::{Sizes, Sync};
-pub use news::min_relay_height;
+pub(super) use mempool::MempoolSync;
+pub use presync::{HeadersPresync, PresyncError, PresyncOutcome, check_headers_work};
 pub use types::{
     Action, BlockValidationResult, CandidateTips, ChainSnapshot, Event, HeadersValidationResult,
     PeerKey, PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
 };
-pub use weighing::{HeadersPresync, PresyncError, PresyncOutcome, check_headers_work};

@@ -1,13 +1,14 @@
 //! Per-peer sync state.
 
 use super::{
-    patience::{WITHHOLD_TIMEOUT, stall_timeout},
+    constants::{WITHHOLD_TIMEOUT, stall_timeout},
+    presync::HeadersPresync,
     types::PeerStatus,
-    weighing::HeadersPresync,
 };
 use crate::{
-    network::{limits, quota::TokenBucket},
+    network::limits,
     primitives::{BlockHash, Work},
+    util::TokenBucket,
 };
 
 /// How long an unproven work claim affects the sync state: the time for one headers request.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::weighing::HeadersPresync;
+use super::presync::HeadersPresync;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
 /// Identifies a connected peer. Keys are never reused.

@@ -2,7 +2,7 @@
 
 use libp2p::PeerId;
 
-use super::{NetGroup, Route};
+use crate::network::discovery::{NetGroup, Route};
 
 /// Initial and maximum retry delay for urgent targets.
 pub(super) const FAST: (u64, u64) = (1_000, 10_000);

@@ -1,9 +1,14 @@
 //! Sync scenarios with honest, slow and malicious peers.
 
-use super::node::{branch, work};
-use super::{peer::Behavior, simulation::Simulation};
-use crate::network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState};
-use crate::primitives::BlockHash;
+use super::{
+    node::{branch, work},
+    peer::Behavior,
+    simulation::Simulation,
+};
+use crate::{
+    network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState},
+    primitives::BlockHash,
+};
 
 #[test]
 fn ibd_downloads_from_all_peers() {

@@ -4,11 +4,16 @@ use std::sync::{Arc, OnceLock};
 
 use proptest::prelude::*;
 
-use super::node::{NOW, branch, flat, grow, steep, work};
-use super::{peer::Behavior, simulation::Simulation};
-use crate::consensus::HeaderChain;
-use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
-use crate::primitives::BlockHeader;
+use super::{
+    node::{NOW, branch, flat, grow, steep, work},
+    peer::Behavior,
+    simulation::Simulation,
+};
+use crate::{
+    consensus::HeaderChain,
+    network::sync::{HeadersPresync, PresyncError, SyncMisbehavior},
+    primitives::BlockHeader,
+};
 
 /// Minimum number of headers that the attacker sends in each test.
 const FLOOD: usize = 100_000;

@@ -1,0 +1,175 @@
+//! The combined libp2p behaviour and the construction of the swarm.
+
+#[cfg(test)]
+mod tests;
+
+use libp2p::{
+    PeerId, StreamProtocol, Swarm, SwarmBuilder,
+    core::upgrade,
+    identify,
+    identity::Keypair,
+    mdns, ping,
+    request_response::{self, ProtocolSupport},
+    swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
+};
+
+use super::{
+    NetworkConfig, NetworkError,
+    discovery::{DuplicateIdDetector, Kademlia},
+    gossip::{self, MeshSize, NoIpTracking, Topics},
+    limits::{
+        DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
+        max_streams, request_timeout,
+    },
+    peers::ConnectionGate,
+    req_resp::Codec,
+    transport::{self, Bandwidth, NetworkKey},
+};
+use crate::{primitives::ChainId, wire::Protocol};
+
+/// All protocols of the node.
+///
+/// Field order matters. The gate comes first, because behaviours listed before the one that denies
+/// a connection leak their state for it. Gossipsub keeps the most state and comes last.
+#[derive(NetworkBehaviour)]
+pub(crate) struct Behaviour {
+    /// Enforces bans and connection limits.
+    pub(crate) gate: ConnectionGate,
+    /// Exchanges listen addresses and supported protocols.
+    pub(crate) identify: identify::Behaviour,
+    /// Measures latency and detects dead connections.
+    pub(crate) ping: ping::Behaviour,
+    /// Discovers peers on the LAN.
+    pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
+    /// Detects LAN nodes that use our peer ID.
+    pub(crate) duplicate_id: Toggle<DuplicateIdDetector>,
+    /// Discovers peers in large networks.
+    pub(crate) kademlia: Toggle<Kademlia>,
+    /// Status handshake and periodic status polls.
+    pub(crate) status: request_response::Behaviour<Codec>,
+    /// Block headers following a locator.
+    pub(crate) headers: request_response::Behaviour<Codec>,
+    /// Blocks by hash.
+    pub(crate) blocks: request_response::Behaviour<Codec>,
+    /// Missing transactions of compact blocks.
+    pub(crate) block_transactions: request_response::Behaviour<Codec>,
+    /// Mempool sync.
+    pub(crate) mempool: request_response::Behaviour<Codec>,
+    /// Peer address exchange.
+    pub(crate) addresses: request_response::Behaviour<Codec>,
+    /// Relay of new blocks and transactions.
+    pub(crate) gossip: NoIpTracking,
+}
+
+impl Behaviour {
+    /// The behaviour of one request-response protocol.
+    pub(crate) fn requests(
+        &mut self,
+        protocol: Protocol,
+    ) -> &mut request_response::Behaviour<Codec> {
+        match protocol {
+            Protocol::Status => &mut self.status,
+            Protocol::Headers => &mut self.headers,
+            Protocol::Blocks => &mut self.blocks,
+            Protocol::BlockTransactions => &mut self.block_transactions,
+            Protocol::Mempool => &mut self.mempool,
+            Protocol::Addresses => &mut self.addresses,
+        }
+    }
+}
+
+/// The chain-specific protocol ID: `/quarry/<net>/<name>/1`.
+pub(crate) fn protocol_id(chain: &ChainId, protocol: Protocol) -> StreamProtocol {
+    StreamProtocol::try_from_owned(format!("/quarry/{}/{}/1", chain.short(), protocol.name()))
+        .expect("the protocol ID starts with a slash")
+}
+
+fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {
+    let config = request_response::Config::default()
+        .with_request_timeout(request_timeout(protocol))
+        .with_max_concurrent_streams(max_streams(protocol));
+    request_response::Behaviour::with_codec(
+        Codec::new(protocol),
+        [(protocol_id(chain, protocol), ProtocolSupport::Full)],
+        config,
+    )
+}
+
+fn behaviour(
+    config: &NetworkConfig,
+    chain: &ChainId,
+    key: &Keypair,
+    mesh: MeshSize,
+) -> Result<Behaviour, NetworkError> {
+    let local = PeerId::from(key.public());
+    let settings = mdns::Config {
+        ttl: MDNS_TTL,
+        query_interval: MDNS_QUERY,
+        enable_ipv6: false,
+    };
+    let mdns = config
+        .mdns
+        .then(|| mdns::tokio::Behaviour::new(settings.clone(), local))
+        .transpose()
+        .map_err(|error| NetworkError::Setup {
+            part: "mDNS",
+            reason: error.to_string(),
+        })?;
+    Ok(Behaviour {
+        gate: ConnectionGate::default(),
+        identify: identify::Behaviour::new(
+            identify::Config::new("/quarry/1".into(), key.public())
+                .with_agent_version(config.agent.clone())
+                .with_cache_size(0),
+        ),
+        ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
+        mdns: Toggle::from(mdns),
+        duplicate_id: Toggle::from(
+            config
+                .mdns
+                .then(|| DuplicateIdDetector::new(local, settings)),
+        ),
+        kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
+        status: requests(chain, Protocol::Status),
+        headers: requests(chain, Protocol::Headers),
+        blocks: requests(chain, Protocol::Blocks),
+        block_transactions: requests(chain, Protocol::BlockTransactions),
+        mempool: requests(chain, Protocol::Mempool),
+        addresses: requests(chain, Protocol::Addresses),
+        gossip: NoIpTracking(gossip::build(&Topics::new(chain), mesh)?),
+    })
+}
+
+/// Builds the swarm, without listeners. Must be called inside a tokio runtime.
+pub(crate) fn build(
+    config: &NetworkConfig,
+    chain: &ChainId,
+    key: Keypair,
+    network_key: Option<&NetworkKey>,
+    mesh: MeshSize,
+    bandwidth: Bandwidth,
+) -> Result<Swarm<Behaviour>, NetworkError> {
+    let behaviour = behaviour(config, chain, &key, mesh)?;
+    let transport = transport::build(&key, network_key, config.quic, bandwidth)?;
+    let swarm = SwarmBuilder::with_existing_identity(key)
+        .with_tokio()
+        .with_other_transport(|_| transport)
+        .expect("the closure cannot fail")
+        .with_behaviour(|_| behaviour)
+        .expect("the closure cannot fail")
+        .with_swarm_config(|config| {
+            config
+                .with_idle_connection_timeout(IDLE_TIMEOUT)
+                .with_per_connection_event_buffer_size(EVENT_BUFFER)
+                .with_notify_handler_buffer_size(
+                    EVENT_BUFFER.try_into().expect("the constant is not zero"),
+                )
+                // Streams over this limit would be queued with their buffered data and no timeout.
+                .with_max_negotiating_inbound_streams(YAMUX_STREAMS)
+                // Saves one round trip per request.
+                .with_substream_upgrade_protocol_override(upgrade::Version::V1Lazy)
+        })
+        .with_connection_timeout(DIAL_TIMEOUT)
+        .build();
+    Ok(swarm)
+}

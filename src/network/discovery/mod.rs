@@ -1,0 +1,28 @@
+//! Peer addresses and their discovery.
+//!
+//! - `multiaddr`: address parsing and classification.
+//! - `address_book`, `peers_file`: known peers, and their storage in `peers.json`.
+//! - `kademlia`: discovery in large networks.
+//! - `observed`, `own_addresses`: this node's external addresses.
+//! - `duplicate_id`: detection of a LAN node with our peer ID.
+
+mod address_book;
+mod duplicate_id;
+mod kademlia;
+mod multiaddr;
+mod observed;
+mod own_addresses;
+mod peers_file;
+
+pub(super) use address_book::{NetGroup, Scope, advertisable};
+pub(super) use duplicate_id::DuplicateIdDetector;
+pub(super) use kademlia::protocol_id as kademlia_protocol_id;
+pub(super) use kademlia::{DiscoveredPeer, Kademlia};
+pub(super) use multiaddr::{
+    Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
+    socket_address, socket_text, strip_peer_id,
+};
+pub(super) use observed::Confirmed;
+pub(super) use own_addresses::OwnAddresses;
+pub(super) use peers_file::PeerStore;
+pub use peers_file::check_peers_file;

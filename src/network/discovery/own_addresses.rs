@@ -1,0 +1,55 @@
+//! Our own addresses: configured, observed by peers, or found by dialing ourselves.
+
+use std::{collections::HashSet, net::IpAddr};
+
+use libp2p::Multiaddr;
+
+use crate::network::peers::{Confirmed, ObservedAddresses};
+
+/// Maximum self-dial addresses remembered.
+const MAX_SELF_DIALED: usize = 64;
+
+/// The known addresses of this node.
+pub(crate) struct OwnAddresses {
+    /// From `--external-address`.
+    given: Vec<Multiaddr>,
+    observed: ObservedAddresses,
+    /// Addresses at which a dial reached our own peer ID.
+    self_dialed: HashSet<Multiaddr>,
+}
+
+impl OwnAddresses {
+    /// Starts with only the configured addresses.
+    pub(crate) fn new(given: Vec<Multiaddr>) -> Self {
+        Self {
+            given,
+            observed: ObservedAddresses::default(),
+            self_dialed: HashSet::new(),
+        }
+    }
+
+    /// Our external addresses: configured ones first, then confirmed observed ones.
+    pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.given.iter().chain(self.observed.confirmed())
+    }
+
+    /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
+    /// address that was not configured.
+    pub(crate) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
+        if self.given.contains(address) {
+            return None;
+        }
+        self.observed.note(address, witness)
+    }
+
+    /// Records that dialing `address` reached our own peer ID. Returns whether it was newly
+    /// recorded.
+    pub(crate) fn record_self_dial(&mut self, address: &Multiaddr) -> bool {
+        self.self_dialed.len() < MAX_SELF_DIALED && self.self_dialed.insert(address.clone())
+    }
+
+    /// Whether dialing `address` has reached our own peer ID.
+    pub(crate) fn is_self(&self, address: &Multiaddr) -> bool {
+        self.self_dialed.contains(address)
+    }
+}

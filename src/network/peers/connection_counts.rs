@@ -1,0 +1,183 @@
+//! Counts connections and enforces the limits on their number.
+//!
+//! This replaces libp2p's `connection_limits`, which (as of 0.7.0) keeps an entry for every peer
+//! that ever connected, so that an attacker with many peer IDs could exhaust memory.
+
+use std::collections::{HashMap, HashSet};
+
+use libp2p::{PeerId, swarm::ConnectionId};
+
+use super::{Slots, connection_gate::Denied};
+use crate::network::limits::{
+    INBOUND_OVERFLOW, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER,
+};
+
+/// The direction of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Inbound,
+    Outbound,
+}
+
+/// Pending and established connections, with their limits.
+#[derive(Debug)]
+pub(super) struct ConnectionCounts {
+    max_inbound: u32,
+    /// Manual peers, which are exempt from the limits.
+    manual: HashSet<PeerId>,
+    /// Connections whose transport handshake is in progress.
+    pending: HashMap<ConnectionId, Direction>,
+    established: HashMap<ConnectionId, (PeerId, Direction)>,
+}
+
+impl Default for ConnectionCounts {
+    fn default() -> Self {
+        let mut counts = Self {
+            max_inbound: 0,
+            manual: HashSet::new(),
+            pending: HashMap::new(),
+            established: HashMap::new(),
+        };
+        counts.set_slots(Slots::new(0, 0));
+        counts
+    }
+}
+
+impl ConnectionCounts {
+    /// Updates the inbound limit. Existing connections are not affected.
+    pub(super) fn set_slots(&mut self, slots: Slots) {
+        self.max_inbound = slots.inbound + INBOUND_OVERFLOW;
+    }
+
+    /// Sets whether `peer` is exempt from the limits.
+    pub(super) fn set_manual(&mut self, peer: &PeerId, is_manual: bool) {
+        if is_manual {
+            self.manual.insert(*peer);
+        } else {
+            self.manual.remove(peer);
+        }
+    }
+
+    pub(super) fn is_manual(&self, peer: &PeerId) -> bool {
+        self.manual.contains(peer)
+    }
+
+    /// Registers a pending connection, unless there are too many.
+    pub(super) fn begin(&mut self, id: ConnectionId, direction: Direction) -> Result<(), Denied> {
+        let limit = match direction {
+            Direction::Inbound => MAX_PENDING_INBOUND,
+            Direction::Outbound => MAX_PENDING_OUTBOUND,
+        };
+        if number(self.pending.values().filter(|other| **other == direction)) >= limit {
+            return Err(Denied("too many pending connections"));
+        }
+        self.pending.insert(id, direction);
+        Ok(())
+    }
+
+    /// Checks the limits for a connection whose peer ID is now known.
+    pub(super) fn check(
+        &mut self,
+        id: ConnectionId,
+        peer: &PeerId,
+        direction: Direction,
+    ) -> Result<(), Denied> {
+        self.pending.remove(&id);
+        if self.is_manual(peer) {
+            return Ok(());
+        }
+        let limit = match direction {
+            Direction::Inbound => self.max_inbound,
+            Direction::Outbound => MAX_OUTBOUND,
+        };
+        let all = self.established.values();
+        if number(all.clone().filter(|(_, other)| *other == direction)) >= limit {
+            return Err(Denied("no free connection slot"));
+        }
+        if number(all.filter(|(other, _)| other == peer)) >= MAX_PER_PEER {
+            return Err(Denied("too many connections with this peer"));
+        }
+        Ok(())
+    }
+
+    /// Registers an established connection.
+    pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, direction: Direction) {
+        self.established.insert(id, (peer, direction));
+    }
+
+    /// Removes a closed or failed connection.
+    pub(super) fn ended(&mut self, id: &ConnectionId) {
+        self.pending.remove(id);
+        self.established.remove(id);
+    }
+}
+
+fn number(of: impl Iterator) -> u32 {
+    u32::try_from(of.count()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(number: usize) -> ConnectionId {
+        ConnectionId::new_unchecked(number)
+    }
+
+    /// P8: inbound connections are limited to the slots, except for manual peers.
+    #[test]
+    fn p08_slots_are_acquired_and_released() {
+        let mut counts = ConnectionCounts::default();
+        let mut connect = |at: usize, peer: PeerId, direction| {
+            let taken = counts.begin(id(at), direction);
+            let taken = taken.and_then(|()| counts.check(id(at), &peer, direction));
+            if taken.is_ok() {
+                counts.established(id(at), peer, direction);
+            }
+            taken.is_ok()
+        };
+        let called = (0..100).filter(|at| connect(*at, PeerId::random(), Direction::Inbound));
+        let slots = usize::try_from(Slots::new(0, 0).inbound + INBOUND_OVERFLOW).unwrap();
+        assert_eq!(called.count(), slots);
+        let twice = PeerId::random();
+        let both = (100..110).filter(|at| connect(*at, twice, Direction::Outbound));
+        assert_eq!(both.count(), 2);
+        counts.ended(&id(0));
+        assert!(
+            counts
+                .check(id(200), &PeerId::random(), Direction::Inbound)
+                .is_ok()
+        );
+        counts.set_manual(&twice, true);
+        assert!(counts.check(id(201), &twice, Direction::Outbound).is_ok());
+        counts.set_manual(&twice, false);
+        assert!(counts.check(id(202), &twice, Direction::Outbound).is_err());
+    }
+
+    /// P19: an attacker connects with one new peer ID after another.
+    #[test]
+    fn p19_disconnected_peers_leave_no_state() {
+        let mut counts = ConnectionCounts::default();
+        for at in 0..1_000 {
+            let peer = PeerId::random();
+            counts.begin(id(at), Direction::Inbound).unwrap();
+            counts.check(id(at), &peer, Direction::Inbound).unwrap();
+            counts.established(id(at), peer, Direction::Inbound);
+            counts.ended(&id(at));
+        }
+        assert!(counts.pending.is_empty() && counts.established.is_empty());
+    }
+
+    #[test]
+    fn pending_connections_are_limited_per_direction() {
+        let mut counts = ConnectionCounts::default();
+        for (direction, limit) in [
+            (Direction::Inbound, MAX_PENDING_INBOUND),
+            (Direction::Outbound, MAX_PENDING_OUTBOUND),
+        ] {
+            let from = counts.pending.len() * 1_000;
+            let begun = (from..from + 100).filter(|at| counts.begin(id(*at), direction).is_ok());
+            assert_eq!(number(begun), limit);
+        }
+    }
+}

@@ -1,0 +1,444 @@
+//! The connection gate: denies connections before other behaviours allocate state for them.
+//!
+//! Inbound connections are checked by IP before the Noise handshake. Bans by peer ID and slot
+//! limits are checked once the ID is known. The gate must be the swarm's first behaviour, because
+//! earlier behaviours would leak state for denied connections.
+
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    net::IpAddr,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use libp2p::{
+    Multiaddr, PeerId,
+    core::{ConnectedPoint, Endpoint, transport::PortUse},
+    swarm::{
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+        THandlerOutEvent, ToSwarm, dummy,
+    },
+};
+
+use super::connection_counts::{ConnectionCounts, Direction};
+use super::{BanTarget, Slots, Subnet};
+use crate::{
+    network::{
+        discovery::{ip_of, is_local},
+        limits::{MAX_PER_IP, MAX_PER_SUBNET},
+    },
+    primitives::unix_now,
+};
+
+/// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
+const MAX_BLOCKED: usize = 1_000;
+
+/// The reason for denying a connection.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Denied(pub(super) &'static str);
+
+/// Enforces bans, per-IP limits and connection slots.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionGate {
+    /// Whether all connections are denied (`setnetworkactive false`).
+    closed: bool,
+    /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
+    /// unsuitable because it stops during system suspend.
+    peers: HashMap<PeerId, u64>,
+    subnets: HashMap<Subnet, u64>,
+    inbound: HashMap<ConnectionId, IpAddr>,
+    /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
+    bans: HashMap<Subnet, usize>,
+    counts: ConnectionCounts,
+}
+
+impl ConnectionGate {
+    /// Starts or stops denying all connections.
+    pub(crate) fn set_closed(&mut self, closed: bool) {
+        self.closed = closed;
+    }
+
+    /// Whether all connections are denied.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    /// Updates the inbound connection limit.
+    pub(crate) fn set_slots(&mut self, slots: Slots) {
+        self.counts.set_slots(slots);
+    }
+
+    /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
+    pub(crate) fn add_manual(&mut self, peer: &PeerId) {
+        self.unblock_peer(peer);
+        self.counts.set_manual(peer, true);
+    }
+
+    /// Makes a former manual peer subject to slot limits again.
+    pub(crate) fn remove_manual(&mut self, peer: &PeerId) {
+        self.counts.set_manual(peer, false);
+    }
+
+    /// Denies connections with `peer` for `time`.
+    pub(crate) fn block_peer(&mut self, peer: PeerId, time: Duration) {
+        insert_bounded(&mut self.peers, peer, time);
+    }
+
+    /// Lifts the block on `peer`.
+    pub(crate) fn unblock_peer(&mut self, peer: &PeerId) {
+        self.peers.remove(peer);
+    }
+
+    /// Denies connections with a peer or subnet for `time`.
+    pub(crate) fn block(&mut self, target: BanTarget, time: Duration) {
+        match target {
+            BanTarget::Peer(peer) => self.block_peer(peer, time),
+            BanTarget::Subnet(subnet) => {
+                insert_bounded(&mut self.subnets, subnet, time);
+            }
+        }
+    }
+
+    /// Lifts a block set by [`Self::block`].
+    pub(crate) fn unblock(&mut self, target: &BanTarget) {
+        match target {
+            BanTarget::Peer(peer) => self.unblock_peer(peer),
+            BanTarget::Subnet(subnet) => {
+                self.subnets.remove(subnet);
+            }
+        }
+    }
+
+    /// Whether `ip` is in a blocked subnet.
+    pub(crate) fn is_ip_blocked(&self, ip: IpAddr) -> bool {
+        let now = unix_now();
+        let mut subnets = self.subnets.iter();
+        subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
+    }
+
+    /// Records the ban of a peer at `ip`. Returns its IPv4 address or IPv6 /64, and the number of
+    /// bans recorded there.
+    pub(crate) fn count_ban(&mut self, ip: IpAddr) -> (Subnet, usize) {
+        if self.bans.len() >= MAX_BLOCKED {
+            self.bans.clear();
+        }
+        let owned = Subnet::of_owner(ip);
+        let count = self.bans.entry(owned).or_default();
+        *count += 1;
+        (owned, *count)
+    }
+
+    /// Whether `peer` is blocked.
+    pub(crate) fn is_blocked(&self, peer: &PeerId) -> bool {
+        self.peers
+            .get(peer)
+            .is_some_and(|until| *until > unix_now())
+    }
+
+    /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
+    /// them. Returns the unblocked peers.
+    pub(crate) fn take_expired(&mut self, unix: u64) -> Vec<PeerId> {
+        self.subnets.retain(|_, until| *until > unix);
+        let ended = self.peers.extract_if(|_, until| *until <= unix);
+        ended.map(|(peer, _)| peer).collect()
+    }
+
+    fn check_ban(&self, peer: &PeerId) -> Result<(), Denied> {
+        if self.closed {
+            return Err(Denied("networking is disabled"));
+        }
+        if self.is_blocked(peer) {
+            return Err(Denied("the peer is banned or incompatible"));
+        }
+        Ok(())
+    }
+
+    fn check_peer(
+        &mut self,
+        id: ConnectionId,
+        peer: &PeerId,
+        direction: Direction,
+    ) -> Result<(), ConnectionDenied> {
+        let allowed = self.check_ban(peer);
+        let allowed = allowed.and_then(|()| self.counts.check(id, peer, direction));
+        allowed.map_err(ConnectionDenied::new)
+    }
+
+    fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
+        if self.closed {
+            return Err(Denied("networking is disabled"));
+        }
+        if self.is_ip_blocked(ip) {
+            return Err(Denied("the address is banned"));
+        }
+        if is_local(ip) {
+            return Ok(());
+        }
+        let same = |bits| {
+            let key = prefix(ip, bits);
+            self.inbound
+                .values()
+                .filter(|other| prefix(**other, bits) == key)
+                .count()
+        };
+        if same(HOST) >= MAX_PER_IP {
+            return Err(Denied("too many connections from this IP"));
+        }
+        if same(SUBNET) >= MAX_PER_SUBNET {
+            return Err(Denied("too many connections from this subnet"));
+        }
+        Ok(())
+    }
+}
+
+/// The (IPv4, IPv6) prefix lengths that count as one host and as one subnet.
+const HOST: (u32, u32) = (32, 64);
+const SUBNET: (u32, u32) = (24, 48);
+
+/// The prefix of an address. IPv4 and IPv6 prefixes never compare equal.
+fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
+    match ip {
+        IpAddr::V4(ip) => (false, u128::from(ip.to_bits() >> (32 - bits.0))),
+        IpAddr::V6(ip) => (true, ip.to_bits() >> (128 - bits.1)),
+    }
+}
+
+fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
+    map: &mut HashMap<K, u64>,
+    key: K,
+    time: Duration,
+) {
+    if map.len() >= MAX_BLOCKED
+        && !map.contains_key(&key)
+        && let Some(first) = map
+            .iter()
+            .min_by_key(|entry| *entry.1)
+            .map(|entry| *entry.0)
+    {
+        map.remove(&first);
+    }
+    map.insert(key, unix_now().saturating_add(time.as_secs()));
+}
+
+impl NetworkBehaviour for ConnectionGate {
+    type ConnectionHandler = dummy::ConnectionHandler;
+    type ToSwarm = Infallible;
+
+    fn handle_pending_inbound_connection(
+        &mut self,
+        connection_id: ConnectionId,
+        _: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        if let Some(ip) = ip_of(remote) {
+            self.check_ip(ip).map_err(ConnectionDenied::new)?;
+            self.inbound.insert(connection_id, ip);
+        }
+        let begun = self.counts.begin(connection_id, Direction::Inbound);
+        begun.map_err(ConnectionDenied::new)
+    }
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_peer(id, &peer, Direction::Inbound)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: Option<PeerId>,
+        _: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        if let Some(peer) = peer {
+            self.check_ban(&peer).map_err(ConnectionDenied::new)?;
+        }
+        if !peer.is_some_and(|peer| self.counts.is_manual(&peer)) {
+            let begun = self.counts.begin(id, Direction::Outbound);
+            begun.map_err(ConnectionDenied::new)?;
+        }
+        Ok(Vec::new())
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: Endpoint,
+        _: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_peer(id, &peer, Direction::Outbound)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        let ended = match event {
+            FromSwarm::ConnectionEstablished(new) => {
+                let direction = match new.endpoint {
+                    ConnectedPoint::Listener { .. } => Direction::Inbound,
+                    ConnectedPoint::Dialer { .. } => Direction::Outbound,
+                };
+                self.counts
+                    .established(new.connection_id, new.peer_id, direction);
+                return;
+            }
+            FromSwarm::ConnectionClosed(closed) => closed.connection_id,
+            FromSwarm::ListenFailure(failure) => failure.connection_id,
+            FromSwarm::DialFailure(failure) => failure.connection_id,
+            _ => return,
+        };
+        self.inbound.remove(&ended);
+        self.counts.ended(&ended);
+    }
+
+    fn on_connection_handler_event(
+        &mut self,
+        _: PeerId,
+        _: ConnectionId,
+        event: THandlerOutEvent<Self>,
+    ) {
+        match event {}
+    }
+
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Infallible, THandlerInEvent<Self>>> {
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn try_connect(gate: &mut ConnectionGate, id: usize, ip: &str) -> bool {
+        let remote: Multiaddr = format!("{ip}/tcp/1").parse().unwrap();
+        let id = ConnectionId::new_unchecked(id);
+        let comes_in = gate.handle_pending_inbound_connection(id, &Multiaddr::empty(), &remote);
+        // These tests do not cover the limit on pending handshakes.
+        gate.counts.ended(&id);
+        comes_in.is_ok()
+    }
+
+    /// P8: one IP address cannot take all inbound slots.
+    #[test]
+    fn p08_per_ip_limits_apply_only_to_public_addresses() {
+        let mut gate = ConnectionGate::default();
+        let same: Vec<_> = (0..6)
+            .map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9"))
+            .collect();
+        assert_eq!(same, [true, true, true, true, false, false]);
+        let subnet: Vec<_> = (10..20)
+            .map(|i| try_connect(&mut gate, i, &format!("/ip4/9.9.9.{i}")))
+            .collect();
+        assert_eq!(subnet.iter().filter(|ok| **ok).count(), 4);
+        assert!((100..200).all(|i| try_connect(&mut gate, i, "/ip4/192.168.0.7")));
+        assert!((200..300).all(|i| try_connect(&mut gate, i, "/ip4/127.0.0.1")));
+    }
+
+    /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
+    /// their slots, and a freed slot is reused.
+    #[test]
+    fn p08_connections_are_limited_per_subnet() {
+        let mut gate = ConnectionGate::default();
+        assert!(try_connect(&mut gate, 0, "/ip4/8.8.8.8"));
+        let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
+        let taken: Vec<_> = (1..=10_000)
+            .filter(|i| try_connect(&mut gate, *i, &from(*i)))
+            .collect();
+        assert_eq!(taken.len(), 40 * MAX_PER_SUBNET);
+        assert_eq!(
+            gate.inbound.len(),
+            1 + taken.len(),
+            "denied connections leave no state"
+        );
+        gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
+        assert!(try_connect(&mut gate, 20_000, &from(taken[0])));
+        assert!(!try_connect(&mut gate, 20_001, &from(taken[0])));
+    }
+
+    /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
+    #[test]
+    fn p20_ban_applies_to_ipv4_mapped_addresses() {
+        let mut gate = ConnectionGate::default();
+        let banned = BanTarget::Subnet(Subnet::host("9.9.9.9".parse().unwrap()));
+        gate.block(banned, Duration::from_secs(60));
+        assert!(!try_connect(&mut gate, 1, "/ip4/9.9.9.9"));
+        assert!(!try_connect(&mut gate, 2, "/ip6/::ffff:9.9.9.9"));
+        assert!(try_connect(&mut gate, 3, "/ip4/9.9.9.8"));
+        gate.unblock(&banned);
+        assert!(try_connect(&mut gate, 4, "/ip4/9.9.9.9"));
+    }
+
+    /// Bans persist across restarts, but must not stop a connection to a `--peer`.
+    #[test]
+    fn manual_peer_is_exempt_from_bans_and_limits() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(60));
+        gate.add_manual(&peer);
+        assert!(!gate.is_blocked(&peer) && gate.counts.is_manual(&peer));
+    }
+
+    /// An IPv6 attacker has 2^64 addresses and could use a new one after each ban.
+    #[test]
+    fn bans_are_counted_per_ipv4_address_or_ipv6_prefix() {
+        let mut gate = ConnectionGate::default();
+        let ip = |text: &str| -> IpAddr { text.parse().unwrap() };
+        let mut count = |text: &str| gate.count_ban(ip(text));
+        assert_eq!((count("9.9.9.9").1, count("9.9.9.8").1), (1, 1));
+        assert_eq!(count("::ffff:9.9.9.9").1, 2);
+        assert_eq!((count("2001:db8::1").1, count("2001:db8:0:1::1").1), (1, 1));
+        let (owned, times) = count("2001:db8::2:3");
+        assert_eq!((times, owned.to_string().as_str()), (2, "2001:db8::/64"));
+    }
+
+    #[test]
+    fn blocks_can_be_lifted_and_are_bounded() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(60));
+        assert!(gate.is_blocked(&peer));
+        gate.unblock_peer(&peer);
+        assert!(!gate.is_blocked(&peer));
+        for _ in 0..2 * MAX_BLOCKED {
+            gate.block_peer(PeerId::random(), Duration::from_secs(60));
+        }
+        assert_eq!(gate.peers.len(), MAX_BLOCKED);
+    }
+
+    /// A ban that expires during system suspend must end in the gate as it does in `listbanned`.
+    #[test]
+    fn blocks_expire_by_wall_clock() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(3_600));
+        let ip = IpAddr::from([203, 0, 113, 5]);
+        let subnet = ip.to_string().parse().unwrap();
+        gate.block(subnet, Duration::from_secs(3_600));
+        assert!(gate.take_expired(unix_now()).is_empty());
+        assert!(gate.is_blocked(&peer) && gate.is_ip_blocked(ip));
+        let morning = unix_now() + 8 * 3_600;
+        assert_eq!(gate.take_expired(morning), [peer]);
+        assert!(!gate.is_blocked(&peer) && !gate.is_ip_blocked(ip));
+    }
+
+    /// A manual ban can have any duration, so computing its expiry must not overflow.
+    #[test]
+    fn unlimited_block_duration_does_not_overflow() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::MAX);
+        assert!(gate.is_blocked(&peer));
+        let ip = "9.9.9.9".parse().unwrap();
+        gate.block(BanTarget::Subnet(Subnet::host(ip)), Duration::MAX);
+        assert!(gate.is_ip_blocked(ip));
+    }
+}

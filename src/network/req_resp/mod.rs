@@ -1,0 +1,13 @@
+//! Request-response support that is independent of the event loop.
+//!
+//! - `codec`: message framing.
+//! - `inbound`: the requests that are being served.
+//! - `budget`: the memory budget for responses, as a pure state machine.
+
+mod budget;
+mod codec;
+mod inbound;
+
+pub(super) use budget::{BudgetAction, Ticket};
+pub(super) use codec::{Codec, Received};
+pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};

@@ -1,0 +1,403 @@
+//! Making connections: targets that are due, names, mDNS, failures.
+
+use std::{error::Error, io, net::SocketAddr};
+
+use libp2p::{
+    Multiaddr, PeerId, mdns,
+    swarm::{ConnectionId, DialError, behaviour::toggle::Toggle, dial_opts::DialOpts},
+};
+
+use super::{Service, task_result::TaskResult};
+use crate::{
+    network::{
+        discovery::{NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id},
+        limits::MAX_MDNS_PEERS,
+        peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus},
+    },
+    primitives::unix_now,
+};
+
+/// Maximum addresses dialed per DNS name.
+const MAX_RESOLVED: usize = 16;
+
+/// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
+/// partition has time to share its chain.
+const SPARE_AGE: u64 = 60_000;
+
+/// A dial in flight.
+#[derive(Debug)]
+pub(super) struct Dial {
+    pub(super) target: TargetId,
+    /// The TCP fallback to dial if this attempt fails at the transport level.
+    then: Option<DialOpts>,
+}
+
+impl Service {
+    /// Dials all due targets. Does nothing while networking is disabled, so that no peer
+    /// accumulates failures.
+    pub(super) fn dial_due(&mut self) {
+        if self.swarm.behaviour().gate.is_closed() {
+            return;
+        }
+        // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
+        for peer in self.swarm.behaviour_mut().gate.take_expired(unix_now()) {
+            self.dialer.resume(&peer);
+        }
+        let now = self.now();
+        let places = Slots::new(self.peers.inbound(), self.peers.outbound());
+        self.swarm.behaviour_mut().gate.set_slots(places);
+        self.find_candidates(now, places);
+        self.spare_outbound(now);
+        let outbound = self.peers.outbound();
+        let groups = self.peers.outbound_groups();
+        let peers = &self.peers;
+        let connected = |peer: &PeerId| peers.contains(peer);
+        let due = self.dialer.due(now, outbound, &groups, connected);
+        for (target, route) in due {
+            match route {
+                Route::Addresses { addresses, peer } => self.dial(target, addresses, peer),
+                Route::Name { host, port, .. } => {
+                    self.tasks.spawn(async move {
+                        let addresses = tokio::net::lookup_host((host.as_str(), port)).await;
+                        TaskResult::Resolved {
+                            target,
+                            addresses: addresses.map(Iterator::collect),
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    /// Closes one surplus outbound connection, sparing manual peers and young connections.
+    fn spare_outbound(&mut self, now: u64) {
+        let Some(enough) = self.dialer.enough(now) else {
+            return;
+        };
+        let is_spare = |peer: &Peer| {
+            let since = peer.connections.first().map_or(now, |first| first.since);
+            !peer.inbound() && !peer.manual && now >= since + SPARE_AGE
+        };
+        let outbound: Vec<_> = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| is_spare(peer))
+            .filter_map(|(id, peer)| Some((*id, NetGroup::of_address(peer.address()?)?)))
+            .collect();
+        if let Some(id) = select_surplus(enough, &self.chance.peers, &outbound) {
+            self.let_go(id);
+        }
+    }
+
+    /// Dials a target. With a known peer ID, tries its QUIC addresses and then its TCP addresses;
+    /// otherwise dials each address separately.
+    fn dial(&mut self, target: TargetId, mut addresses: Vec<Multiaddr>, peer: Option<PeerId>) {
+        if !self.dialer.is_manual_target(target) {
+            let gate = &self.swarm.behaviour().gate;
+            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
+        }
+        addresses.retain(|address| self.config.quic || !is_quic(address));
+        if addresses.is_empty() {
+            self.dial_failed(target, peer);
+            return;
+        }
+        match peer {
+            Some(peer) => {
+                self.dialer.set_attempts(target, 1);
+                let (by_quic, by_tcp): (Vec<_>, Vec<_>) = addresses.into_iter().partition(is_quic);
+                let ways = [by_quic, by_tcp].into_iter().filter(|way| !way.is_empty());
+                let mut ways = ways.map(|way| DialOpts::peer_id(peer).addresses(way).build());
+                if let Some(first) = ways.next() {
+                    self.start_dial(target, first, ways.next());
+                }
+            }
+            None => {
+                self.dialer.set_attempts(target, addresses.len());
+                for address in addresses {
+                    self.start_dial(target, address.into(), None);
+                }
+            }
+        }
+    }
+
+    fn start_dial(&mut self, target: TargetId, options: DialOpts, then: Option<DialOpts>) {
+        let (id, peer) = (options.connection_id(), options.get_peer_id());
+        self.dials.insert(id, Dial { target, then });
+        if let Err(error) = self.swarm.dial(options) {
+            tracing::debug!(%error, "cannot dial");
+            self.dials.remove(&id);
+            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
+        }
+    }
+
+    /// Records a failed dial. If `peer` is given, the address book records it too, so that the same
+    /// peer is not proposed again immediately.
+    fn dial_failed(&mut self, target: TargetId, peer: Option<PeerId>) {
+        let now = self.now();
+        self.dialer.failed(now, target);
+        if let Some(peer) = peer {
+            self.book.address_book_mut().failed(&peer, unix_now());
+        }
+    }
+
+    /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
+    fn tell_failure(&mut self, target: TargetId, reason: &str) {
+        let now = self.now();
+        if let Some(name) = self.dialer.failure_to_log(now, target) {
+            tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
+        }
+    }
+
+    pub(super) fn on_resolved(&mut self, target: TargetId, result: io::Result<Vec<SocketAddr>>) {
+        // Skip a target removed during the lookup. An expected peer ID applies to all its
+        // addresses.
+        let Some(peer) = self.dialer.route(target).map(Route::peer) else {
+            return;
+        };
+        let mut addresses: Vec<Multiaddr> = match result {
+            Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
+            Err(error) => {
+                tracing::debug!(%error, "DNS lookup failed");
+                self.dial_failed(target, peer);
+                self.tell_failure(target, &error.to_string());
+                return;
+            }
+        };
+        addresses.sort();
+        addresses.dedup();
+        // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
+        let is_own = |address: &Multiaddr| self.own_addresses.is_self(address);
+        if !addresses.iter().all(is_own) {
+            addresses.retain(|address| !is_own(address));
+        }
+        addresses.truncate(MAX_RESOLVED);
+        self.dial(target, addresses, peer);
+    }
+
+    pub(super) fn on_dial_error(
+        &mut self,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        error: DialError,
+    ) {
+        let now = self.now();
+        tracing::debug!(?peer, %error, "dial failed");
+        let nobody_answers = matches!(error, DialError::Transport(_));
+        let target = match self.dials.remove(&connection) {
+            Some(Dial {
+                target,
+                then: Some(then),
+            }) if nobody_answers => {
+                self.start_dial(target, then, None);
+                return;
+            }
+            dial => dial.map(|dial| dial.target),
+        };
+        if let Some(target) = target {
+            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
+            if let Some(reason) = why_unreachable(&error) {
+                self.tell_failure(target, &reason);
+            }
+            // A manual target's peer ID may only be known now. Exempt it from bans for the next
+            // dial.
+            let is_kept = self.dialer.is_manual_target(target);
+            if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
+                self.swarm.behaviour_mut().gate.add_manual(&peer);
+            }
+        }
+        match error {
+            DialError::WrongPeerId { obtained, address } => {
+                let address = strip_peer_id(&address);
+                if let Some(expected) = peer {
+                    self.dialer.forget(&expected, &address);
+                    self.book.address_book_mut().forget(&expected, &address);
+                }
+                self.dialer.learn(Source::Known, obtained, address, now);
+            }
+            DialError::LocalPeerId { address } => {
+                let address = strip_peer_id(&address);
+                if let Some(target) = target {
+                    self.dialer.remove_own_address(target, &address);
+                }
+                if let Some(expected) = peer {
+                    self.dialer.forget(&expected, &address);
+                }
+                let is_listener = self.swarm.listeners().any(|own| *own == address);
+                // Warn only once per address, since DNS names that resolve to it are redialed.
+                if self.own_addresses.record_self_dial(&address) && !is_listener {
+                    let key = self.config.identity_file.display();
+                    tracing::warn!(
+                        "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
+                    );
+                }
+            }
+            DialError::NoAddresses
+            | DialError::DialPeerConditionFalse(_)
+            | DialError::Aborted
+            | DialError::Denied { .. }
+            | DialError::Transport(_) => {}
+        }
+    }
+
+    /// Dials the foreign addresses at which mDNS saw our peer ID. If a node with our identity is
+    /// there, [`Self::on_dial_error`] logs a warning.
+    pub(super) fn on_own_id_announced(&mut self, addresses: &[Multiaddr]) {
+        let now = self.now();
+        for address in addresses.iter().map(strip_peer_id) {
+            // Every node listens on TCP, and one warning per address is enough.
+            let is_ours = self.swarm.listeners().any(|own| *own == address);
+            if is_ours || is_quic(&address) || self.own_addresses.is_self(&address) {
+                continue;
+            }
+            let route = Route::Addresses {
+                addresses: vec![address],
+                peer: None,
+            };
+            self.dialer.add(Source::OneShot, route, now);
+        }
+    }
+
+    pub(super) fn on_mdns(&mut self, event: mdns::Event) {
+        let now = self.now();
+        let local = *self.swarm.local_peer_id();
+        match event {
+            mdns::Event::Discovered(list) => {
+                for (peer, address) in list {
+                    if peer == local || self.swarm.behaviour().gate.is_blocked(&peer) {
+                        continue;
+                    }
+                    let address = strip_peer_id(&address);
+                    if !is_dialable(&address) {
+                        continue;
+                    }
+                    tracing::debug!(%peer, %address, "found by mDNS");
+                    let when = Dialer::mdns_dial_time(now, &local, &peer);
+                    self.dialer.learn(Source::Mdns, peer, address, when);
+                }
+            }
+            // Expiry affects neither connections nor targets; failing targets back off on their
+            // own.
+            mdns::Event::Expired(_) => {}
+        }
+    }
+
+    /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
+    pub(super) fn check_neighbours(&mut self) {
+        let mdns = &mut self.swarm.behaviour_mut().mdns;
+        let known = mdns
+            .as_ref()
+            .map_or(0, |mdns| mdns.discovered_nodes().len());
+        if known > MAX_MDNS_PEERS {
+            *mdns = Toggle::from(None);
+            tracing::warn!(
+                known,
+                "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
+            );
+        }
+    }
+}
+
+/// Whether a dial error is attributable to the remote peer.
+fn is_remote_failure(error: &DialError) -> bool {
+    match error {
+        DialError::Transport(_)
+        | DialError::NoAddresses
+        | DialError::WrongPeerId { .. }
+        | DialError::LocalPeerId { .. } => true,
+        // Local causes: already connected or dialing, denied by the gate, or aborted.
+        DialError::DialPeerConditionFalse(_) | DialError::Denied { .. } | DialError::Aborted => {
+            false
+        }
+    }
+}
+
+/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
+fn why_unreachable(error: &DialError) -> Option<String> {
+    match error {
+        DialError::Transport(ways) => {
+            let (_, error) = ways.first()?;
+            let (cause, kind) = innermost(error);
+            let text = cause.to_string();
+            let text = text.split(" (os error").next().unwrap_or_default();
+            let reason: String = text.chars().take(200).collect();
+            Some(match kind {
+                // If no TCP connection was made, the network key cannot be the cause.
+                Some(
+                    io::ErrorKind::ConnectionRefused
+                    | io::ErrorKind::HostUnreachable
+                    | io::ErrorKind::NetworkUnreachable
+                    | io::ErrorKind::TimedOut,
+                ) => reason,
+                Some(_) | None => {
+                    format!("{reason}, or the peer uses a different --network-key-file")
+                }
+            })
+        }
+        DialError::WrongPeerId { obtained, .. } => {
+            Some(format!("the node there has peer ID {obtained}"))
+        }
+        DialError::LocalPeerId { .. }
+        | DialError::NoAddresses
+        | DialError::DialPeerConditionFalse(_)
+        | DialError::Aborted
+        | DialError::Denied { .. } => None,
+    }
+}
+
+/// Returns an error's root cause, and the kind of the innermost I/O error in its chain.
+fn innermost<'a>(
+    error: &'a (dyn Error + 'static),
+) -> (&'a (dyn Error + 'static), Option<io::ErrorKind>) {
+    let mut last: &'a (dyn Error + 'static) = error;
+    let mut kind = None;
+    loop {
+        let system = last.downcast_ref::<io::Error>();
+        kind = system.map(io::Error::kind).or(kind);
+        let wrapped = system
+            .and_then(io::Error::get_ref)
+            .map(|inner| inner as &(dyn Error + 'static));
+        match wrapped.or_else(|| last.source()) {
+            Some(inner) => last = inner,
+            None => return (last, kind),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::{
+        core::transport::TransportError,
+        swarm::{ConnectionDenied, dial_opts::PeerCondition},
+    };
+
+    use super::*;
+
+    #[test]
+    fn dial_errors_are_summarized() {
+        let reason = |error: io::Error| {
+            // Transports wrap the underlying error.
+            let error = TransportError::Other(io::Error::other(error));
+            let address = socket_address(([127, 0, 0, 1], 1).into());
+            why_unreachable(&DialError::Transport(vec![(address, error)]))
+                .expect("transport errors have a reason")
+        };
+        let refused = reason(io::ErrorKind::ConnectionRefused.into());
+        assert_eq!(refused, "connection refused");
+        let broken = reason(io::ErrorKind::UnexpectedEof.into());
+        assert!(broken.contains("--network-key-file"), "{broken}");
+        assert_eq!(why_unreachable(&DialError::Aborted), None);
+    }
+
+    #[test]
+    fn local_dial_errors_are_not_attributed_to_the_peer() {
+        let cause = ConnectionDenied::new(io::Error::other("no free slot"));
+        let condition = PeerCondition::DisconnectedAndNotDialing;
+        assert!(!is_remote_failure(&DialError::Denied { cause }));
+        assert!(!is_remote_failure(&DialError::DialPeerConditionFalse(
+            condition
+        )));
+        assert!(!is_remote_failure(&DialError::Aborted));
+        assert!(is_remote_failure(&DialError::NoAddresses));
+        assert!(is_remote_failure(&DialError::Transport(Vec::new())));
+    }
+}

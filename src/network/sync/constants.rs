@@ -1,0 +1,32 @@
+//! Timeouts, backoff schedules and the relay depth of chain sync.
+
+/// Base time after which a request counts as stalled and is reassigned.
+pub(super) const STALL_TIMEOUT: u64 = 2_000;
+/// Each stall doubles the timeout, up to 2 s × 2^5 = 64 s.
+const MAX_DOUBLINGS: u32 = 5;
+/// Base delay before requesting a block again that no peer had. It is short because a peer that
+/// relays an announcement has the block moments later.
+const RETRY_DELAY: u64 = 50;
+/// A peer that delivers no requested block for this long, which exceeds the request timeout, is
+/// withholding its chain. That chain is then not chosen as the sync target.
+pub(super) const WITHHOLD_TIMEOUT: u64 = 40_000;
+
+/// [`STALL_TIMEOUT`] doubled `times` times, up to the limit.
+pub(super) fn stall_timeout(times: u32) -> u64 {
+    STALL_TIMEOUT << times.min(MAX_DOUBLINGS)
+}
+
+/// [`RETRY_DELAY`] doubled `times` times, up to 3.2 s.
+pub(super) fn retry_after(times: u32) -> u64 {
+    RETRY_DELAY << times.min(6)
+}
+
+/// A gossiped block is neither relayed nor stored if its chain has less work than ours had this
+/// many blocks ago. Work is compared, not height, because low-work blocks are free to produce.
+const RELAY_DEPTH: u32 = 6;
+
+/// The height in the active chain whose chain work a gossiped block's parent must reach for the
+/// block to be relayed.
+pub const fn min_relay_height(tip_height: u32) -> u32 {
+    tip_height.saturating_sub(RELAY_DEPTH + 1)
+}

@@ -1,0 +1,110 @@
+//! The libp2p transport stack: TCP, an optional pre-shared key, Noise and Yamux, with optional QUIC
+//! alongside. All connections pass through bandwidth accounting.
+
+mod bandwidth;
+mod close_timeout;
+mod go_away;
+mod psk;
+
+use futures::future::Either;
+use libp2p::{
+    PeerId, Transport as _,
+    core::{muxing::StreamMuxerBox, transport::Boxed, upgrade},
+    identity::Keypair,
+    noise,
+    pnet::PnetError,
+    quic, tcp, yamux,
+};
+
+use super::{
+    NetworkError,
+    limits::{
+        CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
+    },
+};
+use close_timeout::CloseTimeout;
+use go_away::Yamux;
+
+pub(super) use bandwidth::Bandwidth;
+pub use bandwidth::ByteCounts;
+pub(super) use psk::NetworkKey;
+pub use psk::{NetworkKeyError, check_network_key, create_network_key};
+
+/// Builds the transport. Must be called inside a tokio runtime.
+///
+/// # Errors
+/// Fails if Noise cannot use the identity key, or if QUIC is enabled in a private network.
+pub(crate) fn build(
+    key: &Keypair,
+    network_key: Option<&NetworkKey>,
+    with_quic: bool,
+    bandwidth: Bandwidth,
+) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+    if with_quic && network_key.is_some() {
+        return Err(NetworkError::QuicInClosedNetwork);
+    }
+    let noise = noise::Config::new(key).map_err(|error| NetworkError::Setup {
+        part: "the Noise transport",
+        reason: error.to_string(),
+    })?;
+    let closed = network_key.map(NetworkKey::handshake);
+    let mut muxer = yamux::Config::default();
+    muxer.set_max_num_streams(YAMUX_STREAMS);
+    let by_tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
+        .and_then(move |socket, _| async move {
+            match closed {
+                Some(closed) => closed.handshake(socket).await.map(Either::Left),
+                None => Ok::<_, PnetError>(Either::Right(socket)),
+            }
+        })
+        .upgrade(upgrade::Version::V1Lazy)
+        .authenticate(noise)
+        .multiplex(Yamux(muxer))
+        .map(|(peer, connection), _| {
+            let connection = CloseTimeout::new(connection, CLOSE_TIMEOUT);
+            (peer, StreamMuxerBox::new(connection))
+        });
+    let transport = if with_quic {
+        quic::tokio::Transport::new(quic_config(key))
+            .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
+            .or_transport(by_tcp)
+            .map(|either, _| either.into_inner())
+            .boxed()
+    } else {
+        by_tcp.boxed()
+    };
+    // Count at this one layer, so that TCP and QUIC are measured alike.
+    let counted = transport.map(move |(peer, connection), _| {
+        let counted = bandwidth.count(peer, connection);
+        (peer, StreamMuxerBox::new(counted))
+    });
+    Ok(counted.boxed())
+}
+
+fn quic_config(key: &Keypair) -> quic::Config {
+    let mut config = quic::Config::new(key);
+    config.handshake_timeout = QUIC_TIMEOUT;
+    config.max_concurrent_stream_limit = YAMUX_STREAMS.try_into().unwrap_or(u32::MAX);
+    config.max_stream_data = QUIC_STREAM_BYTES;
+    config.max_connection_data = QUIC_CONNECTION_BYTES;
+    config
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::create_network_key;
+
+    #[tokio::test]
+    async fn quic_is_rejected_in_a_private_network() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("network.key");
+        create_network_key(&path).unwrap();
+        let network_key = NetworkKey::load(&path).unwrap();
+        let identity = Keypair::generate_ed25519();
+        let build = |key, quic| build(&identity, key, quic, Bandwidth::default());
+        let refused = build(Some(&network_key), true);
+        assert!(matches!(refused, Err(NetworkError::QuicInClosedNetwork)));
+        assert!(build(Some(&network_key), false).is_ok() && build(None, true).is_ok());
+    }
+}
