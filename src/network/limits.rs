@@ -37,7 +37,7 @@ pub(super) const MAX_PER_SUBNET: usize = 8;
 /// outage delays the next attempt.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer that has not sent its status this long after connecting is disconnected.
-pub(super) const HANDSHAKE_TIMEOUT: u64 = 5_000;
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for idle connections. It is long because ping detects dead connections.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Ping interval and timeout. Two failures close the connection, after 20 to 40 s.
@@ -83,7 +83,7 @@ pub(super) const MAX_SERVING_BYTES: usize = 40 << 20;
 pub(super) const SMALL_RESPONSE_BYTES: usize = 320 << 10;
 /// A peer that leaves a response unread this long may be disconnected to free memory. This is the
 /// time for two full responses at 8.3 Mbit/s.
-pub(super) const UNREAD_TIMEOUT: u64 = 10_000;
+pub(super) const UNREAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum gossiped blocks under validation, shared through `gossip::ValidationQuota`. Further
 /// messages are ignored, and we request headers from their sender instead.
 pub(super) const MAX_BLOCK_VALIDATIONS: usize = 128;
@@ -105,13 +105,13 @@ pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
 /// Per-peer quota for status requests.
 pub(super) fn status_quota() -> TokenBucket {
-    TokenBucket::new(5, 15_000)
+    TokenBucket::new(5, Duration::from_secs(15))
 }
 
 /// Per-peer quota for serving headers and blocks, in bytes. A quota by block count would make a
 /// month of empty blocks take minutes, although they are no larger than a few full blocks.
 pub(super) fn chain_quota() -> TokenBucket {
-    TokenBucket::new(64 << 20, 10_000)
+    TokenBucket::new(64 << 20, Duration::from_secs(10))
 }
 
 /// Bytes charged to [`chain_quota`] per request, so that a request with an empty response is not
@@ -127,12 +127,12 @@ pub(super) const fn blocks_request_cost(blocks: usize) -> u64 {
 
 /// Per-peer quota for requests for missing transactions of compact blocks.
 pub(super) fn block_transactions_quota() -> TokenBucket {
-    TokenBucket::new(16, 10_000)
+    TokenBucket::new(16, Duration::from_secs(10))
 }
 
 /// Per-peer quota for mempool pages, which are up to 1 MB each.
 pub(super) fn mempool_quota() -> TokenBucket {
-    TokenBucket::new(10, 10_000)
+    TokenBucket::new(10, Duration::from_secs(10))
 }
 
 /// Per-peer quota for address requests: one per [`ADDRESSES_PERIOD`]. It prevents request floods
@@ -148,18 +148,18 @@ pub(super) fn addresses_quota() -> TokenBucket {
 /// and rebroadcast transactions. Honest peers send hundreds while an attacker submits each
 /// transaction to many nodes in different batches, but never relay more than 80% of this quota.
 pub(super) fn ignored_quota() -> TokenBucket {
-    TokenBucket::new(4_000, 10_000)
+    TokenBucket::new(4_000, Duration::from_secs(10))
 }
 
 /// Node-wide quota, in bytes, for storing gossiped blocks whose chain has no more work than our
 /// tip. Honest forks stay far below it. When the chain stalls, competing blocks become cheap to
 /// mine, and every node would store each of them forever.
 pub(super) fn side_blocks_quota() -> TokenBucket {
-    TokenBucket::new(64 << 20, 3_600_000)
+    TokenBucket::new(64 << 20, Duration::from_secs(3_600))
 }
 
 /// Period of [`addresses_quota`].
-pub(super) const ADDRESSES_PERIOD: u64 = 300_000;
+pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(300);
 
 /// Request timeout of `protocol`, for both the client and the server.
 pub(super) fn request_timeout(protocol: Protocol) -> Duration {

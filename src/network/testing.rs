@@ -1,4 +1,6 @@
-//! Helpers for tests that use real swarms.
+//! Helpers for the network tests.
+
+use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::{
@@ -16,4 +18,9 @@ pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiad
             return address;
         }
     }
+}
+
+/// Shorthand for [`Duration::from_millis`].
+pub(super) const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
 }

@@ -1,7 +1,9 @@
 //! A rate limit for log lines that remote peers can trigger, so that they cannot fill the disk
 //! (CVE-2025-54604, CVE-2025-54605).
 
-const WINDOW: u64 = 3_600_000;
+use std::time::Duration;
+
+const WINDOW: Duration = Duration::from_secs(3_600);
 
 /// Allows a fixed number of log lines per hour. The caller supplies the time.
 #[derive(Debug)]
@@ -10,7 +12,7 @@ pub struct LogLimiter {
     /// Lines allowed per [`WINDOW`].
     lines: u32,
     /// End of the current window.
-    until: u64,
+    until: Duration,
     used: u32,
 }
 
@@ -20,7 +22,7 @@ impl LogLimiter {
         Self {
             subject,
             lines,
-            until: 0,
+            until: Duration::ZERO,
             used: 0,
         }
     }
@@ -28,6 +30,7 @@ impl LogLimiter {
     /// Whether another line may be logged at `now`, in milliseconds since any fixed instant. Logs
     /// one warning per hour when suppression starts.
     pub fn allows(&mut self, now: u64) -> bool {
+        let now = Duration::from_millis(now);
         if now >= self.until {
             self.until = now + WINDOW;
             self.used = 0;
@@ -47,13 +50,14 @@ impl LogLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::util::millis;
 
     #[test]
     fn p19_log_lines_are_limited_per_hour() {
         let mut limiter = LogLimiter::new("nothing", 60);
         let written = (0..1_000_000).filter(|_| limiter.allows(5)).count();
         assert_eq!(written, 60);
-        assert!(!limiter.allows(5 + WINDOW - 1));
-        assert!(limiter.allows(5 + WINDOW));
+        assert!(!limiter.allows(5 + millis(WINDOW) - 1));
+        assert!(limiter.allows(5 + millis(WINDOW)));
     }
 }

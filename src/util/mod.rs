@@ -1,7 +1,9 @@
 //! Small helpers that several modules share.
 
 mod log_limiter;
+mod time;
 mod token_bucket;
 
 pub use log_limiter::LogLimiter;
+pub(crate) use time::millis;
 pub(crate) use token_bucket::TokenBucket;

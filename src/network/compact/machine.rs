@@ -3,6 +3,7 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
+    time::Duration,
 };
 
 use crate::{
@@ -25,7 +26,7 @@ const MAX_RECONSTRUCTIONS_PER_BLOCK: usize = 3;
 pub(super) const MAX_REQUESTS_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
 /// Time for the announcing peer to send missing transactions. Also how long a failed reconstruction
 /// defers to other reconstructions of the same block.
-const RESPONSE_TIMEOUT: u64 = 2_000;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Identifies a reconstruction by block and announcing peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -87,7 +88,7 @@ enum State {
         found: Vec<Option<Arc<Transaction>>>,
         /// Number of `None` entries in `found`.
         missing: usize,
-        until: u64,
+        until: Duration,
     },
     /// Waiting for a background task to assemble the block.
     Assembling(BlockHeader),
@@ -101,7 +102,7 @@ struct Reconstruction {
     /// Whether we relayed this peer's compact block.
     relayed: bool,
     /// When the earliest reconstruction of this block started.
-    since: u64,
+    since: Duration,
 }
 
 /// Tracks all compact blocks under reconstruction.
@@ -117,7 +118,7 @@ impl CompactBlocks {
     /// Handles a compact block with a valid header. `relayed` is whether we relayed this message.
     pub(crate) fn announced(
         &mut self,
-        now: u64,
+        now: Duration,
         peer: PeerKey,
         compact: CompactBlock,
         relayed: bool,
@@ -154,7 +155,7 @@ impl CompactBlocks {
         })
     }
 
-    fn started_at(&self, block: &BlockHash) -> Option<u64> {
+    fn started_at(&self, block: &BlockHash) -> Option<Duration> {
         let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
         entries.map(|(_, entry)| entry.since).min()
     }
@@ -162,7 +163,7 @@ impl CompactBlocks {
     /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
     pub(crate) fn matched(
         &mut self,
-        now: u64,
+        now: Duration,
         fill: ReconstructionId,
         matches: Vec<Option<Arc<Transaction>>>,
     ) -> Option<Action> {
@@ -195,7 +196,7 @@ impl CompactBlocks {
         }
     }
 
-    fn may_begin(&mut self, now: u64, peer: PeerKey) -> bool {
+    fn may_begin(&mut self, now: Duration, peer: PeerKey) -> bool {
         let quota = self.quotas.entry(peer);
         quota
             .or_insert_with(|| block_transactions_quota().with_margin())
@@ -213,7 +214,7 @@ impl CompactBlocks {
     /// transactions.
     pub(crate) fn on_response(
         &mut self,
-        now: u64,
+        now: Duration,
         fill: ReconstructionId,
         transactions: Vec<Transaction>,
     ) -> Option<Action> {
@@ -237,7 +238,11 @@ impl CompactBlocks {
     }
 
     /// Handles a failed request for missing transactions.
-    pub(crate) fn on_request_failed(&mut self, now: u64, fill: ReconstructionId) -> Option<Action> {
+    pub(crate) fn on_request_failed(
+        &mut self,
+        now: Duration,
+        fill: ReconstructionId,
+    ) -> Option<Action> {
         match &self.entries.get(&fill)?.state {
             State::Requesting { header, .. } => {
                 let header = *header;
@@ -264,7 +269,7 @@ impl CompactBlocks {
     /// Handles the assembly result; `None` means that the transactions do not match the header.
     pub(crate) fn assembled(
         &mut self,
-        now: u64,
+        now: Duration,
         fill: ReconstructionId,
         block: Option<Arc<Block>>,
     ) -> Option<Action> {
@@ -289,7 +294,12 @@ impl CompactBlocks {
     /// Abandons a reconstruction and falls back to a full download, unless another reconstruction
     /// of the block is in progress. That exception ends [`RESPONSE_TIMEOUT`] after the first one
     /// started, or alternating attackers could delay the block forever.
-    fn abandon(&mut self, now: u64, fill: ReconstructionId, header: BlockHeader) -> Option<Action> {
+    fn abandon(
+        &mut self,
+        now: Duration,
+        fill: ReconstructionId,
+        header: BlockHeader,
+    ) -> Option<Action> {
         let since = self.entries.remove(&fill)?.since;
         let peer = fill.peer;
         let (others, _) = self.progress_of(&fill.block);
@@ -303,20 +313,20 @@ impl CompactBlocks {
     }
 
     /// Abandons the reconstructions that are waiting for a disconnected peer.
-    pub(crate) fn remove_peer(&mut self, now: u64, peer: PeerKey) -> Vec<Action> {
+    pub(crate) fn remove_peer(&mut self, now: Duration, peer: PeerKey) -> Vec<Action> {
         self.quotas.remove(&peer);
         self.abandon_requests(now, |fill, _| fill.peer == peer)
     }
 
     /// Abandons the reconstructions whose request has timed out.
-    pub(crate) fn tick(&mut self, now: u64) -> Vec<Action> {
+    pub(crate) fn tick(&mut self, now: Duration) -> Vec<Action> {
         self.abandon_requests(now, |_, until| until <= now)
     }
 
     fn abandon_requests(
         &mut self,
-        now: u64,
-        which: impl Fn(&ReconstructionId, u64) -> bool,
+        now: Duration,
+        which: impl Fn(&ReconstructionId, Duration) -> bool,
     ) -> Vec<Action> {
         let requesting = self
             .entries

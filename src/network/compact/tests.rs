@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use super::{
     Action, CompactBlocks, ReconstructionId, assemble, machine::MAX_REQUESTS_PER_PEER, pick,
 };
+use crate::network::testing::ms;
 use crate::{
     network::sync::PeerKey,
     primitives::{
@@ -82,13 +83,13 @@ fn begin(
     block: &Block,
     knows: impl Fn(usize) -> bool,
 ) -> Option<Action> {
-    match compact.announced(now, PEER, announce(block), true) {
+    match compact.announced(ms(now), PEER, announce(block), true) {
         Some(Action::Match { fill: at, key, ids }) => {
             assert_eq!(at, fill(block));
             let others = block.transactions.iter().skip(1);
             let expected: Vec<_> = others.map(|tx| key.short_id(&tx.txid())).collect();
             assert_eq!(ids, expected);
-            compact.matched(now, at, matches(block, knows))
+            compact.matched(ms(now), at, matches(block, knows))
         }
         other => other,
     }
@@ -103,7 +104,7 @@ fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<A
             transactions,
         }) => {
             assert!(compact.is_reconstructing(&fill.block));
-            compact.assembled(0, fill, assemble(header, &transactions).map(Arc::new))
+            compact.assembled(ms(0), fill, assemble(header, &transactions).map(Arc::new))
         }
         other => panic!("unexpected {other:?}"),
     }
@@ -125,7 +126,7 @@ proptest! {
             prop_assert_eq!(request.block(), hash);
             let missing = pick(&block, request.places());
             prop_assert_eq!(missing.len(), known.iter().filter(|known| !**known).count());
-            action = compact.on_response(0, fill(&block), missing);
+            action = compact.on_response(ms(0), fill(&block), missing);
         } else {
             prop_assert!(known.iter().all(|known| *known));
         }
@@ -149,29 +150,29 @@ fn failed_transaction_request_falls_back_to_full_download() {
         let action = begin(&mut compact, 0, &block, |index| index < 3);
         assert!(matches!(action, Some(Action::Request { .. })));
         assert!(is_full_download(
-            compact.on_response(0, at, response),
+            compact.on_response(ms(0), at, response),
             &block
         ));
     }
     begin(&mut compact, 20_000, &block, |_| false);
     assert!(is_full_download(
-        compact.on_request_failed(20_000, at),
+        compact.on_request_failed(ms(20_000), at),
         &block
     ));
 
     begin(&mut compact, 20_000, &block, |_| false);
-    assert!(compact.tick(21_999).is_empty());
-    assert!(is_full_download(compact.tick(22_000).pop(), &block));
+    assert!(compact.tick(ms(21_999)).is_empty());
+    assert!(is_full_download(compact.tick(ms(22_000)).pop(), &block));
     assert!(
         compact
-            .on_response(22_000, at, block.transactions[1..].to_vec())
+            .on_response(ms(22_000), at, block.transactions[1..].to_vec())
             .is_none()
     );
 
     begin(&mut compact, 40_000, &block, |_| false);
-    assert!(compact.remove_peer(40_000, PeerKey(2)).is_empty());
+    assert!(compact.remove_peer(ms(40_000), PeerKey(2)).is_empty());
     assert!(is_full_download(
-        compact.remove_peer(40_000, PEER).pop(),
+        compact.remove_peer(ms(40_000), PEER).pop(),
         &block
     ));
 }
@@ -181,8 +182,12 @@ fn failed_transaction_request_falls_back_to_full_download() {
 fn empty_mempool_result_requests_all_transactions() {
     let block = block(0, 4);
     let mut compact = CompactBlocks::default();
-    assert!(compact.announced(0, PEER, announce(&block), true).is_some());
-    let action = compact.matched(0, fill(&block), Vec::new());
+    assert!(
+        compact
+            .announced(ms(0), PEER, announce(&block), true)
+            .is_some()
+    );
+    let action = compact.matched(ms(0), fill(&block), Vec::new());
     assert!(
         matches!(action, Some(Action::Request { request, .. }) if request.places() == [1, 2, 3])
     );
@@ -196,14 +201,18 @@ fn short_id_collision_falls_back_to_full_download() {
     let mut twice = announce(&block);
     twice.short_ids[3] = twice.short_ids[0];
     assert!(is_full_download(
-        compact.announced(0, PEER, twice, true),
+        compact.announced(ms(0), PEER, twice, true),
         &block
     ));
 
     let mut found = matches(&block, |_| true);
     found[2] = Some(Arc::new(transaction(99)));
-    assert!(compact.announced(0, PEER, announce(&block), true).is_some());
-    let action = compact.matched(0, fill(&block), found);
+    assert!(
+        compact
+            .announced(ms(0), PEER, announce(&block), true)
+            .is_some()
+    );
+    let action = compact.matched(ms(0), fill(&block), found);
     assert!(is_full_download(run_assembly(&mut compact, action), &block));
 
     let action = begin(&mut compact, 0, &block, |_| true);
@@ -219,28 +228,29 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     let mut copied = announce(&block);
     copied.coinbase = transaction(77);
     let forger = PeerKey(6);
-    let Some(Action::Match { fill: at, .. }) = compact.announced(0, forger, copied.clone(), true)
+    let Some(Action::Match { fill: at, .. }) =
+        compact.announced(ms(0), forger, copied.clone(), true)
     else {
         panic!("a forged compact block is indistinguishable at this stage");
     };
-    let requested = compact.matched(0, at, Vec::new());
+    let requested = compact.matched(ms(0), at, Vec::new());
     assert!(matches!(requested, Some(Action::Request { fill, .. }) if fill == at));
     // The unresponsive attacker causes no delay, and we announce the real block ourselves.
-    let action = compact.announced(1, PEER, announce(&block), false);
+    let action = compact.announced(ms(1), PEER, announce(&block), false);
     assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
-    let action = compact.matched(1, fill(&block), matches(&block, |_| true));
+    let action = compact.matched(ms(1), fill(&block), matches(&block, |_| true));
     match run_assembly(&mut compact, action) {
         Some(Action::Submit { announce, .. }) => assert!(announce),
         other => panic!("unexpected {other:?}"),
     }
-    assert!(compact.tick(10_000).is_empty());
-    assert!(compact.on_request_failed(10_000, at).is_none());
+    assert!(compact.tick(ms(10_000)).is_empty());
+    assert!(compact.on_request_failed(ms(10_000), at).is_none());
     compact.forget(&block.hash());
 
     // If all are forged, the full block is downloaded. Only three announcements are tried.
     let forgers = [6, 7, 8, 9].map(PeerKey);
     let taken = forgers.map(|forger| {
-        let action = compact.announced(20_000, forger, copied.clone(), true);
+        let action = compact.announced(ms(20_000), forger, copied.clone(), true);
         action.is_some()
     });
     assert_eq!(taken, [true, true, true, false]);
@@ -250,9 +260,9 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
             block,
             peer: *forger,
         };
-        compact.matched(20_000, at, Vec::new());
+        compact.matched(ms(20_000), at, Vec::new());
     }
-    let given_up = compact.tick(30_000);
+    let given_up = compact.tick(ms(30_000));
     assert!(matches!(given_up[..], [Action::FetchFull { .. }, ..]));
     assert!(!compact.is_reconstructing(&block.hash()));
 }
@@ -269,9 +279,9 @@ fn p05_alternating_attackers_cannot_delay_a_block() {
             peer,
         };
         // The attacker fails its previous request with an empty response and announces again.
-        let given_up = compact.on_response(*now, at, Vec::new());
-        compact.announced(*now, peer, announce(&block), false);
-        let requested = compact.matched(*now, at, Vec::new());
+        let given_up = compact.on_response(ms(*now), at, Vec::new());
+        compact.announced(ms(*now), peer, announce(&block), false);
+        let requested = compact.matched(ms(*now), at, Vec::new());
         assert!(matches!(requested, Some(Action::Request { .. })));
         matches!(given_up, Some(Action::FetchFull { .. }))
     });
@@ -301,9 +311,9 @@ fn p05_reconstructions_are_rate_limited_per_peer() {
     let block = block(0, 3);
     let mut compact = CompactBlocks::default();
     let entry = (0..60).filter(|now| {
-        let action = compact.announced(*now, PEER, announce(&block), false);
-        compact.matched(*now, fill(&block), Vec::new());
-        compact.on_response(*now, fill(&block), Vec::new());
+        let action = compact.announced(ms(*now), PEER, announce(&block), false);
+        compact.matched(ms(*now), fill(&block), Vec::new());
+        compact.on_response(ms(*now), fill(&block), Vec::new());
         let is_started = matches!(action, Some(Action::Match { .. }));
         assert!(is_started || is_full_download(action, &block));
         is_started
@@ -326,14 +336,14 @@ fn concurrent_reconstructions_and_requests_are_bounded() {
 
     let mut compact = CompactBlocks::default();
     let taken = blocks.iter().filter(|block| {
-        let action = compact.announced(0, PEER, announce(block), true);
+        let action = compact.announced(ms(0), PEER, announce(block), true);
         matches!(action, Some(Action::Match { .. }))
     });
     assert_eq!(taken.count(), 8);
     compact.forget(&blocks[0].hash());
     assert!(
         compact
-            .announced(0, PEER, announce(&blocks[19]), true)
+            .announced(ms(0), PEER, announce(&blocks[19]), true)
             .is_some()
     );
 }

@@ -254,7 +254,7 @@ mod tests {
                 id: ConnectionId::new_unchecked(usize::from(last)),
                 address: address(last),
                 inbound,
-                since: 0,
+                since: std::time::Duration::ZERO,
                 is_reconnect: false,
             };
             connected.connect(peer, link, false);

@@ -3,6 +3,7 @@
 use std::{
     collections::{HashSet, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use super::{recent::Form, settings::MAX_TRANSACTION_MESSAGE};
@@ -15,9 +16,9 @@ use crate::{
 };
 
 /// A batch is published this long after its first transaction was added, or when it is full.
-const BATCH_DELAY: u64 = 100;
+const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// The delay doubles after each small batch, up to this limit, to save messages at low volume.
-const MAX_BATCH_DELAY: u64 = 500;
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(500);
 /// A batch with fewer transactions is small. Larger batches have little overhead per transaction.
 const SMALL_BATCH: usize = 8;
 /// Maximum encoding overhead of a batch with one transaction, in bytes.
@@ -63,7 +64,7 @@ pub(crate) struct Outbox {
     batch: Vec<Arc<Transaction>>,
     batch_bytes: usize,
     /// When the current batch must be published; `None` if it is empty.
-    due: Option<u64>,
+    due: Option<Duration>,
     /// Number of consecutive small batches.
     small_batches: u32,
     ready: VecDeque<Publication>,
@@ -76,7 +77,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Adds a transaction to the current batch. A transaction too large for any message is skipped
     /// and propagates only in blocks.
-    pub(crate) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
+    pub(crate) fn add(&mut self, now: Duration, transaction: Arc<Transaction>) {
         let bytes = transaction.encoded_len();
         if bytes > MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD {
             tracing::warn!(bytes, "transaction is too large to gossip");
@@ -99,7 +100,7 @@ impl Outbox {
     /// message bytes, because gossipsub drops messages that it has already seen.
     pub(crate) fn rebroadcast<'a>(
         &mut self,
-        now: u64,
+        now: Duration,
         transactions: impl Iterator<Item = &'a Arc<Transaction>>,
     ) {
         self.close_batch();
@@ -114,7 +115,7 @@ impl Outbox {
     }
 
     /// Returns the batches that are full or due.
-    pub(crate) fn take_ready(&mut self, now: u64) -> VecDeque<Publication> {
+    pub(crate) fn take_ready(&mut self, now: Duration) -> VecDeque<Publication> {
         if self.due.is_some_and(|due| due <= now) {
             if self.batch.len() < SMALL_BATCH {
                 self.small_batches = self.small_batches.saturating_add(1);
@@ -166,6 +167,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::testing::ms;
     use crate::{
         primitives::{OutPoint, Script, TxIn, TxOut, UncheckedAmount},
         wire::decode_transaction_batch,
@@ -203,11 +205,11 @@ mod tests {
     #[test]
     fn batch_is_published_after_its_delay() {
         let mut outbox = Outbox::default();
-        outbox.add(1_000, transaction(0, 100));
-        outbox.add(1_050, transaction(1, 100));
-        assert!(outbox.take_ready(1_099).is_empty());
-        assert_eq!(sizes(&outbox.take_ready(1_100)), [2]);
-        assert!(outbox.take_ready(9_999).is_empty());
+        outbox.add(ms(1_000), transaction(0, 100));
+        outbox.add(ms(1_050), transaction(1, 100));
+        assert!(outbox.take_ready(ms(1_099)).is_empty());
+        assert_eq!(sizes(&outbox.take_ready(ms(1_100))), [2]);
+        assert!(outbox.take_ready(ms(9_999)).is_empty());
     }
 
     #[test]
@@ -215,38 +217,38 @@ mod tests {
         let mut outbox = Outbox::default();
         let mut now = 0;
         for expected in [100, 200, 400, 500, 500] {
-            outbox.add(now, transaction(0, 100));
-            assert!(outbox.take_ready(now + expected - 1).is_empty());
-            assert_eq!(sizes(&outbox.take_ready(now + expected)), [1]);
+            outbox.add(ms(now), transaction(0, 100));
+            assert!(outbox.take_ready(ms(now + expected - 1)).is_empty());
+            assert_eq!(sizes(&outbox.take_ready(ms(now + expected))), [1]);
             now += 10_000;
         }
         for tag in 0..SMALL_BATCH {
-            outbox.add(now, transaction(tag, 100));
+            outbox.add(ms(now), transaction(tag, 100));
         }
-        assert_eq!(sizes(&outbox.take_ready(now + 500)), [SMALL_BATCH]);
-        outbox.add(now, transaction(0, 100));
-        assert_eq!(sizes(&outbox.take_ready(now + 100)), [1]);
+        assert_eq!(sizes(&outbox.take_ready(ms(now + 500))), [SMALL_BATCH]);
+        outbox.add(ms(now), transaction(0, 100));
+        assert_eq!(sizes(&outbox.take_ready(ms(now + 100))), [1]);
     }
 
     #[test]
     fn batches_are_closed_by_count_and_by_bytes() {
         let mut outbox = Outbox::default();
         for tag in 0..300 {
-            outbox.add(0, transaction(tag, 50));
+            outbox.add(ms(0), transaction(tag, 50));
         }
-        assert_eq!(sizes(&outbox.take_ready(0)), [256]);
-        assert_eq!(sizes(&outbox.take_ready(100)), [44]);
+        assert_eq!(sizes(&outbox.take_ready(ms(0))), [256]);
+        assert_eq!(sizes(&outbox.take_ready(ms(100))), [44]);
         for tag in 0..4 {
-            outbox.add(200, transaction(tag, 30_000));
+            outbox.add(ms(200), transaction(tag, 30_000));
         }
-        assert_eq!(sizes(&outbox.take_ready(200)), [2]);
-        assert_eq!(sizes(&outbox.take_ready(300)), [2]);
+        assert_eq!(sizes(&outbox.take_ready(ms(200))), [2]);
+        assert_eq!(sizes(&outbox.take_ready(ms(300))), [2]);
         // The largest transaction that the mempool accepts, and the largest that fits a message.
         for bytes in [100_000, MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD] {
-            outbox.add(400, transaction(0, 10));
+            outbox.add(ms(400), transaction(0, 10));
             let rest = transaction(0, 70_000).encoded_len() - 70_000;
-            outbox.add(400, transaction(1, bytes - rest));
-            assert_eq!(sizes(&outbox.take_ready(400)), [1, 1], "{bytes}");
+            outbox.add(ms(400), transaction(1, bytes - rest));
+            assert_eq!(sizes(&outbox.take_ready(ms(400))), [1, 1], "{bytes}");
         }
     }
 
@@ -268,9 +270,9 @@ mod tests {
         assert!(matches!(block, Some(Publication::Block { data, .. }) if data == [199]));
         assert!(outbox.take_held_block().is_none());
         assert_eq!(outbox.held.len(), MAX_HELD);
-        outbox.rebroadcast(0, std::iter::empty());
+        outbox.rebroadcast(ms(0), std::iter::empty());
         assert!(!outbox.has_held());
-        assert_eq!(sizes(&outbox.take_ready(1_000)), [MAX_HELD]);
+        assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [MAX_HELD]);
     }
 
     /// Gossipsub marks a message as seen even if all send queues were full, and never sends the
@@ -278,16 +280,16 @@ mod tests {
     #[test]
     fn retried_batch_has_different_bytes() {
         let mut outbox = Outbox::default();
-        outbox.add(0, transaction(1, 10));
-        let first = outbox.take_ready(1_000).remove(0).unwrap();
+        outbox.add(ms(0), transaction(1, 10));
+        let first = outbox.take_ready(ms(1_000)).remove(0).unwrap();
         let Publication::Transactions { data, .. } = &first else {
             panic!("no block was added");
         };
         let before = data.clone();
         outbox.hold(first);
         let own = [transaction(1, 10), transaction(2, 10)];
-        outbox.rebroadcast(1_000, own.iter());
-        let again = outbox.take_ready(2_000);
+        outbox.rebroadcast(ms(1_000), own.iter());
+        let again = outbox.take_ready(ms(2_000));
         assert_eq!(sizes(&again), [2], "each transaction once");
         assert!(matches!(&again[0], Publication::Transactions { data, .. } if *data != before));
     }

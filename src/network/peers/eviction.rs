@@ -5,7 +5,7 @@
 //! latency, first relay of transactions or blocks, and connection age. Of the rest, the youngest in
 //! the netgroup with the most connections is evicted.
 
-use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher};
+use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher, time::Duration};
 
 use crate::network::discovery::NetGroup;
 
@@ -17,13 +17,13 @@ const PROTECTED: usize = 4;
 pub(crate) struct EvictionCandidate<P> {
     pub(crate) peer: P,
     pub(crate) group: NetGroup,
-    pub(crate) since: u64,
+    pub(crate) since: Duration,
     /// Minimum ping time.
-    pub(crate) latency: Option<u64>,
+    pub(crate) latency: Option<Duration>,
     /// When the peer was last the first to relay a block.
-    pub(crate) block: Option<u64>,
+    pub(crate) block: Option<Duration>,
     /// When the peer was last the first to relay transactions.
-    pub(crate) transactions: Option<u64>,
+    pub(crate) transactions: Option<Duration>,
 }
 
 /// Selects the peer to evict, or `None` if all are protected. `salt` must be secret and constant
@@ -77,6 +77,7 @@ mod tests {
     use std::hash::{BuildHasherDefault, DefaultHasher};
 
     use super::*;
+    use crate::network::testing::ms;
 
     /// A deterministic salt.
     type Fixed = BuildHasherDefault<DefaultHasher>;
@@ -85,7 +86,7 @@ mod tests {
         EvictionCandidate {
             peer,
             group: NetGroup::V4(group),
-            since,
+            since: ms(since),
             latency: None,
             block: None,
             transactions: None,
@@ -108,11 +109,12 @@ mod tests {
                         continue;
                     };
                     let is_honest = group >= 4;
-                    old.latency = Some(if is_honest { 30 } else { 5 } + u64::from(old.peer % 7));
+                    old.latency =
+                        Some(ms(if is_honest { 30 } else { 5 } + u64::from(old.peer % 7)));
                     if !is_honest {
-                        old.transactions = Some(now);
+                        old.transactions = Some(ms(now));
                     } else if (old.peer + time) % 3 == 0 {
-                        old.block = Some(now);
+                        old.block = Some(ms(now));
                     }
                 }
                 let is_honest = time % 2 == 0;
@@ -145,9 +147,9 @@ mod tests {
             let of_it = better.iter_mut().find(|one| one.peer == evicted);
             let of_it = of_it.expect("the evicted peer is a candidate");
             match criterion {
-                0 => of_it.latency = Some(1),
-                1 => of_it.block = Some(1),
-                _ => of_it.transactions = Some(1),
+                0 => of_it.latency = Some(ms(1)),
+                1 => of_it.block = Some(ms(1)),
+                _ => of_it.transactions = Some(ms(1)),
             }
             assert_ne!(evict(&salt, better), Some(evicted));
         }

@@ -1,6 +1,6 @@
 //! Misbehavior scores. Public so that whole networks can be simulated with them.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use libp2p::PeerId;
 
@@ -9,7 +9,7 @@ use crate::network::sync::SyncMisbehavior;
 /// The score at which a peer is banned.
 const BAN_AT: f64 = 100.0;
 /// Scores decay exponentially with this half-life.
-const HALF_LIFE: f64 = 600_000.0;
+const HALF_LIFE: Duration = Duration::from_secs(600);
 /// Maximum scores stored; the lowest is evicted. Scores outlive connections, so that a peer cannot
 /// clear its score by reconnecting.
 const MAX_SCORES: usize = 1_000;
@@ -69,13 +69,13 @@ pub enum BanAction {
 #[derive(Debug, Clone, Copy)]
 struct Score {
     value: f64,
-    updated: u64,
+    updated: Duration,
 }
 
 impl Score {
-    fn at(self, now: u64) -> f64 {
-        let elapsed = now.saturating_sub(self.updated) as f64;
-        self.value * 0.5_f64.powf(elapsed / HALF_LIFE)
+    fn at(self, now: Duration) -> f64 {
+        let elapsed = now.saturating_sub(self.updated);
+        self.value * 0.5_f64.powf(elapsed.div_duration_f64(HALF_LIFE))
     }
 }
 
@@ -89,6 +89,8 @@ impl Scores {
     /// Adds the penalty for `misbehavior` to the score of `peer`. A ban resets the score to zero.
     /// `now` is in milliseconds since any fixed instant.
     pub fn punish(&mut self, now: u64, peer: PeerId, misbehavior: Misbehavior) -> BanAction {
+        let previous = self.get(now, &peer);
+        let now = Duration::from_millis(now);
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
             let scores = self.scores.iter();
             let lowest = scores.min_by(|a, b| a.1.at(now).total_cmp(&b.1.at(now)));
@@ -96,7 +98,7 @@ impl Scores {
                 self.scores.remove(&lowest);
             }
         }
-        let value = self.get(now, &peer) + misbehavior.weight();
+        let value = previous + misbehavior.weight();
         if value >= BAN_AT {
             self.scores.remove(&peer);
             return BanAction::Ban;
@@ -111,6 +113,7 @@ impl Scores {
 
     /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.
     pub fn get(&self, now: u64, peer: &PeerId) -> f64 {
+        let now = Duration::from_millis(now);
         self.scores.get(peer).map_or(0.0, |score| score.at(now))
     }
 }

@@ -1,13 +1,15 @@
 //! Stale tip detection. If no block arrives for a long time, our peers may be withholding blocks,
 //! so we open extra outbound connections.
 
+use std::time::Duration;
+
 use crate::primitives::BlockHash;
 
 /// Target spacings without a block after which the tip is stale. With steady mining this happens
 /// once in 10^13 blocks.
-const STALE_SPACINGS: u64 = 30;
+const STALE_SPACINGS: u32 = 30;
 /// Minimum time before the tip is stale.
-const MIN_STALE_TIME: u64 = 300_000;
+const MIN_STALE_TIME: Duration = Duration::from_secs(300);
 /// Maximum extra outbound connections for a stale tip.
 const MAX_EXTRA: usize = 4;
 
@@ -15,18 +17,18 @@ const MAX_EXTRA: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct StaleTip {
     tip: BlockHash,
-    since: u64,
+    since: Duration,
 }
 
 impl StaleTip {
     /// Returns the extra outbound connections wanted: one per stale period since the tip changed.
-    pub(crate) fn extra(&mut self, now: u64, tip: BlockHash, spacing: u32) -> usize {
+    pub(crate) fn extra(&mut self, now: Duration, tip: BlockHash, spacing: u32) -> usize {
         if tip != self.tip {
             self.tip = tip;
             self.since = now;
         }
-        let period = (u64::from(spacing) * 1_000 * STALE_SPACINGS).max(MIN_STALE_TIME);
-        let times = now.saturating_sub(self.since) / period;
+        let period = (Duration::from_secs(spacing.into()) * STALE_SPACINGS).max(MIN_STALE_TIME);
+        let times = now.saturating_sub(self.since).as_millis() / period.as_millis();
         usize::try_from(times).map_or(MAX_EXTRA, |times| times.min(MAX_EXTRA))
     }
 }
@@ -34,20 +36,22 @@ impl StaleTip {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::testing::ms;
+    use crate::util::millis;
 
     #[test]
     fn p15_stale_tip_adds_outbound_peers_until_it_changes() {
         let mut stale = StaleTip::default();
         let tip = |byte| BlockHash::from_bytes([byte; 32]);
-        assert_eq!(stale.extra(0, tip(1), 60), 0);
-        assert_eq!(stale.extra(1_799_999, tip(1), 60), 0);
-        assert_eq!(stale.extra(1_800_000, tip(1), 60), 1);
-        assert_eq!(stale.extra(3_600_000, tip(1), 60), 2);
-        assert_eq!(stale.extra(u64::MAX, tip(1), 60), MAX_EXTRA);
-        assert_eq!(stale.extra(u64::MAX, tip(2), 60), 0);
+        assert_eq!(stale.extra(ms(0), tip(1), 60), 0);
+        assert_eq!(stale.extra(ms(1_799_999), tip(1), 60), 0);
+        assert_eq!(stale.extra(ms(1_800_000), tip(1), 60), 1);
+        assert_eq!(stale.extra(ms(3_600_000), tip(1), 60), 2);
+        assert_eq!(stale.extra(ms(u64::MAX), tip(1), 60), MAX_EXTRA);
+        assert_eq!(stale.extra(ms(u64::MAX), tip(2), 60), 0);
         let mut quick = StaleTip::default();
-        assert_eq!(quick.extra(0, tip(1), 1), 0);
-        assert_eq!(quick.extra(MIN_STALE_TIME - 1, tip(1), 1), 0);
+        assert_eq!(quick.extra(ms(0), tip(1), 1), 0);
+        assert_eq!(quick.extra(ms(millis(MIN_STALE_TIME) - 1), tip(1), 1), 0);
         assert_eq!(quick.extra(MIN_STALE_TIME, tip(1), 1), 1);
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     net::IpAddr,
+    time::Duration,
 };
 
 use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
@@ -23,7 +24,7 @@ use crate::{
 };
 
 /// If a public outbound peer disconnects within this time, we assume that it had no free slot.
-const SHORT_CONNECTION: u64 = 60_000;
+const SHORT_CONNECTION: Duration = Duration::from_secs(60);
 
 /// Disconnected peers to remember, because their messages may still be under validation.
 const MAX_RECENT_PEERS: usize = 1_000;
@@ -46,7 +47,7 @@ pub(crate) struct Connection {
     pub(crate) address: Multiaddr,
     pub(crate) inbound: bool,
     /// When the connection was established.
-    pub(crate) since: u64,
+    pub(crate) since: Duration,
     /// An inbound connection from a peer that was already connected for a long time. If it stays
     /// open, the peer has restarted.
     pub(crate) is_reconnect: bool,
@@ -62,19 +63,19 @@ pub(crate) struct Peer {
     /// The latest status; `None` until the handshake completes.
     pub(crate) status: Option<Status>,
     /// Deadline for the status handshake.
-    pub(crate) handshake_until: u64,
+    pub(crate) handshake_until: Duration,
     /// When to request the peer's status next.
-    pub(crate) next_poll: u64,
+    pub(crate) next_poll: Duration,
     /// When to request addresses next.
-    pub(crate) next_addresses: u64,
+    pub(crate) next_addresses: Duration,
     /// Whether a status request is in flight.
     pub(crate) polling: bool,
     /// User agent from the latest status.
     pub(crate) agent: String,
     /// Latest ping time.
-    pub(crate) latency: Option<u64>,
+    pub(crate) latency: Option<Duration>,
     /// Minimum ping time.
-    pub(crate) min_latency: Option<u64>,
+    pub(crate) min_latency: Option<Duration>,
     /// Whether we have logged that this ban-exempt peer misbehaves.
     pub(crate) warned: bool,
     /// The advertised listen address that matches the connection's IP.
@@ -97,13 +98,13 @@ pub(crate) struct Peer {
     pub(crate) rate_limited: u32,
     pub(crate) quotas: Quotas,
     /// When the peer was last the first to relay a block.
-    pub(crate) block_at: Option<u64>,
+    pub(crate) block_at: Option<Duration>,
     /// When the peer was last the first to relay transactions.
-    pub(crate) transactions_at: Option<u64>,
+    pub(crate) transactions_at: Option<Duration>,
     /// When the peer last delivered block gossip, including duplicates.
-    pub(crate) delivered_at: u64,
+    pub(crate) delivered_at: Duration,
     /// A tip that the peer reported by status but that gossip has not delivered, with the time.
-    pub(crate) ungossiped_tip: Option<(u64, BlockHash)>,
+    pub(crate) ungossiped_tip: Option<(Duration, BlockHash)>,
     /// Consecutive tips reported by status without any block gossip from the peer.
     pub(crate) missed: u32,
 }
@@ -190,7 +191,7 @@ impl Peer {
     }
 
     /// Classifies a disconnect at `now` for the dialer.
-    pub(crate) fn end(&self, now: u64) -> DisconnectReason {
+    pub(crate) fn end(&self, now: Duration) -> DisconnectReason {
         let since = self.connections.first().map_or(now, |first| first.since);
         let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
         if self.evicted {
@@ -348,7 +349,7 @@ mod tests {
             id: link,
             address: "/ip4/203.0.113.5/tcp/7667".parse().unwrap(),
             inbound: true,
-            since: 0,
+            since: Duration::ZERO,
             is_reconnect: false,
         };
         table.connect(id, connection, false);

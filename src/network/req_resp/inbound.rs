@@ -1,6 +1,6 @@
 //! Tracks inbound requests from their arrival until the peer has read the response.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use libp2p::{
     PeerId,
@@ -150,13 +150,13 @@ impl InboundRequests {
     }
 
     /// See [`ResponseBudget::next`].
-    pub(crate) fn next(&mut self, now: u64, peers: usize) -> Option<BudgetAction> {
+    pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
         self.budget.next(now, peers)
     }
 
     /// Takes the request for a granted reservation, unless it was cancelled. If one is returned,
     /// [`Self::built`] must follow.
-    pub(crate) fn dequeue(&mut self, now: u64, ticket: Ticket) -> Option<QueuedRequest> {
+    pub(crate) fn dequeue(&mut self, now: Duration, ticket: Ticket) -> Option<QueuedRequest> {
         let queued = self.queued.remove(&ticket);
         if queued.is_none() {
             self.budget.finish(ticket, false);
@@ -166,7 +166,7 @@ impl InboundRequests {
     }
 
     /// See [`ResponseBudget::built`].
-    pub(crate) fn built(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
+    pub(crate) fn built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
         self.budget.built(now, ticket, bytes)
     }
 

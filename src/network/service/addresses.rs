@@ -16,15 +16,15 @@ use crate::{
 };
 
 /// Interval between address requests to a peer when we have enough outbound connections.
-const CONTENT: u64 = 1_800_000;
+const CONTENT: Duration = Duration::from_secs(1_800);
 /// Added to the quota period, because the peer's period starts slightly later than ours.
-const MARGIN: u64 = 30_000;
+const MARGIN: Duration = Duration::from_secs(30);
 /// Maximum addresses of our own in a response.
 const MAX_OWN: usize = 4;
 
 impl Service {
     /// Requests addresses from outbound peers, after the handshake and then periodically.
-    pub(super) fn ask_for_addresses(&mut self, now: u64) {
+    pub(super) fn ask_for_addresses(&mut self, now: Duration) {
         if !self.config.ask_addresses {
             return;
         }
@@ -93,7 +93,7 @@ impl Service {
     }
 
     /// Tops up the dialer with new addresses from the address book.
-    pub(super) fn find_candidates(&mut self, now: u64, places: Slots) {
+    pub(super) fn find_candidates(&mut self, now: Duration, places: Slots) {
         let tip = self.chain.reader().tip().hash;
         let spacing = self.chain.reader().spec().target_spacing;
         self.dialer.update_extra_outbound(now, tip, spacing, places);

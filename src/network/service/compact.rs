@@ -84,7 +84,7 @@ impl Service {
         self.compact_action(action);
     }
 
-    pub(super) fn compact_tick(&mut self, now: u64) {
+    pub(super) fn compact_tick(&mut self, now: Duration) {
         for action in self.compact.tick(now) {
             self.compact_action(Some(action));
         }

@@ -27,10 +27,10 @@ use crate::{
 const BANS_PER_IP: usize = 5;
 
 /// A peer that accidentally opened a second connection closes it within this time.
-const SECOND_THOUGHTS: u64 = 3_000;
+const SECOND_THOUGHTS: Duration = Duration::from_secs(3);
 
 /// Time after which a new connection has carried its initial subscriptions and status messages.
-const SETTLED: u64 = 30_000;
+const SETTLED: Duration = Duration::from_secs(30);
 
 impl Service {
     /// In a private network, a failed inbound handshake usually means that the remote node lacks
@@ -129,7 +129,7 @@ impl Service {
     /// it promptly as an accidental duplicate. Gossipsub sends subscriptions only on the first
     /// connection, which is dead, so the peer would get no gossip. Closing all connections makes it
     /// reconnect cleanly.
-    pub(super) fn check_returned(&mut self, now: u64) {
+    pub(super) fn check_returned(&mut self, now: Duration) {
         let is_kept = |link: &Connection| link.is_reconnect && now >= link.since + SECOND_THOUGHTS;
         let returned = |peer: &Peer| peer.connections.iter().any(is_kept);
         let peers = self.peers.iter().filter(|(_, peer)| returned(peer));
@@ -142,7 +142,7 @@ impl Service {
 
     /// Closes duplicate outbound connections, which arise from dialing a peer both by address and
     /// by ID and waste one of its slots. Waits until the initial messages have been delivered.
-    pub(super) fn close_doubles(&mut self, now: u64) {
+    pub(super) fn close_doubles(&mut self, now: Duration) {
         let is_settled = |link: &&Connection| now >= link.since + SETTLED;
         let doubles: Vec<_> = self
             .peers

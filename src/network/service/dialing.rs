@@ -22,7 +22,7 @@ const MAX_RESOLVED: usize = 16;
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.
-const SPARE_AGE: u64 = 60_000;
+const SPARE_AGE: Duration = Duration::from_secs(60);
 
 /// A dial in flight.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl Service {
     }
 
     /// Closes one surplus outbound connection, sparing manual peers and young connections.
-    fn spare_outbound(&mut self, now: u64) {
+    fn spare_outbound(&mut self, now: Duration) {
         let Some(enough) = self.dialer.enough(now) else {
             return;
         };

@@ -66,7 +66,7 @@ impl Gossip {
 
     /// Applies the relay rate limit to a validated batch. Over the limit, the batch is not
     /// forwarded, and its new transactions go out in our own, larger batches.
-    pub(super) fn within_quota(&mut self, now: u64, relay: Relay) -> Relay {
+    pub(super) fn within_quota(&mut self, now: Duration, relay: Relay) -> Relay {
         match relay {
             Relay::Accept if !self.relayed.try_acquire(now, 1) => Relay::Ignore,
             Relay::Accept | Relay::Ignore | Relay::Reject => relay,
@@ -74,7 +74,7 @@ impl Gossip {
     }
 
     /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
-    pub(super) fn rebroadcast_own(&mut self, now: u64, own: &[Arc<Transaction>]) {
+    pub(super) fn rebroadcast_own(&mut self, now: Duration, own: &[Arc<Transaction>]) {
         let begin = if own.len() > MAX_REBROADCAST {
             self.next_rebroadcast % own.len()
         } else {
@@ -386,6 +386,7 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
+    use crate::network::testing::ms;
 
     /// An attacker that sends each transaction to many nodes in different batches must not make
     /// honest nodes exceed each other's quota for ignored messages.
@@ -395,16 +396,16 @@ mod tests {
         let mut neighbour = ignored_quota();
         let mut relayed = 0;
         for now in (0..60_000).flat_map(|now| [now; 2]) {
-            if gossip.within_quota(now, Relay::Accept) == Relay::Accept {
+            if gossip.within_quota(ms(now), Relay::Accept) == Relay::Accept {
                 relayed += 1;
                 assert!(
-                    neighbour.try_acquire(now, 1),
+                    neighbour.try_acquire(ms(now), 1),
                     "the peer disconnects after {relayed} batches"
                 );
             }
         }
         assert!(relayed > 20_000, "{relayed}");
-        assert_eq!(gossip.within_quota(0, Relay::Reject), Relay::Reject);
+        assert_eq!(gossip.within_quota(ms(0), Relay::Reject), Relay::Reject);
     }
 
     /// Transactions beyond the first 1,000 must be rebroadcast too.
@@ -422,8 +423,8 @@ mod tests {
             .collect();
         let mut gossip = Gossip::new(&ChainId::from_bytes([7; 32]));
         let mut repeat = |own: &[Arc<Transaction>]| -> Vec<u32> {
-            gossip.rebroadcast_own(0, own);
-            let ready = gossip.outbox.take_ready(u64::MAX).into_iter();
+            gossip.rebroadcast_own(ms(0), own);
+            let ready = gossip.outbox.take_ready(ms(u64::MAX)).into_iter();
             let told = ready.flat_map(|publication| match publication {
                 Publication::Transactions { transactions, .. } => transactions,
                 Publication::Block { .. } => panic!("no block was added"),

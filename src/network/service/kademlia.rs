@@ -15,14 +15,14 @@ use crate::{
 };
 
 /// Interval between Kademlia random walks while we need more outbound peers.
-const SEEKING: u64 = 15_000;
+const SEEKING: Duration = Duration::from_secs(15);
 /// Interval between Kademlia random walks otherwise.
-const CONTENT: u64 = 600_000;
+const CONTENT: Duration = Duration::from_secs(600);
 
 impl Service {
     /// Syncs the Kademlia routing table with the connected peers, and starts a random walk when
     /// due.
-    pub(super) fn kademlia_tick(&mut self, now: u64) {
+    pub(super) fn kademlia_tick(&mut self, now: Duration) {
         let members = self.kademlia_members();
         let is_seeking = self.peers.outbound() < OUTBOUND_TARGET;
         let Some(kademlia) = self.swarm.behaviour_mut().kademlia.as_mut() else {

@@ -18,7 +18,7 @@ const ANNOUNCED: usize = 1_000;
 
 impl Service {
     /// Requests mempool pages from peers that have our tip.
-    pub(super) fn ask_mempools(&mut self, now: u64) {
+    pub(super) fn ask_mempools(&mut self, now: Duration) {
         if self.syncing.is_initial_block_download() {
             return;
         }

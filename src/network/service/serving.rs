@@ -252,7 +252,7 @@ impl Service {
 }
 
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
-fn admit(peer: &mut Peer, now: u64, request: &Request) -> bool {
+fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
     match request {
         Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
         // Only status requests are allowed before the handshake.
@@ -310,14 +310,14 @@ mod tests {
             id: ConnectionId::new_unchecked(1),
             address: socket_address(([203, 0, 113, 5], 7667).into()),
             inbound: true,
-            since: 0,
+            since: Duration::ZERO,
             is_reconnect: false,
         };
         peers.connect(id, connection, false);
         let peer = peers.get_mut(&id).expect("the peer is connected");
         let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
         assert!(
-            !admit(peer, 0, &request),
+            !admit(peer, Duration::ZERO, &request),
             "no requests before the handshake"
         );
         peer.status = Some(Status {
@@ -328,7 +328,7 @@ mod tests {
             total_work: Work::ZERO,
             agent: String::new(),
         });
-        let admitted = (0..10_000).take_while(|_| admit(peer, 0, &request));
+        let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
     }
 

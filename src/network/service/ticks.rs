@@ -16,7 +16,7 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 /// Polls of a peer's status come at most and at least this often.
 const POLL: (u64, u64) = (5_000, 30_000);
 /// Gossip may bring a block this much later than a status tells of it.
-const GOSSIP_GRACE: u64 = 3_000;
+const GOSSIP_GRACE: Duration = Duration::from_secs(3);
 /// Tips that a mesh peer told of by status only, before its gossip counts as dead.
 const MAX_MISSED: u32 = 3;
 
@@ -70,7 +70,7 @@ impl Service {
     }
 
     /// Disconnects peers that have not completed the status handshake in time.
-    fn check_handshakes(&mut self, now: u64) {
+    fn check_handshakes(&mut self, now: Duration) {
         let late = |peer: &Peer| peer.status.is_none() && now >= peer.handshake_until;
         let late: Vec<_> = self
             .peers
@@ -85,7 +85,7 @@ impl Service {
     }
 
     /// Polls all peers now, which also sends them our status.
-    fn poll_everybody(&mut self, now: u64) {
+    fn poll_everybody(&mut self, now: Duration) {
         for (_, peer) in self.peers.iter_mut() {
             peer.next_poll = now;
             // A poll already in flight may carry an older tip.
@@ -94,7 +94,7 @@ impl Service {
         self.poll_peers(now);
     }
 
-    fn poll_peers(&mut self, now: u64) {
+    fn poll_peers(&mut self, now: Duration) {
         let due: Vec<_> = self
             .peers
             .iter()
@@ -115,7 +115,7 @@ impl Service {
     /// The symptom is a peer that repeatedly reports new tips by status but delivers no block
     /// gossip. A peer that is merely slower, or gets its blocks from us, reports only tips that
     /// gossip has already delivered.
-    fn check_gossip(&mut self, now: u64) {
+    fn check_gossip(&mut self, now: Duration) {
         let spacing = u64::from(self.chain.reader().spec().target_spacing);
         let silence = self.config.link_times.gossip_silence;
         let patience = silence.max(Duration::from_secs(spacing * 10));

@@ -1,6 +1,6 @@
 //! Block download: assigns missing blocks to peers and handles responses and validation results.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use super::{
     constants::{STALL_TIMEOUT, retry_after},
@@ -20,19 +20,19 @@ const MAX_REQUESTS_PER_PEER: usize = 2;
 /// Throughput of the slowest link that does not count as stalled, in bytes per ms (4 Mbit/s).
 const MIN_THROUGHPUT: usize = 500;
 /// A response faster than this doubles the peer's request size.
-const FAST_RESPONSE: u64 = 1_000;
+const FAST_RESPONSE: Duration = Duration::from_secs(1);
 /// Minimum request size in bytes. Below it, size is not what makes a response slow.
 const MIN_REQUEST_BYTES: usize = 64 << 10;
 
 /// Time after which a request for `bytes` counts as stalled and other peers are tried too.
-pub(super) fn stall_timeout_for(bytes: usize) -> u64 {
-    STALL_TIMEOUT + (bytes.min(BLOCKS_SOFT_LIMIT) / MIN_THROUGHPUT) as u64
+pub(super) fn stall_timeout_for(bytes: usize) -> Duration {
+    STALL_TIMEOUT + Duration::from_millis((bytes.min(BLOCKS_SOFT_LIMIT) / MIN_THROUGHPUT) as u64)
 }
 
 impl Peer {
     /// Whether a block request can be sent now. A peer whose request size is below the average
     /// `block` size gets only one request at a time.
-    fn is_free(&self, now: u64, block: usize) -> bool {
+    fn is_free(&self, now: Duration, block: usize) -> bool {
         let max = if self.request_bytes < block {
             1
         } else {
@@ -43,7 +43,7 @@ impl Peer {
 
     /// Adapts the request size to the peer's throughput, so that responses arrive before they count
     /// as stalled.
-    pub(super) fn adapt_request_size(&mut self, elapsed: u64) {
+    pub(super) fn adapt_request_size(&mut self, elapsed: Duration) {
         if elapsed <= FAST_RESPONSE {
             self.request_bytes = (self.request_bytes * 2).min(BLOCKS_SOFT_LIMIT);
         } else if elapsed > STALL_TIMEOUT {
@@ -53,7 +53,7 @@ impl Peer {
 }
 
 impl Sync {
-    pub(super) fn drive_blocks(&mut self, now: u64, out: &mut Vec<Action>) {
+    pub(super) fn drive_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
         self.assign_blocks(now, out);
         let (blocks, more) = self.downloads.take_ready();
         if !blocks.is_empty() {
@@ -63,7 +63,7 @@ impl Sync {
         self.unavailable.update(now, awaited);
     }
 
-    fn sources(&self, now: u64) -> Vec<BlockSource> {
+    fn sources(&self, now: Duration) -> Vec<BlockSource> {
         let block = self.downloads.average();
         let sources = self.peers.iter().map(|(key, peer)| BlockSource {
             key: *key,
@@ -74,7 +74,7 @@ impl Sync {
         sources.collect()
     }
 
-    fn assign_blocks(&mut self, now: u64, out: &mut Vec<Action>) {
+    fn assign_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
         if self.downloads.is_empty() {
             return;
         }
@@ -97,7 +97,7 @@ impl Sync {
         }
     }
 
-    fn request_blocks(&mut self, now: u64, key: PeerKey, share: usize, out: &mut Vec<Action>) {
+    fn request_blocks(&mut self, now: Duration, key: PeerKey, share: usize, out: &mut Vec<Action>) {
         if !self.may_request() {
             return;
         }
@@ -130,10 +130,10 @@ impl Sync {
 
     pub(super) fn on_blocks(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
         requested: &[BlockHash],
-        elapsed: u64,
+        elapsed: Duration,
         blocks: Vec<Arc<Block>>,
         out: &mut Vec<Action>,
     ) {
@@ -184,7 +184,7 @@ impl Sync {
 
     pub(super) fn on_blocks_validated(
         &mut self,
-        now: u64,
+        now: Duration,
         results: &[(BlockHash, BlockValidationResult)],
         out: &mut Vec<Action>,
     ) {
@@ -200,7 +200,7 @@ impl Sync {
 
     fn on_block_validated(
         &mut self,
-        now: u64,
+        now: Duration,
         hash: &BlockHash,
         result: BlockValidationResult,
         out: &mut Vec<Action>,

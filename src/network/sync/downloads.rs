@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     sync::Arc,
+    time::Duration,
 };
 
 use super::{constants::retry_after, types::PeerKey};
@@ -22,7 +23,7 @@ const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 #[derive(Debug)]
 enum Stage {
     /// Not assigned to a peer, and not to be requested before this time.
-    Open { not_before: u64 },
+    Open { not_before: Duration },
     /// Requested from this peer, which has not stalled.
     Requested(PeerKey),
     /// Downloaded, and waiting to be submitted in order.
@@ -125,7 +126,9 @@ impl Downloads {
         for (height, hash) in missing {
             self.wanted.entry(*height).or_insert_with(|| Wanted {
                 hash: *hash,
-                stage: Stage::Open { not_before: 0 },
+                stage: Stage::Open {
+                    not_before: Duration::ZERO,
+                },
                 requested: Vec::new(),
                 failed: Vec::new(),
                 tried: Vec::new(),
@@ -195,7 +198,11 @@ impl Downloads {
 
     /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
     /// delivered the block, unless the block was already reset because an earlier one failed.
-    pub(super) fn validated(&mut self, hash: &BlockHash, retry_at: Option<u64>) -> Option<PeerKey> {
+    pub(super) fn validated(
+        &mut self,
+        hash: &BlockHash,
+        retry_at: Option<Duration>,
+    ) -> Option<PeerKey> {
         let height = *self.heights.get(hash)?;
         let wanted = self.wanted.get_mut(&height)?;
         let Some(not_before) = retry_at else {
@@ -212,7 +219,7 @@ impl Downloads {
 
     /// Resets all submitted blocks after a failure: they were skipped or failed with their
     /// ancestor.
-    pub(super) fn reset_validating(&mut self, now: u64) {
+    pub(super) fn reset_validating(&mut self, now: Duration) {
         for wanted in self.wanted.values_mut() {
             if matches!(wanted.stage, Stage::Validating { .. }) {
                 wanted.stage = Stage::Open { not_before: now };
@@ -253,7 +260,7 @@ impl Downloads {
     /// Selects the blocks to request from `peer` now, in chain order.
     pub(super) fn choose(
         &self,
-        now: u64,
+        now: Duration,
         peer: PeerKey,
         best_height: u32,
         max: usize,
@@ -280,7 +287,7 @@ impl Downloads {
 
     /// Allows retries, with exponential backoff, from peers that failed to deliver a block when no
     /// other peer is available. A stalled or busy peer must not block those retries.
-    pub(super) fn allow_retries(&mut self, now: u64, sources: &[BlockSource]) {
+    pub(super) fn allow_retries(&mut self, now: Duration, sources: &[BlockSource]) {
         for (height, wanted) in &mut self.wanted {
             let is_usable = |peer: &BlockSource| {
                 let lists = [&wanted.failed, &wanted.requested];
@@ -340,7 +347,9 @@ impl Wanted {
     fn give_up_on(&mut self, peer: PeerKey) -> bool {
         let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
         if was_awaited {
-            self.stage = Stage::Open { not_before: 0 };
+            self.stage = Stage::Open {
+                not_before: Duration::ZERO,
+            };
         }
         was_awaited
     }

@@ -1,5 +1,7 @@
 //! Header download: selects peers to request headers from, and handles their responses.
 
+use std::time::Duration;
+
 use super::{
     constants::stall_timeout,
     machine::Sync,
@@ -41,7 +43,7 @@ impl Peer {
 }
 
 impl Sync {
-    pub(super) fn drive_headers(&mut self, now: u64, out: &mut Vec<Action>) {
+    pub(super) fn drive_headers(&mut self, now: Duration, out: &mut Vec<Action>) {
         let snapshot = &self.snapshot;
         if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
             return;
@@ -68,7 +70,7 @@ impl Sync {
 
     fn request_headers(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
         next: NextHeaders,
         out: &mut Vec<Action>,
@@ -126,7 +128,7 @@ impl Sync {
         });
     }
 
-    pub(super) fn check_header_stalls(&mut self, now: u64) {
+    pub(super) fn check_header_stalls(&mut self, now: Duration) {
         for peer in self.peers.values_mut() {
             if let HeaderState::Requested { stall_at, stalled } = &mut peer.header_state
                 && !*stalled
@@ -141,7 +143,7 @@ impl Sync {
 
     pub(super) fn on_headers(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
         headers: Vec<BlockHeader>,
         out: &mut Vec<Action>,
@@ -184,7 +186,7 @@ impl Sync {
 
     pub(super) fn on_headers_validated(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
         result: HeadersValidationResult,
         presync: Option<Box<HeadersPresync>>,
@@ -259,7 +261,7 @@ impl Sync {
     /// claim and still have too little work for us, which is normal for a peer in IBD.
     fn settle_claim(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
         presync: Option<&HeadersPresync>,
         out: &mut Vec<Action>,

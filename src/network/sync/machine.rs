@@ -1,6 +1,6 @@
 //! The sync state machine: peers, requests in flight and event dispatch.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     downloads::Downloads,
@@ -16,7 +16,7 @@ use crate::primitives::{BlockHash, Work};
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
 /// Block download counts as inactive after this long without progress.
-const PROGRESS_TIMEOUT: u64 = 15_000;
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A request in flight.
 #[derive(Debug)]
@@ -25,8 +25,8 @@ enum Pending {
     Blocks {
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        requested_at: u64,
-        stall_at: u64,
+        requested_at: Duration,
+        stall_at: Duration,
         stalled: bool,
     },
 }
@@ -56,10 +56,10 @@ pub struct Sync {
     pending: BTreeMap<RequestId, Pending>,
     next_request: u64,
     /// The latest time passed in by the caller.
-    now: u64,
+    now: Duration,
     /// When block download last progressed: a block was accepted, or it started for a target with
     /// more work than any before.
-    pub(super) progress_at: Option<u64>,
+    pub(super) progress_at: Option<Duration>,
     /// The most work of any sync target for which block download has started.
     begun: Work,
 }
@@ -76,7 +76,7 @@ impl Sync {
             unavailable: UnavailableBlocks::default(),
             pending: BTreeMap::new(),
             next_request: 0,
-            now: 0,
+            now: Duration::ZERO,
             progress_at: None,
             begun: Work::ZERO,
         }
@@ -84,6 +84,7 @@ impl Sync {
 
     /// Handles one event at time `now`, in milliseconds, and returns the actions to perform.
     pub fn handle(&mut self, now: u64, event: Event) -> Vec<Action> {
+        let now = Duration::from_millis(now);
         let mut out = Vec::new();
         self.now = now;
         match event {
@@ -149,6 +150,7 @@ impl Sync {
 
     /// Handles stalls and expired backoffs at time `now`, in milliseconds.
     pub fn tick(&mut self, now: u64) -> Vec<Action> {
+        let now = Duration::from_millis(now);
         let mut out = Vec::new();
         self.now = now;
         self.check_header_stalls(now);
@@ -264,11 +266,11 @@ impl Sync {
 
     pub(super) fn record_blocks_request(
         &mut self,
-        now: u64,
+        now: Duration,
         request: RequestId,
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        timeout: u64,
+        timeout: Duration,
     ) {
         if let Some(state) = self.peers.get_mut(&peer) {
             state.block_requests += 1;
@@ -343,7 +345,7 @@ impl Sync {
 
     fn on_failed(
         &mut self,
-        now: u64,
+        now: Duration,
         request: RequestId,
         failure: RequestFailure,
         out: &mut Vec<Action>,
@@ -406,7 +408,7 @@ impl Sync {
 
     /// Reassigns the blocks of stalled requests. The requests stay open: a late response is
     /// accepted, and only a failure is penalized.
-    fn check_block_stalls(&mut self, now: u64) {
+    fn check_block_stalls(&mut self, now: Duration) {
         for pending in self.pending.values_mut() {
             let Pending::Blocks {
                 peer,
@@ -434,7 +436,7 @@ impl Sync {
     }
 
     /// Starts the grace period of new work claims, and expires old penalties.
-    fn check_claims(&mut self, now: u64) {
+    fn check_claims(&mut self, now: Duration) {
         for peer in self.peers.values_mut() {
             peer.give_another_chance(now);
             peer.check_claim(now, self.snapshot.goal_work);
@@ -442,7 +444,7 @@ impl Sync {
     }
 
     /// Issues all requests and validations that are possible now.
-    fn drive(&mut self, now: u64, out: &mut Vec<Action>) {
+    fn drive(&mut self, now: Duration, out: &mut Vec<Action>) {
         self.check_claims(now);
         self.drive_headers(now, out);
         self.drive_blocks(now, out);

@@ -5,22 +5,25 @@
 //! IBD or a healed partition we therefore download the mempools of a few peers, page by page. A
 //! peer is queried only once it has our tip, so that both mempools build on the same blocks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::PeerKey;
 use crate::{network::limits::mempool_quota, util::TokenBucket, wire::Bookmark};
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
 const PEERS_PER_PERIOD: u64 = 4;
-const PERIOD: u64 = 600_000;
+const PERIOD: Duration = Duration::from_secs(600);
 /// Maximum pages per download (64 MB), so that a peer cannot prolong it forever.
 const MAX_PAGES: u32 = 64;
 /// After we drop a peer's transactions, its mempool is requested once none has been dropped for
 /// this long.
-const QUIET_PERIOD: u64 = 2_000;
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// Extra delay before retrying a request that timed out. An immediate retry would saturate a slow
 /// link forever.
-const TIMEOUT_BACKOFF: u64 = 150_000;
+const TIMEOUT_BACKOFF: Duration = Duration::from_secs(150);
 
 /// Progress of the download of one peer's mempool.
 #[derive(Debug)]
@@ -55,7 +58,7 @@ pub(crate) struct MempoolSync {
     new_peers: TokenBucket,
     downloads: BTreeMap<PeerKey, Download>,
     /// Peers whose transactions we dropped, with the time of the latest drop.
-    dropped: BTreeMap<PeerKey, u64>,
+    dropped: BTreeMap<PeerKey, Duration>,
 }
 
 impl Default for MempoolSync {
@@ -82,12 +85,12 @@ impl MempoolSync {
 
     /// Records that we dropped transactions from `peer`. They will not be resent, so its mempool is
     /// downloaded regardless of [`PEERS_PER_PERIOD`].
-    pub(crate) fn on_dropped(&mut self, now: u64, peer: PeerKey) {
+    pub(crate) fn on_dropped(&mut self, now: Duration, peer: PeerKey) {
         self.dropped.insert(peer, now);
     }
 
     /// Records that a request to `peer` timed out.
-    pub(crate) fn on_timeout(&mut self, now: u64, peer: PeerKey) {
+    pub(crate) fn on_timeout(&mut self, now: Duration, peer: PeerKey) {
         self.dropped.entry(peer).or_insert(now + TIMEOUT_BACKOFF);
     }
 
@@ -95,7 +98,7 @@ impl MempoolSync {
     /// tip. The newest peers go first, because they may come from the other side of a partition.
     pub(crate) fn due(
         &mut self,
-        now: u64,
+        now: Duration,
         synced: impl Iterator<Item = PeerKey>,
     ) -> Vec<(PeerKey, Option<Bookmark>)> {
         let synced: BTreeSet<_> = synced.collect();
@@ -140,25 +143,31 @@ impl MempoolSync {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::testing::ms;
+    use crate::util::millis;
 
     #[test]
     fn few_peers_are_queried_and_each_page_once() {
         let mut sync = MempoolSync::default();
         let synced = || (1..=8).map(PeerKey);
-        let first = sync.due(0, synced());
+        let first = sync.due(ms(0), synced());
         assert_eq!(first, [8, 7, 6, 5].map(|peer| (PeerKey(peer), None)));
-        assert_eq!(sync.due(1_000, synced()), []);
+        assert_eq!(sync.due(ms(1_000), synced()), []);
         sync.on_page(PeerKey(7), Some([1; 32]));
         sync.on_page(PeerKey(8), None);
-        assert_eq!(sync.due(2_000, synced()), [(PeerKey(7), Some([1; 32]))]);
-        assert_eq!(sync.due(3_000, synced()), []);
+        assert_eq!(sync.due(ms(2_000), synced()), [(PeerKey(7), Some([1; 32]))]);
+        assert_eq!(sync.due(ms(3_000), synced()), []);
         // The remaining peers are queried in the next period. A reset starts over.
         assert_eq!(sync.due(PERIOD, synced()).len(), 4);
         sync.reset();
         assert_eq!(sync.due(PERIOD, synced()), first);
         // A reconnected peer has a new key.
         sync.remove_peer(PeerKey(8));
-        assert_eq!(sync.due(2 * PERIOD, [PeerKey(9)].into_iter()).len(), 1);
+        assert_eq!(
+            sync.due(ms(2 * millis(PERIOD)), [PeerKey(9)].into_iter())
+                .len(),
+            1
+        );
     }
 
     /// Transactions that a busy node ignores are not gossiped again.
@@ -166,17 +175,17 @@ mod tests {
     fn peer_is_queried_again_after_its_gossip_was_dropped() {
         let mut sync = MempoolSync::default();
         let synced = || [1, 2].map(PeerKey).into_iter();
-        assert_eq!(sync.due(0, synced()).len(), 2);
-        sync.on_dropped(5_000, PeerKey(1));
-        sync.on_dropped(6_000, PeerKey(1));
+        assert_eq!(sync.due(ms(0), synced()).len(), 2);
+        sync.on_dropped(ms(5_000), PeerKey(1));
+        sync.on_dropped(ms(6_000), PeerKey(1));
         assert_eq!(
-            sync.due(7_999, synced()),
+            sync.due(ms(7_999), synced()),
             [],
             "more transactions may still be dropped"
         );
-        assert_eq!(sync.due(8_000, synced()), [(PeerKey(1), None)]);
-        assert_eq!(sync.due(9_000, synced()), []);
-        sync.on_dropped(9_000, PeerKey(2));
+        assert_eq!(sync.due(ms(8_000), synced()), [(PeerKey(1), None)]);
+        assert_eq!(sync.due(ms(9_000), synced()), []);
+        sync.on_dropped(ms(9_000), PeerKey(2));
         sync.remove_peer(PeerKey(2));
         assert!(sync.dropped.is_empty());
     }
@@ -186,10 +195,10 @@ mod tests {
     fn recovery_bypasses_the_peer_limit() {
         let mut sync = MempoolSync::default();
         let synced = || (1..=6).map(PeerKey);
-        assert_eq!(sync.due(0, synced()).len(), 4);
-        sync.on_dropped(1_000, PeerKey(1));
-        sync.on_dropped(1_000, PeerKey(3));
-        let due = sync.due(3_000, synced());
+        assert_eq!(sync.due(ms(0), synced()).len(), 4);
+        sync.on_dropped(ms(1_000), PeerKey(1));
+        sync.on_dropped(ms(1_000), PeerKey(3));
+        let due = sync.due(ms(3_000), synced());
         assert_eq!(due, [3, 1].map(|peer| (PeerKey(peer), None)));
     }
 
@@ -197,12 +206,15 @@ mod tests {
     fn timed_out_request_is_retried_after_a_delay() {
         let mut sync = MempoolSync::default();
         let synced = || [1].map(PeerKey).into_iter();
-        assert_eq!(sync.due(0, synced()).len(), 1);
-        sync.on_timeout(10_000, PeerKey(1));
-        assert_eq!(sync.due(10_000 + TIMEOUT_BACKOFF, synced()), []);
+        assert_eq!(sync.due(ms(0), synced()).len(), 1);
+        sync.on_timeout(ms(10_000), PeerKey(1));
+        assert_eq!(sync.due(ms(10_000 + millis(TIMEOUT_BACKOFF)), synced()), []);
         assert_eq!(
-            sync.due(10_000 + TIMEOUT_BACKOFF + QUIET_PERIOD, synced())
-                .len(),
+            sync.due(
+                ms(10_000 + millis(TIMEOUT_BACKOFF) + millis(QUIET_PERIOD)),
+                synced()
+            )
+            .len(),
             1
         );
     }
@@ -215,7 +227,7 @@ mod tests {
         let peer = PeerKey(1);
         let mut times = Vec::new();
         for now in (0..600_000).step_by(500) {
-            for _ in sync.due(now, [peer].into_iter()) {
+            for _ in sync.due(ms(now), [peer].into_iter()) {
                 times.push(now);
                 sync.on_page(peer, Some([1; 32]));
             }
@@ -223,7 +235,7 @@ mod tests {
         assert_eq!(times.len(), MAX_PAGES as usize);
         let mut served = mempool_quota();
         assert!(
-            times.iter().all(|now| served.try_acquire(*now, 1)),
+            times.iter().all(|now| served.try_acquire(ms(*now), 1)),
             "{times:?}"
         );
     }

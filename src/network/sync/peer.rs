@@ -1,5 +1,7 @@
 //! Per-peer sync state.
 
+use std::time::Duration;
+
 use super::{
     constants::{WITHHOLD_TIMEOUT, stall_timeout},
     presync::HeadersPresync,
@@ -12,10 +14,10 @@ use crate::{
 };
 
 /// How long an unproven work claim affects the sync state: the time for one headers request.
-const CLAIM_GRACE: u64 = 15_000;
+const CLAIM_GRACE: Duration = Duration::from_secs(15);
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
-const REFUTED_TIMEOUT: u64 = 60_000;
+const REFUTED_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
 const MAX_WITHHELD: u32 = 6;
 
@@ -28,7 +30,7 @@ pub(super) enum HeaderState {
     /// No request is in flight.
     Idle,
     /// A request is in flight. After `stall_at` it no longer occupies a download slot.
-    Requested { stall_at: u64, stalled: bool },
+    Requested { stall_at: Duration, stalled: bool },
     /// The response is being validated; `in_presync` is whether it continues a presync.
     Validating {
         last: BlockHash,
@@ -53,7 +55,7 @@ pub(super) enum NextHeaders {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Refuted {
     pub(super) claim: BlockHash,
-    pub(super) until: u64,
+    pub(super) until: Duration,
     /// Whether the claimed chain contains a block marked invalid, which the operator can undo.
     pub(super) on_invalid: bool,
 }
@@ -69,7 +71,7 @@ pub(super) struct Peer {
     /// relaying one header. Cleared when a block is invalidated.
     pub(super) sent: Option<PeerStatus>,
     /// End of the grace period for an unproven claim, once the peer has made one.
-    pub(super) credit_until: Option<u64>,
+    pub(super) credit_until: Option<Duration>,
     pub(super) header_state: HeaderState,
     pub(super) next: NextHeaders,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
@@ -80,19 +82,19 @@ pub(super) struct Peer {
     /// Consecutive stalls and failures.
     pub(super) stalls: u32,
     /// No request is sent before this time.
-    pub(super) paused_until: u64,
+    pub(super) paused_until: Duration,
     /// Whether the latest backoff was caused by a block marked invalid.
     on_invalid: bool,
     /// When that backoff was last shortened because the block may have been reconsidered.
-    reconsidered_at: Option<u64>,
+    reconsidered_at: Option<Duration>,
     /// Consecutive responses with none of the requested blocks.
     pub(super) empty: u32,
     /// Since when the peer has delivered none of the requested blocks of its own chain.
-    undelivered_since: Option<u64>,
+    undelivered_since: Option<Duration>,
     /// How many times in a row the peer was found to be withholding blocks.
     withheld: u32,
     /// When the peer last delivered a block.
-    delivered_at: Option<u64>,
+    delivered_at: Option<Duration>,
     /// Target size of a block request, in bytes.
     pub(super) request_bytes: usize,
     /// Block requests in flight.
@@ -114,7 +116,7 @@ impl Peer {
             refuted: None,
             unconnected: 0,
             stalls: 0,
-            paused_until: 0,
+            paused_until: Duration::ZERO,
             on_invalid: false,
             reconsidered_at: None,
             empty: 0,
@@ -145,7 +147,7 @@ impl Peer {
     }
 
     /// Records that the peer's headers do not support its claim.
-    pub(super) fn refute(&mut self, now: u64, on_invalid: bool) {
+    pub(super) fn refute(&mut self, now: Duration, on_invalid: bool) {
         self.presync = None;
         self.refuted = Some(Refuted {
             claim: self.claimed.best_hash,
@@ -156,12 +158,12 @@ impl Peer {
 
     /// Pauses requests to a peer whose chain has too little work. Otherwise each new tip would
     /// trigger a presync of the whole chain.
-    pub(super) fn wait_for_more(&mut self, now: u64) {
+    pub(super) fn wait_for_more(&mut self, now: Duration) {
         self.paused_until = self.paused_until.max(now + REFUTED_TIMEOUT);
     }
 
     /// Backs off from a peer whose chain contains a block marked invalid.
-    pub(super) fn found_on_invalid(&mut self, now: u64) {
+    pub(super) fn found_on_invalid(&mut self, now: Duration) {
         self.refute(now, true);
         self.back_off(now);
         self.on_invalid = true;
@@ -170,7 +172,7 @@ impl Peer {
     /// Shortens the backoff of a peer on an invalid chain, because the block may have been
     /// reconsidered. This happens at most once a minute, since our chain may simply have grown and
     /// each retry downloads up to 2,000 headers.
-    pub(super) fn reconsider(&mut self, now: u64) {
+    pub(super) fn reconsider(&mut self, now: Duration) {
         self.refuted = self.refuted.filter(|refuted| !refuted.on_invalid);
         let is_time = self
             .reconsidered_at
@@ -183,7 +185,7 @@ impl Peer {
 
     /// Starts the grace period for a claim of more work than `target`, and expires an old
     /// refutation.
-    pub(super) fn check_claim(&mut self, now: u64, goal: Work) {
+    pub(super) fn check_claim(&mut self, now: Duration, goal: Work) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
         if self.claims_above(goal) {
             self.credit_until.get_or_insert(now + CLAIM_GRACE);
@@ -191,7 +193,7 @@ impl Peer {
     }
 
     /// Ends the grace period of an unresponsive peer. Its claims are ignored until it proves one.
-    pub(super) fn end_credit(&mut self, now: u64) {
+    pub(super) fn end_credit(&mut self, now: Duration) {
         self.credit_until = Some(self.credit_until.map_or(now, |until| until.min(now)));
     }
 
@@ -225,7 +227,7 @@ impl Peer {
     /// Records a failure to deliver a block of the chain ending at `target`. It counts only if that
     /// is the peer's own chain: other peers, even those that relayed the header, may lack the
     /// block.
-    pub(super) fn failed_to_send(&mut self, now: u64, goal: &BlockHash) {
+    pub(super) fn failed_to_send(&mut self, now: Duration, goal: &BlockHash) {
         let sent = self.sent.map(|sent| sent.best_hash);
         if [Some(self.claimed.best_hash), sent].contains(&Some(*goal)) {
             self.undelivered_since.get_or_insert(now);
@@ -233,26 +235,26 @@ impl Peer {
     }
 
     /// Records that the peer delivered a block.
-    pub(super) fn has_delivered(&mut self, now: u64) {
+    pub(super) fn has_delivered(&mut self, now: Duration) {
         self.delivered_at = Some(now);
         self.undelivered_since = None;
         self.withheld = 0;
     }
 
     /// Whether the peer is responsive: its last request did not stall, or it recently sent a block.
-    pub(super) fn is_responsive(&self, now: u64) -> bool {
-        let lately = |at: u64| now < at.saturating_add(WITHHOLD_TIMEOUT);
+    pub(super) fn is_responsive(&self, now: Duration) -> bool {
+        let lately = |at: Duration| now < at.saturating_add(WITHHOLD_TIMEOUT);
         self.stalls == 0 || self.delivered_at.is_some_and(lately)
     }
 
-    pub(super) fn is_withholding(&self, now: u64) -> bool {
+    pub(super) fn is_withholding(&self, now: Duration) -> bool {
         self.undelivered_since
             .is_some_and(|since| now >= since.saturating_add(WITHHOLD_TIMEOUT))
     }
 
     /// Clears the withholding flag after an exponentially growing pause.
-    pub(super) fn give_another_chance(&mut self, now: u64) {
-        let pause = REFUTED_TIMEOUT << self.withheld.min(MAX_WITHHELD);
+    pub(super) fn give_another_chance(&mut self, now: Duration) {
+        let pause = REFUTED_TIMEOUT * (1 << self.withheld.min(MAX_WITHHELD));
         if self
             .undelivered_since
             .is_some_and(|since| now >= since.saturating_add(WITHHOLD_TIMEOUT + pause))
@@ -263,7 +265,7 @@ impl Peer {
     }
 
     /// Records a stall or failure and pauses requests to the peer.
-    pub(super) fn back_off(&mut self, now: u64) {
+    pub(super) fn back_off(&mut self, now: Duration) {
         self.paused_until = self.paused_until.max(now + stall_timeout(self.stalls));
         self.stalls = self.stalls.saturating_add(1);
         self.on_invalid = false;

@@ -4,23 +4,23 @@
 //! looks better than it is and would cost a long timeout. We therefore record the block itself, not
 //! the chains that contain it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::constants::WITHHOLD_TIMEOUT;
 use crate::primitives::BlockHash;
 
 /// Base time for which chains through an unavailable block are excluded. They are retried, with a
 /// doubled pause, because a peer that has the block may have connected.
-const PAUSE: u64 = 60_000;
+const PAUSE: Duration = Duration::from_secs(60);
 const MAX_DOUBLINGS: u32 = 2;
 /// Maximum wait for a block even if untried peers remain, since an attacker can keep adding peers.
-const MAX_WAIT: u64 = 4 * WITHHOLD_TIMEOUT;
+const MAX_WAIT: Duration = WITHHOLD_TIMEOUT.saturating_mul(4);
 /// Maximum blocks tracked. Each one costs an attacker real proof of work.
 const MAX_TRACKED: usize = 64;
 
 #[derive(Debug, Clone, Copy)]
 struct Pause {
-    until: u64,
+    until: Duration,
     times: u32,
 }
 
@@ -28,14 +28,14 @@ struct Pause {
 #[derive(Debug, Default)]
 pub(super) struct UnavailableBlocks {
     /// The first missing block of the sync target, and since when we have waited for it.
-    awaited: Option<(BlockHash, u64)>,
+    awaited: Option<(BlockHash, Duration)>,
     pauses: BTreeMap<BlockHash, Pause>,
 }
 
 impl UnavailableBlocks {
     /// Updates the wait. `awaited` is the first undelivered block of the sync target, and whether
     /// an untried peer may still deliver it.
-    pub(super) fn update(&mut self, now: u64, awaited: Option<(BlockHash, bool)>) {
+    pub(super) fn update(&mut self, now: Duration, awaited: Option<(BlockHash, bool)>) {
         let may_come = awaited.is_some_and(|(_, may_come)| may_come);
         let awaited = awaited.map(|(hash, _)| hash);
         if self.awaited.map(|(hash, _)| hash) != awaited {
@@ -49,7 +49,7 @@ impl UnavailableBlocks {
             return;
         }
         let times = self.pauses.get(&hash).map_or(0, |pause| pause.times + 1);
-        let until = now + (PAUSE << times.min(MAX_DOUBLINGS));
+        let until = now + PAUSE * (1 << times.min(MAX_DOUBLINGS));
         self.pauses.insert(hash, Pause { until, times });
         self.awaited = None;
         if self.pauses.len() > MAX_TRACKED {
@@ -66,7 +66,7 @@ impl UnavailableBlocks {
     }
 
     /// The sorted hashes of the blocks that are currently unavailable.
-    pub(super) fn blocks(&self, now: u64) -> Vec<BlockHash> {
+    pub(super) fn blocks(&self, now: Duration) -> Vec<BlockHash> {
         let pauses = self.pauses.iter();
         let paused = pauses.filter(|(_, pause)| now < pause.until);
         paused.map(|(hash, _)| *hash).collect()

@@ -10,7 +10,10 @@
 
 mod target;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    time::Duration,
+};
 
 use libp2p::{Multiaddr, PeerId};
 
@@ -21,6 +24,7 @@ use crate::{
         limits::{CONNECT_TO_ALL, OUTBOUND_TARGET},
     },
     primitives::BlockHash,
+    util::millis,
 };
 use target::{FAST, LOST_URGENCY, Target};
 
@@ -34,11 +38,11 @@ const MAX_ADDRESSES: usize = 8;
 const MAX_PEERS: usize = 64;
 /// When two nodes discover each other by mDNS, the one with the larger peer ID waits this long
 /// before dialing, to avoid a duplicate connection.
-const MDNS_DIAL_DELAY: u64 = 3_000;
+const MDNS_DIAL_DELAY: Duration = Duration::from_secs(3);
 /// Interval between extra dials while all outbound slots are full.
-const EXTRA_DIAL_INTERVAL: u64 = 120_000;
+const EXTRA_DIAL_INTERVAL: Duration = Duration::from_secs(120);
 /// Minimum interval between warnings about one unreachable manual peer or bootnode.
-const FAILURE_LOG_INTERVAL: u64 = 600_000;
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Identifies a dial target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -53,12 +57,12 @@ pub(crate) struct Dialer {
     extra: usize,
     stale: StaleTip,
     /// When the outbound slots became full, or the last extra dial since then.
-    full_since: Option<u64>,
+    full_since: Option<Duration>,
 }
 
 impl Dialer {
     /// Adds a target to dial at `when`. Returns `None` if there are too many targets.
-    pub(crate) fn add(&mut self, source: Source, route: Route, when: u64) -> Option<TargetId> {
+    pub(crate) fn add(&mut self, source: Source, route: Route, when: Duration) -> Option<TargetId> {
         let is_same = |target: &Target| {
             target.route == route || target.source == Source::Manual && target.given == route
         };
@@ -74,7 +78,7 @@ impl Dialer {
             }
             if source == Source::Manual {
                 target.given = route;
-                target.suspended_until = 0;
+                target.suspended_until = Duration::ZERO;
             }
             target.source = target.source.min(source);
             target.next = target.next.min(when);
@@ -93,9 +97,9 @@ impl Dialer {
             failures: 0,
             next: when,
             in_flight: 0,
-            lost_until: 0,
-            suspended_until: 0,
-            quiet_until: 0,
+            lost_until: Duration::ZERO,
+            suspended_until: Duration::ZERO,
+            quiet_until: Duration::ZERO,
         };
         self.targets.insert(id, target);
         Some(id)
@@ -117,7 +121,7 @@ impl Dialer {
     /// Recomputes the extra outbound connections wanted for `slots` and for a stale tip.
     pub(crate) fn update_extra_outbound(
         &mut self,
-        now: u64,
+        now: Duration,
         tip: BlockHash,
         spacing: u32,
         slots: Slots,
@@ -137,19 +141,19 @@ impl Dialer {
     }
 
     /// Number of targets that are not suspended.
-    fn known(&self, now: u64) -> usize {
+    fn known(&self, now: Duration) -> usize {
         let targets = self.targets.values();
         targets.filter(|t| t.suspended_until <= now).count()
     }
 
     /// The desired number of outbound connections, or `None` to connect to all known peers.
-    pub(crate) fn enough(&self, now: u64) -> Option<usize> {
+    pub(crate) fn enough(&self, now: Duration) -> Option<usize> {
         (self.known(now) > CONNECT_TO_ALL).then_some(OUTBOUND_TARGET + self.extra)
     }
 
     /// Number of additional targets needed: free outbound slots with no dial scheduled or in
     /// flight.
-    pub(crate) fn wants(&self, now: u64, outbound: usize) -> usize {
+    pub(crate) fn wants(&self, now: Duration, outbound: usize) -> usize {
         let pending = self
             .targets
             .values()
@@ -164,7 +168,13 @@ impl Dialer {
     }
 
     /// Adds an address for `peer`, creating a target if needed.
-    pub(crate) fn learn(&mut self, source: Source, peer: PeerId, address: Multiaddr, when: u64) {
+    pub(crate) fn learn(
+        &mut self,
+        source: Source,
+        peer: PeerId,
+        address: Multiaddr,
+        when: Duration,
+    ) {
         let known = self.targets.values_mut().find(
             |target| matches!(&target.route, Route::Addresses { peer: p, .. } if *p == Some(peer)),
         );
@@ -198,7 +208,7 @@ impl Dialer {
     }
 
     /// When to dial a peer found by mDNS: now if our peer ID is smaller, otherwise after a delay.
-    pub(crate) fn mdns_dial_time(now: u64, ours: &PeerId, theirs: &PeerId) -> u64 {
+    pub(crate) fn mdns_dial_time(now: Duration, ours: &PeerId, theirs: &PeerId) -> Duration {
         if ours < theirs {
             now
         } else {
@@ -214,7 +224,7 @@ impl Dialer {
     /// from one netgroup.
     pub(crate) fn due(
         &mut self,
-        now: u64,
+        now: Duration,
         outbound: usize,
         groups: &[NetGroup],
         connected: impl Fn(&PeerId) -> bool,
@@ -283,9 +293,9 @@ impl Dialer {
     /// [`EXTRA_DIAL_INTERVAL`].
     fn extra_dial(
         &mut self,
-        now: u64,
+        now: Duration,
         is_full: bool,
-        ready: &[(Source, bool, u64, TargetId)],
+        ready: &[(Source, bool, Duration, TargetId)],
     ) -> Option<TargetId> {
         if !is_full {
             self.full_since = None;
@@ -316,7 +326,7 @@ impl Dialer {
     }
 
     /// Records a failed attempt.
-    pub(crate) fn failed(&mut self, now: u64, id: TargetId) {
+    pub(crate) fn failed(&mut self, now: Duration, id: TargetId) {
         let Some(target) = self.targets.get_mut(&id) else {
             return;
         };
@@ -326,8 +336,8 @@ impl Dialer {
         } else if target.in_flight == 0 {
             // Up to 25% jitter, different for each target, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
-            let jitter = (id.0.wrapping_mul(0x9e37_79b9) >> 7) % (delay / 4 + 1);
-            target.next = now + delay + jitter;
+            let jitter = (id.0.wrapping_mul(0x9e37_79b9) >> 7) % (millis(delay) / 4 + 1);
+            target.next = now + delay + Duration::from_millis(jitter);
             target.failures = target.failures.saturating_add(1);
         }
     }
@@ -335,7 +345,7 @@ impl Dialer {
     /// Returns the address of a manual peer or bootnode whose failure should be logged now: the
     /// first failure, then one per [`FAILURE_LOG_INTERVAL`]. A DNS name that has just connected is
     /// not reported for its other addresses.
-    pub(crate) fn failure_to_log(&mut self, now: u64, id: TargetId) -> Option<String> {
+    pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
         let target = self.targets.get_mut(&id)?;
         let is_given = matches!(target.source, Source::Manual | Source::Bootnode);
         if !is_given || target.in_flight > 0 || now < target.quiet_until {
@@ -346,7 +356,7 @@ impl Dialer {
     }
 
     /// Records that an attempt connected to `peer`.
-    pub(crate) fn connected(&mut self, now: u64, id: TargetId, peer: PeerId) {
+    pub(crate) fn connected(&mut self, now: Duration, id: TargetId, peer: PeerId) {
         if let Some(target) = self.targets.get_mut(&id) {
             target.in_flight = target.in_flight.saturating_sub(1);
             target.next = now;
@@ -370,7 +380,7 @@ impl Dialer {
         &mut self,
         peer: PeerId,
         address: Multiaddr,
-        when: u64,
+        when: Duration,
         unsolicited: bool,
     ) {
         if !unsolicited {
@@ -381,7 +391,7 @@ impl Dialer {
     }
 
     /// Records that the last connection to `peer` has closed.
-    pub(crate) fn ended(&mut self, now: u64, peer: &PeerId, reason: DisconnectReason) {
+    pub(crate) fn ended(&mut self, now: Duration, peer: &PeerId, reason: DisconnectReason) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.ended(now, reason);
         }
@@ -389,9 +399,9 @@ impl Dialer {
 
     /// Suspends dialing `peer` for `time`. Manual targets are only delayed. Targets without a peer
     /// ID are not suspended, because another node may be at that address next time.
-    pub(crate) fn suspend(&mut self, now: u64, peer: &PeerId, time: u64) {
+    pub(crate) fn suspend(&mut self, now: Duration, peer: &PeerId, time: Duration) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
-            target.lost_until = 0;
+            target.lost_until = Duration::ZERO;
             if target.source == Source::Manual {
                 target.next = now + FAST.1;
             } else if target.route.peer().as_ref() == Some(peer) {
@@ -403,7 +413,7 @@ impl Dialer {
     /// Undoes [`Self::suspend`].
     pub(crate) fn resume(&mut self, peer: &PeerId) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
-            target.suspended_until = 0;
+            target.suspended_until = Duration::ZERO;
         }
     }
 

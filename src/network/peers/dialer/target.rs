@@ -1,15 +1,17 @@
 //! One dial target: its source and its retry state.
 
+use std::time::Duration;
+
 use libp2p::PeerId;
 
 use crate::network::discovery::{NetGroup, Route};
 
 /// Initial and maximum retry delay for urgent targets.
-pub(super) const FAST: (u64, u64) = (1_000, 10_000);
+pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// Initial and maximum retry delay for other targets.
-const SLOW: (u64, u64) = (5_000, 300_000);
+const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 /// How long a lost peer stays urgent.
-pub(super) const LOST_URGENCY: u64 = 600_000;
+pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
 /// Failures after which an mDNS peer is no longer urgent (about ten minutes).
 const MDNS_MAX_FAILURES: u32 = 64;
 /// Failures after which a known peer is presumed offline (about five minutes).
@@ -55,30 +57,30 @@ pub(super) struct Target {
     /// Peer IDs that were reached through this target.
     pub(super) peers: Vec<PeerId>,
     pub(super) failures: u32,
-    pub(super) next: u64,
+    pub(super) next: Duration,
     /// Attempts in flight.
     pub(super) in_flight: usize,
     /// Until this time, the target is urgent because its connection was lost.
-    pub(super) lost_until: u64,
+    pub(super) lost_until: Duration,
     /// Until this time, the target is not dialed because it is banned or incompatible.
-    pub(super) suspended_until: u64,
+    pub(super) suspended_until: Duration,
     /// Until this time, dial failures are not logged.
-    pub(super) quiet_until: u64,
+    pub(super) quiet_until: Duration,
 }
 
 impl Target {
-    pub(super) fn delay(&self, now: u64) -> u64 {
+    pub(super) fn delay(&self, now: Duration) -> Duration {
         let urgent = self.source == Source::Manual
             || self.lost_until > now
             || self.source == Source::Mdns && self.failures < MDNS_MAX_FAILURES;
         let (first, limit) = if urgent { FAST } else { SLOW };
-        let doubled = first.saturating_mul(1_u64 << self.failures.min(16));
+        let doubled = first.saturating_mul(1 << self.failures.min(16));
         doubled.min(limit)
     }
 
     /// Whether this discovered target has been unreachable for a long time. It is still dialed,
     /// because our own link may be down, but such targets accumulate and must not starve others.
-    fn is_offline(&self, now: u64) -> bool {
+    fn is_offline(&self, now: Duration) -> bool {
         let max_failures = match self.source {
             Source::Mdns => MDNS_MAX_FAILURES,
             Source::Known => KNOWN_MAX_FAILURES,
@@ -91,7 +93,7 @@ impl Target {
 
     /// Dial priority. An mDNS peer that has failed is demoted, because a LAN attacker can invent
     /// any number of them. Offline targets rank with advertised ones.
-    pub(super) fn rank(&self, now: u64) -> Source {
+    pub(super) fn rank(&self, now: Duration) -> Source {
         match self.source {
             _ if self.is_offline(now) => Source::Advertised,
             Source::Mdns if self.failures > 0 => Source::Known,
@@ -118,7 +120,7 @@ impl Target {
     }
 
     /// Schedules the next dial after the last connection to this target's peer has closed.
-    pub(super) fn ended(&mut self, now: u64, reason: DisconnectReason) {
+    pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
         let pause = match reason {
             DisconnectReason::Lost => {
                 self.lost_until = now + LOST_URGENCY;
@@ -132,7 +134,7 @@ impl Target {
                 delay
             }
             DisconnectReason::Evicted => {
-                self.lost_until = 0;
+                self.lost_until = Duration::ZERO;
                 self.failures = 0;
                 SLOW.1
             }

@@ -1,6 +1,7 @@
 //! Tests of the dial schedule.
 
 use super::*;
+use crate::network::testing::ms;
 
 fn address(last: u8) -> Multiaddr {
     format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()
@@ -16,12 +17,12 @@ fn route(last: u8) -> Route {
 /// The times, in milliseconds, at which an unreachable target is dialed.
 fn attempts(source: Source, until: u64) -> Vec<u64> {
     let mut dialer = Dialer::default();
-    let id = dialer.add(source, route(1), 0).unwrap();
+    let id = dialer.add(source, route(1), ms(0)).unwrap();
     let mut times = Vec::new();
     for now in (0..until).step_by(100) {
-        if !dialer.due(now, 0, &[], |_| false).is_empty() {
+        if !dialer.due(ms(now), 0, &[], |_| false).is_empty() {
             times.push(now);
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
         }
     }
     times
@@ -49,18 +50,27 @@ fn lost_peer_is_redialed_quickly_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     for i in 0..20 {
-        dialer.learn(Source::Known, PeerId::random(), address(100 + i), u64::MAX);
+        dialer.learn(
+            Source::Known,
+            PeerId::random(),
+            address(100 + i),
+            ms(u64::MAX),
+        );
     }
-    dialer.learn(Source::Known, peer, address(1), 0);
-    assert!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).is_empty());
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    dialer.connected(0, id, peer);
-    dialer.ended(50_000, &peer, DisconnectReason::Lost);
+    dialer.learn(Source::Known, peer, address(1), ms(0));
+    assert!(
+        dialer
+            .due(ms(0), OUTBOUND_TARGET, &[], |_| false)
+            .is_empty()
+    );
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    dialer.connected(ms(0), id, peer);
+    dialer.ended(ms(50_000), &peer, DisconnectReason::Lost);
     let mut dials = 0;
     for now in (50_000..110_000).step_by(100) {
-        for (id, _) in dialer.due(now, OUTBOUND_TARGET, &[], |_| false) {
+        for (id, _) in dialer.due(ms(now), OUTBOUND_TARGET, &[], |_| false) {
             dials += 1;
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
         }
     }
     assert!(dials >= 6, "{dials} attempts in a minute");
@@ -72,18 +82,18 @@ fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peers: Vec<_> = (0..30).map(|_| PeerId::random()).collect();
     for (number, peer) in (1..).zip(&peers) {
-        dialer.learn(Source::Known, *peer, address(number), 0);
+        dialer.learn(Source::Known, *peer, address(number), ms(0));
     }
     let is_near = |peer: &PeerId| peers[..10].contains(peer);
     let mut dialed = Vec::new();
     for now in (0..3_600_000).step_by(100) {
-        for (id, route) in dialer.due(now, OUTBOUND_TARGET, &[], is_near) {
-            dialer.failed(now, id);
+        for (id, route) in dialer.due(ms(now), OUTBOUND_TARGET, &[], is_near) {
+            dialer.failed(ms(now), id);
             dialed.push((now, route.peer().expect("the route has a peer ID")));
         }
     }
     assert_eq!(dialed.len(), 29, "one in two minutes");
-    assert_eq!(dialed[0].0, EXTRA_DIAL_INTERVAL);
+    assert_eq!(dialed[0].0, millis(EXTRA_DIAL_INTERVAL));
     // Every target is dialed once before any is retried.
     let first: HashSet<PeerId> = dialed.iter().take(20).map(|(_, peer)| *peer).collect();
     assert_eq!(first.len(), 20);
@@ -95,12 +105,12 @@ fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
 fn fake_mdns_peers_do_not_starve_other_targets() {
     let mut dialer = Dialer::default();
     for _ in 0..2 * MAX_TARGETS {
-        dialer.learn(Source::Mdns, PeerId::random(), address(1), 0);
+        dialer.learn(Source::Mdns, PeerId::random(), address(1), ms(0));
     }
     let dial = |dialer: &mut Dialer, now| -> Vec<Route> {
-        let due = dialer.due(now, 0, &[], |_| false).into_iter();
+        let due = dialer.due(ms(now), 0, &[], |_| false).into_iter();
         due.map(|(id, route)| {
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
             route
         })
         .collect()
@@ -109,8 +119,8 @@ fn fake_mdns_peers_do_not_starve_other_targets() {
         dial(&mut dialer, now);
     }
     let known = PeerId::random();
-    dialer.learn(Source::Known, known, address(2), 60_000);
-    assert!(dialer.add(Source::Manual, route(3), 60_000).is_some());
+    dialer.learn(Source::Known, known, address(2), ms(60_000));
+    assert!(dialer.add(Source::Manual, route(3), ms(60_000)).is_some());
     let mut times = (60_000..600_000).step_by(1_000);
     let is_known = |route: &Route| route.peer() == Some(known);
     assert!(times.any(|now| dial(&mut dialer, now).iter().any(is_known)));
@@ -121,32 +131,32 @@ fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
     let given = Route::parse("127.0.0.1:1").expect("a valid address");
     let id = dialer
-        .add(Source::Manual, given, 0)
+        .add(Source::Manual, given, ms(0))
         .expect("the target list is not full");
     let mut logged = Vec::new();
     for now in (0..1_500_000).step_by(100) {
-        for (id, _) in dialer.due(now, 0, &[], |_| false) {
+        for (id, _) in dialer.due(ms(now), 0, &[], |_| false) {
             assert_eq!(
-                dialer.failure_to_log(now, id),
+                dialer.failure_to_log(ms(now), id),
                 None,
                 "the dial is in flight"
             );
-            dialer.failed(now, id);
-            logged.extend(dialer.failure_to_log(now, id).map(|name| (now, name)));
+            dialer.failed(ms(now), id);
+            logged.extend(dialer.failure_to_log(ms(now), id).map(|name| (now, name)));
         }
     }
     assert_eq!(logged.len(), 3, "{logged:?}");
     assert_eq!(logged[0], (0, "127.0.0.1:1".to_owned()));
-    dialer.connected(2_000_000, id, PeerId::random());
-    assert_eq!(dialer.failure_to_log(2_000_001, id), None);
+    dialer.connected(ms(2_000_000), id, PeerId::random());
+    assert_eq!(dialer.failure_to_log(ms(2_000_001), id), None);
 
     let found = Route::parse("127.0.0.1:2").expect("a valid address");
     let id = dialer
-        .add(Source::Known, found, 0)
+        .add(Source::Known, found, ms(0))
         .expect("the target list is not full");
-    dialer.failed(0, id);
+    dialer.failed(ms(0), id);
     assert_eq!(
-        dialer.failure_to_log(0, id),
+        dialer.failure_to_log(ms(0), id),
         None,
         "discovered peers are not logged"
     );
@@ -156,31 +166,31 @@ fn unreachable_manual_peer_is_logged_periodically() {
 fn connected_peers_are_not_dialed() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    let id = dialer.add(Source::Manual, route(1), 0).unwrap();
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
+    let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
     assert!(
-        dialer.due(0, 0, &[], |_| false).is_empty(),
+        dialer.due(ms(0), 0, &[], |_| false).is_empty(),
         "one attempt at a time"
     );
-    dialer.connected(0, id, peer);
+    dialer.connected(ms(0), id, peer);
     assert!(
         dialer
-            .due(99_999, 0, &[], |other| *other == peer)
+            .due(ms(99_999), 0, &[], |other| *other == peer)
             .is_empty()
     );
     assert!(dialer.is_manual(&peer));
-    dialer.ended(100_000, &peer, DisconnectReason::Lost);
-    assert!(dialer.due(100_999, 0, &[], |_| false).is_empty());
-    assert_eq!(dialer.due(101_000, 0, &[], |_| false).len(), 1);
+    dialer.ended(ms(100_000), &peer, DisconnectReason::Lost);
+    assert!(dialer.due(ms(100_999), 0, &[], |_| false).is_empty());
+    assert_eq!(dialer.due(ms(101_000), 0, &[], |_| false).len(), 1);
 }
 
 #[test]
 fn manual_target_can_be_removed_before_connecting() {
     let mut dialer = Dialer::default();
     assert_eq!(dialer.remove(&route(1)), None);
-    dialer.add(Source::Known, route(1), 0).unwrap();
+    dialer.add(Source::Known, route(1), ms(0)).unwrap();
     assert!(!dialer.has_manual(&route(1)));
-    dialer.add(Source::Manual, route(1), 0).unwrap();
+    dialer.add(Source::Manual, route(1), ms(0)).unwrap();
     assert!(dialer.has_manual(&route(1)) && !dialer.has_manual(&route(2)));
     assert_eq!(dialer.remove(&route(1)), Some(Vec::new()));
     assert_eq!(dialer.remove(&route(1)), None);
@@ -190,20 +200,20 @@ fn manual_target_can_be_removed_before_connecting() {
 fn one_shot_target_is_dialed_once_without_a_slot() {
     let mut dialer = Dialer::default();
     for _ in 0..20 {
-        dialer.learn(Source::Known, PeerId::random(), address(9), u64::MAX);
+        dialer.learn(Source::Known, PeerId::random(), address(9), ms(u64::MAX));
     }
-    let id = dialer.add(Source::OneShot, route(1), 0).unwrap();
-    assert_eq!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).len(), 1);
-    dialer.failed(0, id);
+    let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
+    assert_eq!(dialer.due(ms(0), OUTBOUND_TARGET, &[], |_| false).len(), 1);
+    dialer.failed(ms(0), id);
     assert!(
         dialer
-            .due(999_999, OUTBOUND_TARGET, &[], |_| false)
+            .due(ms(999_999), OUTBOUND_TARGET, &[], |_| false)
             .is_empty()
     );
     assert!(dialer.route(id).is_none(), "the target is removed");
-    let id = dialer.add(Source::OneShot, route(1), 0).unwrap();
-    dialer.connected(0, id, PeerId::random());
-    dialer.failed(0, id);
+    let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
+    dialer.connected(ms(0), id, PeerId::random());
+    dialer.failed(ms(0), id);
     assert!(
         dialer.route(id).is_some(),
         "the target is kept after connecting"
@@ -223,25 +233,25 @@ fn p15_outbound_slots_are_shared_by_netgroup() {
         } else {
             format!("/ip4/{i}.1.1.1/tcp/7667")
         };
-        dialer.learn(Source::Known, peer, address_of(text), 0);
+        dialer.learn(Source::Known, peer, address_of(text), ms(0));
         peers.push(peer);
     }
     peers[..100]
         .iter()
-        .for_each(|peer| dialer.ended(0, peer, DisconnectReason::Lost));
-    let due = dialer.due(5_000, 0, &[], |_| false);
+        .for_each(|peer| dialer.ended(ms(0), peer, DisconnectReason::Lost));
+    let due = dialer.due(ms(5_000), 0, &[], |_| false);
     let attackers = due
         .iter()
         .filter(|(_, route)| peers[..100].contains(&route.peer().unwrap()));
     assert_eq!((due.len(), attackers.count()), (9, 2));
-    assert!(dialer.due(5_001, 0, &[], |_| false).is_empty());
+    assert!(dialer.due(ms(5_001), 0, &[], |_| false).is_empty());
     for (id, route) in due {
-        dialer.connected(6_000, id, route.peer().unwrap());
+        dialer.connected(ms(6_000), id, route.peer().unwrap());
     }
     // With a connection in each attacker netgroup, no further attacker is dialed.
     let groups = [NetGroup::V4(0x0900), NetGroup::V4(0x0901)];
     let connected = |peer: &PeerId| peers[100..].contains(peer);
-    assert!(dialer.due(7_000, 0, &groups, connected).is_empty());
+    assert!(dialer.due(ms(7_000), 0, &groups, connected).is_empty());
 }
 
 /// P15: attackers in 16 netgroups connect, advertise a listen address and disconnect. They must not
@@ -254,20 +264,20 @@ fn p15_disconnected_inbound_peer_is_not_dialed() {
     let honest: Vec<_> = (100..112)
         .map(|first| {
             let peer = PeerId::random();
-            dialer.learn(Source::Known, peer, address_of(first), 0);
+            dialer.learn(Source::Known, peer, address_of(first), ms(0));
             peer
         })
         .collect();
     for first in 1..=16 {
         let peer = PeerId::random();
-        dialer.identified(peer, address_of(first), 0, true);
-        dialer.ended(0, &peer, DisconnectReason::InboundClosed);
+        dialer.identified(peer, address_of(first), ms(0), true);
+        dialer.ended(ms(0), &peer, DisconnectReason::InboundClosed);
         assert!(!dialer.knows(&peer));
     }
     // A known peer that connects from a new address gains no priority either.
-    dialer.identified(honest[0], address_of(99), 0, true);
-    dialer.ended(0, &honest[0], DisconnectReason::InboundClosed);
-    let due = dialer.due(5_000, 0, &[], |_| false);
+    dialer.identified(honest[0], address_of(99), ms(0), true);
+    dialer.ended(ms(0), &honest[0], DisconnectReason::InboundClosed);
+    let due = dialer.due(ms(5_000), 0, &[], |_| false);
     assert_eq!(due.len(), OUTBOUND_TARGET);
     assert!(
         due.iter()
@@ -275,7 +285,7 @@ fn p15_disconnected_inbound_peer_is_not_dialed() {
     );
     assert!(
         dialer
-            .due(5_000, OUTBOUND_TARGET, &[], |_| false)
+            .due(ms(5_000), OUTBOUND_TARGET, &[], |_| false)
             .is_empty()
     );
 }
@@ -286,18 +296,18 @@ fn p15_disconnected_inbound_peer_is_not_dialed() {
 fn dials_back_off_when_the_peer_closes_before_the_handshake() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Known, peer, address(1), 0);
+    dialer.learn(Source::Known, peer, address(1), ms(0));
     let mut dials = 0;
     for now in (0..600_000).step_by(100) {
-        for (id, _) in dialer.due(now, 0, &[], |_| false) {
+        for (id, _) in dialer.due(ms(now), 0, &[], |_| false) {
             dials += 1;
-            dialer.connected(now, id, peer);
-            dialer.ended(now, &peer, DisconnectReason::Rejected);
+            dialer.connected(ms(now), id, peer);
+            dialer.ended(ms(now), &peer, DisconnectReason::Rejected);
         }
     }
     assert!((5..10).contains(&dials), "{dials} in ten minutes");
-    dialer.ended(600_000, &peer, DisconnectReason::Evicted);
-    assert!(dialer.due(899_999, 0, &[], |_| false).is_empty());
+    dialer.ended(ms(600_000), &peer, DisconnectReason::Evicted);
+    assert!(dialer.due(ms(899_999), 0, &[], |_| false).is_empty());
 }
 
 #[test]
@@ -305,9 +315,9 @@ fn single_netgroup_gets_all_slots() {
     let mut dialer = Dialer::default();
     for i in 0..50_u8 {
         let address_of = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
-        dialer.learn(Source::Known, PeerId::random(), address_of, 0);
+        dialer.learn(Source::Known, PeerId::random(), address_of, ms(0));
     }
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), OUTBOUND_TARGET);
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), OUTBOUND_TARGET);
 }
 
 /// Many offline known peers could occupy a free slot forever, each until its dial times out.
@@ -315,12 +325,12 @@ fn single_netgroup_gets_all_slots() {
 fn offline_peers_do_not_starve_advertised_peers() {
     let mut dialer = Dialer::default();
     for last in 1..=100 {
-        dialer.learn(Source::Known, PeerId::random(), address(last), 0);
+        dialer.learn(Source::Known, PeerId::random(), address(last), ms(0));
     }
     let dial = |dialer: &mut Dialer, now: u64| -> Vec<Option<PeerId>> {
-        let due = dialer.due(now, OUTBOUND_TARGET - 1, &[], |_| false);
+        let due = dialer.due(ms(now), OUTBOUND_TARGET - 1, &[], |_| false);
         for (id, _) in &due {
-            dialer.failed(now + 5_000, *id);
+            dialer.failed(ms(now + 5_000), *id);
         }
         due.iter().map(|(_, route)| route.peer()).collect()
     };
@@ -328,7 +338,7 @@ fn offline_peers_do_not_starve_advertised_peers() {
         dial(&mut dialer, now);
     }
     let heard = PeerId::random();
-    dialer.learn(Source::Advertised, heard, address(200), 4_000_000);
+    dialer.learn(Source::Advertised, heard, address(200), ms(4_000_000));
     let mut times = (4_000_000..4_600_000).step_by(5_000);
     assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(heard))));
 }
@@ -337,11 +347,11 @@ fn offline_peers_do_not_starve_advertised_peers() {
 fn advertised_peer_is_dialed_once() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    assert_eq!(dialer.wants(0, 0), CONNECT_TO_ALL);
-    dialer.learn(Source::Advertised, peer, address(1), 0);
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    assert!(dialer.knows(&peer) && dialer.wants(0, 0) == CONNECT_TO_ALL - 1);
-    dialer.failed(0, id);
+    assert_eq!(dialer.wants(ms(0), 0), CONNECT_TO_ALL);
+    dialer.learn(Source::Advertised, peer, address(1), ms(0));
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    assert!(dialer.knows(&peer) && dialer.wants(ms(0), 0) == CONNECT_TO_ALL - 1);
+    dialer.failed(ms(0), id);
     assert!(!dialer.knows(&peer));
 }
 
@@ -349,26 +359,26 @@ fn advertised_peer_is_dialed_once() {
 fn suspended_peer_is_not_dialed_until_expiry() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Mdns, peer, address(1), 0);
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    dialer.connected(0, id, peer);
-    dialer.suspend(0, &peer, 3_600_000);
-    dialer.ended(1, &peer, DisconnectReason::Lost);
-    assert!(dialer.due(3_599_999, 0, &[], |_| false).is_empty());
-    assert_eq!(dialer.due(3_600_000, 0, &[], |_| false).len(), 1);
+    dialer.learn(Source::Mdns, peer, address(1), ms(0));
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    dialer.connected(ms(0), id, peer);
+    dialer.suspend(ms(0), &peer, ms(3_600_000));
+    dialer.ended(ms(1), &peer, DisconnectReason::Lost);
+    assert!(dialer.due(ms(3_599_999), 0, &[], |_| false).is_empty());
+    assert_eq!(dialer.due(ms(3_600_000), 0, &[], |_| false).len(), 1);
 }
 
 /// A bootnode that was on the wrong chain must be redialed soon after it is fixed.
 #[test]
 fn target_without_peer_id_is_not_suspended() {
     let mut dialer = Dialer::default();
-    let id = dialer.add(Source::Bootnode, route(1), 0).unwrap();
+    let id = dialer.add(Source::Bootnode, route(1), ms(0)).unwrap();
     let incompatible = PeerId::random();
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
-    dialer.connected(0, id, incompatible);
-    dialer.suspend(0, &incompatible, 3_600_000);
-    dialer.ended(0, &incompatible, DisconnectReason::Rejected);
-    assert_eq!(dialer.due(60_000, 0, &[], |_| false).len(), 1);
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
+    dialer.connected(ms(0), id, incompatible);
+    dialer.suspend(ms(0), &incompatible, ms(3_600_000));
+    dialer.ended(ms(0), &incompatible, DisconnectReason::Rejected);
+    assert_eq!(dialer.due(ms(60_000), 0, &[], |_| false).len(), 1);
 }
 
 /// A manual ban can have any duration, so computing its expiry must not overflow.
@@ -376,11 +386,11 @@ fn target_without_peer_id_is_not_suspended() {
 fn unlimited_suspension_does_not_overflow() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Known, peer, address(1), 0);
-    dialer.suspend(1_000, &peer, u64::MAX);
-    assert!(dialer.due(u64::MAX - 1, 0, &[], |_| false).is_empty());
+    dialer.learn(Source::Known, peer, address(1), ms(0));
+    dialer.suspend(ms(1_000), &peer, ms(u64::MAX));
+    assert!(dialer.due(ms(u64::MAX - 1), 0, &[], |_| false).is_empty());
     dialer.resume(&peer);
-    assert_eq!(dialer.due(2_000, 0, &[], |_| false).len(), 1);
+    assert_eq!(dialer.due(ms(2_000), 0, &[], |_| false).len(), 1);
 }
 
 /// A node that returns at its old address must not wait out the 5-minute backoff.
@@ -388,32 +398,32 @@ fn unlimited_suspension_does_not_overflow() {
 fn peer_rediscovered_by_mdns_is_dialed_immediately() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Mdns, peer, address(1), 0);
+    dialer.learn(Source::Mdns, peer, address(1), ms(0));
     let mut now = 0;
     for _ in 0..200 {
-        while dialer.due(now, 0, &[], |_| false).is_empty() {
+        while dialer.due(ms(now), 0, &[], |_| false).is_empty() {
             now += 1_000;
         }
         let id = *dialer.targets.keys().next().unwrap();
-        dialer.failed(now, id);
+        dialer.failed(ms(now), id);
     }
-    assert!(dialer.due(now + 200_000, 0, &[], |_| false).is_empty());
-    dialer.learn(Source::Known, peer, address(1), now);
-    assert!(dialer.due(now, 0, &[], |_| false).is_empty());
-    dialer.learn(Source::Mdns, peer, address(1), now);
-    let (id, _) = dialer.due(now, 0, &[], |_| false)[0];
-    dialer.failed(now, id);
-    assert_eq!(dialer.due(now + 2_000, 0, &[], |_| false).len(), 1);
+    assert!(dialer.due(ms(now + 200_000), 0, &[], |_| false).is_empty());
+    dialer.learn(Source::Known, peer, address(1), ms(now));
+    assert!(dialer.due(ms(now), 0, &[], |_| false).is_empty());
+    dialer.learn(Source::Mdns, peer, address(1), ms(now));
+    let (id, _) = dialer.due(ms(now), 0, &[], |_| false)[0];
+    dialer.failed(ms(now), id);
+    assert_eq!(dialer.due(ms(now + 2_000), 0, &[], |_| false).len(), 1);
 }
 
 #[test]
 fn manual_target_with_our_own_id_is_dropped() {
     let mut dialer = Dialer::default();
-    let id = dialer.add(Source::Manual, route(1), 0).unwrap();
-    dialer.due(0, 0, &[], |_| false);
-    dialer.failed(0, id);
+    let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    dialer.due(ms(0), 0, &[], |_| false);
+    dialer.failed(ms(0), id);
     dialer.remove_own_address(id, &address(1));
-    assert!(dialer.due(99_999, 0, &[], |_| false).is_empty());
+    assert!(dialer.due(ms(99_999), 0, &[], |_| false).is_empty());
 }
 
 /// `addnode … remove` must find a peer that has advertised another address, and a wrong peer ID at
@@ -425,12 +435,12 @@ fn manual_target_keeps_its_configured_route() {
         addresses: vec![address(1)],
         peer: Some(peer),
     };
-    dialer.add(Source::Manual, given.clone(), 0);
-    dialer.learn(Source::Known, peer, address(2), 0);
+    dialer.add(Source::Manual, given.clone(), ms(0));
+    dialer.learn(Source::Known, peer, address(2), ms(0));
     dialer.forget(&peer, &address(1));
     assert!(dialer.has_manual(&given));
     assert_eq!(dialer.manual(), [(given.clone(), vec![peer])]);
-    let due = dialer.due(0, 0, &[], |_| false);
+    let due = dialer.due(ms(0), 0, &[], |_| false);
     assert!(
         matches!(&due[..], [(_, Route::Addresses { addresses, .. })] if addresses.contains(&address(1)))
     );

@@ -34,7 +34,10 @@
 //! - Call [`ResponseBudget::next`] until it returns `None`, after each of those calls and a few
 //!   times per second.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use crate::{
     network::{
@@ -105,7 +108,7 @@ enum State {
     /// Handed to libp2p at `since`, and not yet known to have been read.
     Unread {
         bytes: usize,
-        since: u64,
+        since: Duration,
     },
 }
 
@@ -145,13 +148,13 @@ struct PeerUsage {
     /// Bytes of large responses.
     bytes: usize,
     /// When the oldest unread large response was sent.
-    unread_since: Option<u64>,
+    unread_since: Option<Duration>,
     /// Bytes of small responses.
     small: usize,
 }
 
 impl PeerUsage {
-    fn is_stalled(&self, now: u64) -> bool {
+    fn is_stalled(&self, now: Duration) -> bool {
         self.unread_since
             .is_some_and(|since| now.saturating_sub(since) >= UNREAD_TIMEOUT)
     }
@@ -184,7 +187,7 @@ impl ResponseBudget {
     }
 
     /// Returns the next action, if any. `peers` is the number of connected peers.
-    pub(crate) fn next(&mut self, now: u64, peers: usize) -> Option<BudgetAction> {
+    pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
         let step = self.choose(now, peers)?;
         match step {
             BudgetAction::Build { ticket, bytes } => {
@@ -198,7 +201,7 @@ impl ResponseBudget {
     }
 
     /// Records that a response of `bytes` was built. Returns false if it was cancelled meanwhile.
-    pub(crate) fn built(&mut self, now: u64, ticket: Ticket, bytes: usize) -> bool {
+    pub(crate) fn built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
         let Some(reservation) = self.reservations.get_mut(&ticket) else {
             return false;
         };
@@ -240,7 +243,7 @@ impl ResponseBudget {
         self.proven.remove(&peer);
     }
 
-    fn choose(&self, now: u64, peers: usize) -> Option<BudgetAction> {
+    fn choose(&self, now: Duration, peers: usize) -> Option<BudgetAction> {
         let building = self
             .reservations
             .values()
@@ -359,7 +362,7 @@ fn bytes_of(usage: &UsageByPeer, counts: impl Fn(&PeerKey, &PeerUsage) -> bool) 
 
 /// Among the stalled peers that match `counts`, the peer with the oldest unread response.
 fn longest_unread(
-    now: u64,
+    now: Duration,
     usage: &UsageByPeer,
     counts: impl Fn(&PeerKey, &PeerUsage) -> bool,
 ) -> Option<PeerKey> {

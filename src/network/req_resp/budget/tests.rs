@@ -1,6 +1,8 @@
 //! Tests of the response budget with fast, slow and non-reading peers.
 
 use super::*;
+use crate::network::testing::ms;
+use crate::util::millis;
 
 /// Maximum block size in these tests.
 const BLOCK: usize = 1_000_000;
@@ -20,10 +22,10 @@ fn request(budget: &mut ResponseBudget, peer: u64, size: SizeRange) -> Ticket {
 /// Builds all permitted responses at full size. Returns them and the disconnected peers.
 fn serve(budget: &mut ResponseBudget, now: u64, peers: usize) -> (Vec<(Ticket, usize)>, Vec<u64>) {
     let (mut built, mut disconnected) = (Vec::new(), Vec::new());
-    while let Some(step) = budget.next(now, peers) {
+    while let Some(step) = budget.next(ms(now), peers) {
         match step {
             BudgetAction::Build { ticket, bytes } => {
-                assert!(budget.built(now, ticket, bytes));
+                assert!(budget.built(ms(now), ticket, bytes));
                 built.push((ticket, bytes));
             }
             BudgetAction::Disconnect { peer } => disconnected.push(peer.0),
@@ -65,10 +67,16 @@ fn stalled_proven_peer_gets_a_lower_limit() {
     let first = request(&mut budget, 1, BLOCKS);
     assert_eq!(serve(&mut budget, 0, 40).0, [(first, BLOCKS.max)]);
     let second = request(&mut budget, 1, BLOCKS);
-    assert_eq!(serve(&mut budget, UNREAD_TIMEOUT, 40), (vec![], vec![]));
+    assert_eq!(
+        serve(&mut budget, millis(UNREAD_TIMEOUT), 40),
+        (vec![], vec![])
+    );
     budget.finish(first, true);
     let full = (second, BLOCKS.max);
-    assert_eq!(serve(&mut budget, UNREAD_TIMEOUT, 40), (vec![full], vec![]));
+    assert_eq!(
+        serve(&mut budget, millis(UNREAD_TIMEOUT), 40),
+        (vec![full], vec![])
+    );
 }
 
 /// The first peers to connect must not take so much that later peers have to wait.
@@ -102,12 +110,12 @@ fn slow_proven_peers_are_not_disconnected_for_unproven_peers() {
     for peer in 3..=22 {
         request(&mut budget, peer, BLOCKS);
     }
-    let (built, disconnected) = serve(&mut budget, UNREAD_TIMEOUT, 22);
+    let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT), 22);
     assert_eq!((built.len(), disconnected), (20, vec![]));
     // When the unproven half is full, an unproven peer is disconnected, although proven peers have
     // been stalled for longer.
     request(&mut budget, 23, BLOCKS);
-    let (built, disconnected) = serve(&mut budget, 2 * UNREAD_TIMEOUT, 23);
+    let (built, disconnected) = serve(&mut budget, 2 * millis(UNREAD_TIMEOUT), 23);
     assert_eq!((built.len(), disconnected), (1, vec![3]));
 }
 
@@ -157,14 +165,14 @@ fn p13_longest_stalled_peer_is_disconnected_when_budget_is_full() {
         request(&mut budget, 8, LARGEST),
         request(&mut budget, 9, LARGEST),
     ];
-    let too_early = UNREAD_TIMEOUT + 99;
+    let too_early = millis(UNREAD_TIMEOUT) + 99;
     assert_eq!(serve(&mut budget, too_early, 40), (vec![], vec![]));
-    let (built, disconnected) = serve(&mut budget, UNREAD_TIMEOUT + 100, 40);
+    let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 100, 40);
     assert_eq!(
         (built, disconnected),
         (vec![(tickets[0], LARGEST.max)], vec![5])
     );
-    let (built, disconnected) = serve(&mut budget, UNREAD_TIMEOUT + 500, 40);
+    let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 500, 40);
     assert_eq!(
         (built, disconnected),
         (vec![(tickets[1], LARGEST.max)], vec![4])
@@ -208,12 +216,15 @@ fn public_netgroup_is_limited_to_a_quarter() {
         public(&mut budget, peer, 7);
     }
     assert_eq!(serve(&mut budget, 1, 8).0.len(), QUARTER / LARGEST.max);
-    assert_eq!(serve(&mut budget, UNREAD_TIMEOUT, 8), (vec![], vec![]));
-    let (built, disconnected) = serve(&mut budget, UNREAD_TIMEOUT + 1, 8);
+    assert_eq!(
+        serve(&mut budget, millis(UNREAD_TIMEOUT), 8),
+        (vec![], vec![])
+    );
+    let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 1, 8);
     assert_eq!((built.len(), disconnected), (2, vec![2, 3]));
     public(&mut budget, 6, 8);
     request(&mut budget, 7, LARGEST);
-    let (built, disconnected) = serve(&mut budget, UNREAD_TIMEOUT + 1, 8);
+    let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 1, 8);
     assert_eq!((built.len(), disconnected), (2, vec![]));
 }
 
@@ -250,14 +261,14 @@ fn cancelled_responses_count_until_built() {
     let mut building = Vec::new();
     for peer in 0..20 {
         let ticket = request(&mut budget, peer, LARGEST);
-        building.extend(std::iter::from_fn(|| budget.next(0, 20)));
+        building.extend(std::iter::from_fn(|| budget.next(ms(0), 20)));
         budget.finish(ticket, false);
         budget.remove_peer(PeerKey(peer));
     }
     assert_eq!(building.len(), HALF / LARGEST.max);
     for peer in 20..40 {
         request(&mut budget, peer, HEADERS);
-        building.extend(std::iter::from_fn(|| budget.next(0, 20)));
+        building.extend(std::iter::from_fn(|| budget.next(ms(0), 20)));
         budget.remove_peer(PeerKey(peer));
     }
     assert_eq!(building.len(), MAX_CONCURRENT_BUILDS);
@@ -266,7 +277,7 @@ fn cancelled_responses_count_until_built() {
         let BudgetAction::Build { ticket, bytes } = step else {
             panic!("unexpected disconnect: {step:?}");
         };
-        assert!(!budget.built(0, ticket, bytes));
+        assert!(!budget.built(ms(0), ticket, bytes));
     }
     assert!(budget.reservations.is_empty());
 }
@@ -278,11 +289,11 @@ fn unused_reservation_is_released_after_building() {
     for peer in 2..=6 {
         request(&mut budget, peer, LARGEST);
     }
-    assert_eq!(std::iter::from_fn(|| budget.next(0, 20)).count(), 5);
-    assert!(budget.built(0, first, 3));
+    assert_eq!(std::iter::from_fn(|| budget.next(ms(0), 20)).count(), 5);
+    assert!(budget.built(ms(0), first, 3));
     assert_eq!(held(&budget), 4 * LARGEST.max + 3);
     assert!(matches!(
-        budget.next(0, 20),
+        budget.next(ms(0), 20),
         Some(BudgetAction::Build { .. })
     ));
 }
@@ -293,13 +304,13 @@ fn concurrent_builds_are_limited() {
     for peer in 0..20 {
         request(&mut budget, peer, HEADERS);
     }
-    let steps: Vec<_> = std::iter::from_fn(|| budget.next(0, 20)).collect();
+    let steps: Vec<_> = std::iter::from_fn(|| budget.next(ms(0), 20)).collect();
     assert_eq!(steps.len(), MAX_CONCURRENT_BUILDS);
     let BudgetAction::Build { ticket, bytes } = steps[0] else {
         panic!("unexpected disconnect: {steps:?}");
     };
-    assert!(budget.built(0, ticket, bytes));
-    assert!(budget.next(0, 20).is_some() && budget.next(0, 20).is_none());
+    assert!(budget.built(ms(0), ticket, bytes));
+    assert!(budget.next(ms(0), 20).is_some() && budget.next(ms(0), 20).is_none());
 }
 
 /// Under random operations the limits hold, and no state remains once all peers are removed.
@@ -332,14 +343,14 @@ fn limits_hold_and_nothing_leaks() {
                 }
             }
             3 | 4 => {
-                if let Some(BudgetAction::Build { ticket, bytes }) = budget.next(now, 30) {
+                if let Some(BudgetAction::Build { ticket, bytes }) = budget.next(ms(now), 30) {
                     building.push((ticket, bytes));
                 }
             }
             5 => {
                 if let Some((ticket, bytes)) = building.pop() {
                     // Returns false if the peer has been removed.
-                    budget.built(now, ticket, bytes / 2);
+                    budget.built(ms(now), ticket, bytes / 2);
                 }
             }
             6 => {
@@ -370,7 +381,7 @@ fn limits_hold_and_nothing_leaks() {
     assert!(
         building
             .iter()
-            .all(|(ticket, _)| !budget.built(0, *ticket, 1))
+            .all(|(ticket, _)| !budget.built(ms(0), *ticket, 1))
     );
     assert!(budget.reservations.is_empty() && budget.proven.is_empty());
 }
