@@ -21,7 +21,7 @@ use libp2p::{
     },
 };
 
-use crate::network::peers::ip_of;
+use super::multiaddr::ip_of;
 
 /// How long to listen. Listening permanently would double the mDNS responses on the LAN.
 const LISTEN_TIME: Duration = Duration::from_secs(60);

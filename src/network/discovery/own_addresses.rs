@@ -4,7 +4,7 @@ use std::{collections::HashSet, net::IpAddr};
 
 use libp2p::Multiaddr;
 
-use crate::network::peers::{Confirmed, ObservedAddresses};
+use super::observed::{Confirmed, ObservedAddresses};
 
 /// Maximum self-dial addresses remembered.
 const MAX_SELF_DIALED: usize = 64;

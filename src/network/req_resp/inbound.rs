@@ -62,10 +62,10 @@ impl Query {
 
 /// Total size of the requested transactions of `block`.
 fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize {
-    let places = request.places().iter();
-    let places = places.filter_map(|place| usize::try_from(*place).ok());
-    let parts = places.filter_map(|place| block.transactions.get(place));
-    parts.map(Encode::encoded_len).sum()
+    let indexes = request.places().iter();
+    let indexes = indexes.filter_map(|index| usize::try_from(*index).ok());
+    let transactions = indexes.filter_map(|index| block.transactions.get(index));
+    transactions.map(Encode::encoded_len).sum()
 }
 
 /// A request waiting for the response budget.
@@ -123,8 +123,8 @@ impl InboundRequests {
 
     /// Takes the deferred requests for a block.
     pub(crate) fn take_deferred(&mut self, hash: &BlockHash) -> Vec<DeferredRequest> {
-        let is_of_it = |deferred: &mut DeferredRequest| deferred.request.block() == *hash;
-        self.deferred.extract_if(.., is_of_it).collect()
+        let is_for_block = |deferred: &mut DeferredRequest| deferred.request.block() == *hash;
+        self.deferred.extract_if(.., is_for_block).collect()
     }
 
     /// Drops a peer's deferred requests.
@@ -211,8 +211,9 @@ mod tests {
             assert!(size.min == block && size.max >= block);
             assert!(size.max + 1_000 <= Protocol::Blocks.max_response());
         }
-        let parts = BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
-        let size = Query::BlockTransactions(parts).size(block, None);
+        let transactions =
+            BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
+        let size = Query::BlockTransactions(transactions).size(block, None);
         assert!(size.max <= Protocol::BlockTransactions.max_response());
     }
 
@@ -222,12 +223,12 @@ mod tests {
     fn transactions_of_a_block_in_memory_reserve_their_exact_size() {
         let chain = TestChain::new();
         let block = chain.extend(1).remove(0);
-        let parts = |places| {
-            let request = BlockTransactionsRequest::new(block.hash(), places);
+        let transactions = |indexes| {
+            let request = BlockTransactionsRequest::new(block.hash(), indexes);
             Query::BlockTransactions(request.expect("the indexes ascend"))
         };
         let coinbase = block.transactions[0].encoded_len();
-        let size = |places| parts(places).size(MAX_BLOCK_BYTES, Some(&block));
+        let size = |indexes| transactions(indexes).size(MAX_BLOCK_BYTES, Some(&block));
         assert_eq!(size(vec![0]), SizeRange::exact(coinbase));
         // Index 1 does not exist, so the response will be empty.
         assert_eq!(size(vec![0, 1]), SizeRange::exact(coinbase));

@@ -1,16 +1,22 @@
-//! Making connections: targets that are due, names, mDNS, failures.
+//! Outbound connections: dials due targets, resolves DNS names, and handles mDNS and dial errors.
 
-use std::{error::Error, io, net::SocketAddr};
+use std::{
+    collections::HashMap, error::Error, hash::RandomState, io, net::SocketAddr, time::Duration,
+};
 
 use libp2p::{
-    Multiaddr, PeerId, mdns,
+    Multiaddr, PeerId,
+    core::ConnectedPoint,
+    mdns,
     swarm::{ConnectionId, DialError, behaviour::toggle::Toggle, dial_opts::DialOpts},
 };
 
-use super::{Service, task_result::TaskResult};
+use super::{context::Context, discovery::Discovery, task_result::TaskResult};
 use crate::{
     network::{
+        AddedPeer,
         discovery::{NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id},
+        handle::RemoveTarget,
         limits::MAX_MDNS_PEERS,
         peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus},
     },
@@ -19,45 +25,62 @@ use crate::{
 
 /// Maximum addresses dialed per DNS name.
 const MAX_RESOLVED: usize = 16;
-
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.
-const SPARE_AGE: Duration = Duration::from_secs(60);
+const MIN_SURPLUS_AGE: Duration = Duration::from_secs(60);
 
 /// A dial in flight.
 #[derive(Debug)]
-pub(super) struct Dial {
-    pub(super) target: TargetId,
+struct Dial {
+    target: TargetId,
     /// The TCP fallback to dial if this attempt fails at the transport level.
     then: Option<DialOpts>,
 }
 
-impl Service {
+/// Owns the dial schedule and the dials in flight.
+pub(super) struct DialManager {
+    pub(super) dialer: Dialer,
+    dials: HashMap<ConnectionId, Dial>,
+    /// Random per process, so that an attacker cannot predict which surplus peer we disconnect.
+    salt: RandomState,
+}
+
+impl DialManager {
+    pub(super) fn new(dialer: Dialer) -> Self {
+        Self {
+            dialer,
+            dials: HashMap::new(),
+            salt: RandomState::new(),
+        }
+    }
+
     /// Dials all due targets. Does nothing while networking is disabled, so that no peer
     /// accumulates failures.
-    pub(super) fn dial_due(&mut self) {
-        if self.swarm.behaviour().gate.is_closed() {
+    pub(super) fn dial_due(&mut self, ctx: &mut Context, discovery: &mut Discovery) {
+        if ctx.swarm.behaviour().gate.is_closed() {
             return;
         }
         // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
-        for peer in self.swarm.behaviour_mut().gate.take_expired(unix_now()) {
+        for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix_now()) {
             self.dialer.resume(&peer);
         }
-        let now = self.now();
-        let places = Slots::new(self.peers.inbound(), self.peers.outbound());
-        self.swarm.behaviour_mut().gate.set_slots(places);
-        self.find_candidates(now, places);
-        self.spare_outbound(now);
-        let outbound = self.peers.outbound();
-        let groups = self.peers.outbound_groups();
-        let peers = &self.peers;
+        let now = ctx.now();
+        let slots = Slots::new(ctx.peers.inbound(), ctx.peers.outbound());
+        ctx.swarm.behaviour_mut().gate.set_slots(slots);
+        discovery.find_candidates(ctx, &mut self.dialer, now, slots);
+        self.evict_surplus(ctx, now);
+        let outbound = ctx.peers.outbound();
+        let groups = ctx.peers.outbound_groups();
+        let peers = &ctx.peers;
         let connected = |peer: &PeerId| peers.contains(peer);
         let due = self.dialer.due(now, outbound, &groups, connected);
         for (target, route) in due {
             match route {
-                Route::Addresses { addresses, peer } => self.dial(target, addresses, peer),
+                Route::Addresses { addresses, peer } => {
+                    self.dial(ctx, discovery, target, addresses, peer)
+                }
                 Route::Name { host, port, .. } => {
-                    self.tasks.spawn(async move {
+                    ctx.tasks.spawn(async move {
                         let addresses = tokio::net::lookup_host((host.as_str(), port)).await;
                         TaskResult::Resolved {
                             target,
@@ -70,35 +93,42 @@ impl Service {
     }
 
     /// Closes one surplus outbound connection, sparing manual peers and young connections.
-    fn spare_outbound(&mut self, now: Duration) {
+    fn evict_surplus(&mut self, ctx: &mut Context, now: Duration) {
         let Some(enough) = self.dialer.enough(now) else {
             return;
         };
-        let is_spare = |peer: &Peer| {
+        let may_evict = |peer: &Peer| {
             let since = peer.connections.first().map_or(now, |first| first.since);
-            !peer.inbound() && !peer.manual && now >= since + SPARE_AGE
+            !peer.inbound() && !peer.manual && now >= since + MIN_SURPLUS_AGE
         };
-        let outbound: Vec<_> = self
+        let outbound: Vec<_> = ctx
             .peers
             .iter()
-            .filter(|(_, peer)| is_spare(peer))
+            .filter(|(_, peer)| may_evict(peer))
             .filter_map(|(id, peer)| Some((*id, NetGroup::of_address(peer.address()?)?)))
             .collect();
-        if let Some(id) = select_surplus(enough, &self.chance.peers, &outbound) {
-            self.let_go(id);
+        if let Some(id) = select_surplus(enough, &self.salt, &outbound) {
+            ctx.evict(id);
         }
     }
 
     /// Dials a target. With a known peer ID, tries its QUIC addresses and then its TCP addresses;
     /// otherwise dials each address separately.
-    fn dial(&mut self, target: TargetId, mut addresses: Vec<Multiaddr>, peer: Option<PeerId>) {
+    fn dial(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        mut addresses: Vec<Multiaddr>,
+        peer: Option<PeerId>,
+    ) {
         if !self.dialer.is_manual_target(target) {
-            let gate = &self.swarm.behaviour().gate;
+            let gate = &ctx.swarm.behaviour().gate;
             addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
         }
-        addresses.retain(|address| self.config.quic || !is_quic(address));
+        addresses.retain(|address| ctx.config.quic || !is_quic(address));
         if addresses.is_empty() {
-            self.dial_failed(target, peer);
+            self.dial_failed(ctx, discovery, target, peer);
             return;
         }
         match peer {
@@ -108,47 +138,96 @@ impl Service {
                 let ways = [by_quic, by_tcp].into_iter().filter(|way| !way.is_empty());
                 let mut ways = ways.map(|way| DialOpts::peer_id(peer).addresses(way).build());
                 if let Some(first) = ways.next() {
-                    self.start_dial(target, first, ways.next());
+                    self.start_dial(ctx, discovery, target, first, ways.next());
                 }
             }
             None => {
                 self.dialer.set_attempts(target, addresses.len());
                 for address in addresses {
-                    self.start_dial(target, address.into(), None);
+                    self.start_dial(ctx, discovery, target, address.into(), None);
                 }
             }
         }
     }
 
-    fn start_dial(&mut self, target: TargetId, options: DialOpts, then: Option<DialOpts>) {
+    fn start_dial(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        options: DialOpts,
+        then: Option<DialOpts>,
+    ) {
         let (id, peer) = (options.connection_id(), options.get_peer_id());
         self.dials.insert(id, Dial { target, then });
-        if let Err(error) = self.swarm.dial(options) {
+        if let Err(error) = ctx.swarm.dial(options) {
             tracing::debug!(%error, "cannot dial");
             self.dials.remove(&id);
-            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
+            self.dial_failed(
+                ctx,
+                discovery,
+                target,
+                peer.filter(|_| is_remote_failure(&error)),
+            );
         }
     }
 
     /// Records a failed dial. If `peer` is given, the address book records it too, so that the same
     /// peer is not proposed again immediately.
-    fn dial_failed(&mut self, target: TargetId, peer: Option<PeerId>) {
-        let now = self.now();
+    fn dial_failed(
+        &mut self,
+        ctx: &Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        peer: Option<PeerId>,
+    ) {
+        let now = ctx.now();
         self.dialer.failed(now, target);
         if let Some(peer) = peer {
-            self.book.address_book_mut().failed(&peer, unix_now());
+            discovery.store.address_book_mut().failed(&peer, unix_now());
         }
     }
 
     /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
-    fn tell_failure(&mut self, target: TargetId, reason: &str) {
-        let now = self.now();
+    fn log_failure(&mut self, ctx: &Context, target: TargetId, reason: &str) {
+        let now = ctx.now();
         if let Some(name) = self.dialer.failure_to_log(now, target) {
             tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
         }
     }
 
-    pub(super) fn on_resolved(&mut self, target: TargetId, result: io::Result<Vec<SocketAddr>>) {
+    /// Records an established connection. Returns whether the peer is a manual peer.
+    pub(super) fn on_connected(
+        &mut self,
+        discovery: &mut Discovery,
+        now: Duration,
+        id: PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+    ) -> bool {
+        let mut manual = self.dialer.is_manual(&id);
+        if let Some(dial) = self.dials.remove(&connection) {
+            self.dialer.connected(now, dial.target, id);
+            manual |= self.dialer.is_manual_target(dial.target);
+        }
+        if !endpoint.is_listener() {
+            let address = strip_peer_id(endpoint.get_remote_address());
+            discovery
+                .store
+                .address_book_mut()
+                .mark_tried(id, &address, unix_now());
+            self.dialer.learn(Source::Known, id, address, now);
+        }
+        manual
+    }
+
+    pub(super) fn on_resolved(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        result: io::Result<Vec<SocketAddr>>,
+    ) {
         // Skip a target removed during the lookup. An expected peer ID applies to all its
         // addresses.
         let Some(peer) = self.dialer.route(target).map(Route::peer) else {
@@ -158,51 +237,58 @@ impl Service {
             Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
             Err(error) => {
                 tracing::debug!(%error, "DNS lookup failed");
-                self.dial_failed(target, peer);
-                self.tell_failure(target, &error.to_string());
+                self.dial_failed(ctx, discovery, target, peer);
+                self.log_failure(ctx, target, &error.to_string());
                 return;
             }
         };
         addresses.sort();
         addresses.dedup();
         // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
-        let is_own = |address: &Multiaddr| self.own_addresses.is_self(address);
+        let is_own = |address: &Multiaddr| discovery.own_addresses.is_self(address);
         if !addresses.iter().all(is_own) {
             addresses.retain(|address| !is_own(address));
         }
         addresses.truncate(MAX_RESOLVED);
-        self.dial(target, addresses, peer);
+        self.dial(ctx, discovery, target, addresses, peer);
     }
 
     pub(super) fn on_dial_error(
         &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
         connection: ConnectionId,
         peer: Option<PeerId>,
         error: DialError,
     ) {
-        let now = self.now();
+        let now = ctx.now();
         tracing::debug!(?peer, %error, "dial failed");
-        let nobody_answers = matches!(error, DialError::Transport(_));
+        let is_unreachable = matches!(error, DialError::Transport(_));
         let target = match self.dials.remove(&connection) {
             Some(Dial {
                 target,
                 then: Some(then),
-            }) if nobody_answers => {
-                self.start_dial(target, then, None);
+            }) if is_unreachable => {
+                self.start_dial(ctx, discovery, target, then, None);
                 return;
             }
             dial => dial.map(|dial| dial.target),
         };
         if let Some(target) = target {
-            self.dial_failed(target, peer.filter(|_| is_remote_failure(&error)));
+            self.dial_failed(
+                ctx,
+                discovery,
+                target,
+                peer.filter(|_| is_remote_failure(&error)),
+            );
             if let Some(reason) = why_unreachable(&error) {
-                self.tell_failure(target, &reason);
+                self.log_failure(ctx, target, &reason);
             }
             // A manual target's peer ID may only be known now. Exempt it from bans for the next
             // dial.
             let is_kept = self.dialer.is_manual_target(target);
             if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
-                self.swarm.behaviour_mut().gate.add_manual(&peer);
+                ctx.swarm.behaviour_mut().gate.add_manual(&peer);
             }
         }
         match error {
@@ -210,7 +296,10 @@ impl Service {
                 let address = strip_peer_id(&address);
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
-                    self.book.address_book_mut().forget(&expected, &address);
+                    discovery
+                        .store
+                        .address_book_mut()
+                        .forget(&expected, &address);
                 }
                 self.dialer.learn(Source::Known, obtained, address, now);
             }
@@ -222,10 +311,10 @@ impl Service {
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
                 }
-                let is_listener = self.swarm.listeners().any(|own| *own == address);
+                let is_listener = ctx.swarm.listeners().any(|own| *own == address);
                 // Warn only once per address, since DNS names that resolve to it are redialed.
-                if self.own_addresses.record_self_dial(&address) && !is_listener {
-                    let key = self.config.identity_file.display();
+                if discovery.own_addresses.record_self_dial(&address) && !is_listener {
+                    let key = ctx.config.identity_file.display();
                     tracing::warn!(
                         "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
                     );
@@ -241,12 +330,17 @@ impl Service {
 
     /// Dials the foreign addresses at which mDNS saw our peer ID. If a node with our identity is
     /// there, [`Self::on_dial_error`] logs a warning.
-    pub(super) fn on_own_id_announced(&mut self, addresses: &[Multiaddr]) {
-        let now = self.now();
+    pub(super) fn on_own_id_announced(
+        &mut self,
+        ctx: &Context,
+        discovery: &Discovery,
+        addresses: &[Multiaddr],
+    ) {
+        let now = ctx.now();
         for address in addresses.iter().map(strip_peer_id) {
             // Every node listens on TCP, and one warning per address is enough.
-            let is_ours = self.swarm.listeners().any(|own| *own == address);
-            if is_ours || is_quic(&address) || self.own_addresses.is_self(&address) {
+            let is_ours = ctx.swarm.listeners().any(|own| *own == address);
+            if is_ours || is_quic(&address) || discovery.own_addresses.is_self(&address) {
                 continue;
             }
             let route = Route::Addresses {
@@ -257,13 +351,13 @@ impl Service {
         }
     }
 
-    pub(super) fn on_mdns(&mut self, event: mdns::Event) {
-        let now = self.now();
-        let local = *self.swarm.local_peer_id();
+    pub(super) fn on_mdns(&mut self, ctx: &Context, event: mdns::Event) {
+        let now = ctx.now();
+        let local = *ctx.swarm.local_peer_id();
         match event {
             mdns::Event::Discovered(list) => {
                 for (peer, address) in list {
-                    if peer == local || self.swarm.behaviour().gate.is_blocked(&peer) {
+                    if peer == local || ctx.swarm.behaviour().gate.is_blocked(&peer) {
                         continue;
                     }
                     let address = strip_peer_id(&address);
@@ -281,19 +375,71 @@ impl Service {
         }
     }
 
-    /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
-    pub(super) fn check_neighbours(&mut self) {
-        let mdns = &mut self.swarm.behaviour_mut().mdns;
-        let known = mdns
-            .as_ref()
-            .map_or(0, |mdns| mdns.discovered_nodes().len());
-        if known > MAX_MDNS_PEERS {
-            *mdns = Toggle::from(None);
-            tracing::warn!(
-                known,
-                "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
-            );
+    /// Adds a manual or one-shot target, overriding any ban on its peer ID.
+    pub(super) fn add_target(&mut self, ctx: &mut Context, source: Source, route: Route) {
+        let now = ctx.now();
+        if let Some(peer) = route.peer() {
+            let behaviour = ctx.swarm.behaviour_mut();
+            if source == Source::Manual {
+                behaviour.gate.add_manual(&peer);
+                // The peer may already be connected.
+                if let Some(peer) = ctx.peers.get_mut(&peer) {
+                    peer.manual = true;
+                }
+            } else {
+                behaviour.gate.unblock_peer(&peer);
+            }
         }
+        if self.dialer.add(source, route, now).is_none() {
+            tracing::warn!("cannot add the peer: too many dial targets");
+        }
+    }
+
+    pub(super) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
+        let peers = match target {
+            RemoveTarget::Route(route) => self.dialer.remove(&route),
+            RemoveTarget::Peer(id) => id
+                .parse()
+                .ok()
+                .filter(|id| ctx.peers.contains(id))
+                .map(|id| vec![id]),
+        };
+        let found = peers.is_some();
+        for peer in peers.unwrap_or_default() {
+            ctx.swarm.behaviour_mut().gate.remove_manual(&peer);
+            ctx.disconnect(peer);
+        }
+        found
+    }
+
+    pub(super) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
+        let added = self.dialer.manual();
+        let infos = added.into_iter().map(|(route, peers)| {
+            let connected = peers.iter().filter_map(|peer| ctx.peers.get(peer));
+            let connections = connected.flat_map(|peer| &peer.connections);
+            AddedPeer {
+                address: route.to_string(),
+                connections: connections
+                    .map(|one| (one.address.to_string(), one.inbound))
+                    .collect(),
+            }
+        });
+        infos.collect()
+    }
+}
+
+/// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
+pub(super) fn check_mdns_flood(ctx: &mut Context) {
+    let mdns = &mut ctx.swarm.behaviour_mut().mdns;
+    let known = mdns
+        .as_ref()
+        .map_or(0, |mdns| mdns.discovered_nodes().len());
+    if known > MAX_MDNS_PEERS {
+        *mdns = Toggle::from(None);
+        tracing::warn!(
+            known,
+            "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
+        );
     }
 }
 

@@ -1,6 +1,6 @@
-//! Gossiped blocks and transactions: received, judged once, relayed, published.
+//! Relay of blocks and transactions: validates incoming gossip, forwards it, and publishes our own.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use libp2p::{
     PeerId,
@@ -8,9 +8,11 @@ use libp2p::{
 };
 
 use super::{
-    Service,
-    chain_snapshot::exceeds_tip_work,
-    task_result::{AnnouncementResult, Relay},
+    chain_snapshot::{SnapshotSource, exceeds_tip_work},
+    clock::Timer,
+    context::{Context, Effect},
+    sync::SyncDriver,
+    task_result::{AnnouncementResult, BatchResult, Relay, TaskResult},
     tx_validation, validation,
 };
 use crate::{
@@ -20,57 +22,391 @@ use crate::{
             MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota,
             side_blocks_quota,
         },
-        sync::{BlockValidationResult, ChainSnapshot, Event, PeerStatus},
+        sync::{BlockValidationResult, ChainSnapshot, Event as SyncEvent, PeerStatus},
     },
     primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction},
     util::TokenBucket,
-    wire::BlockGossip,
+    wire::{BlockGossip, limits::MAX_GOSSIP_BLOCK},
 };
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
 const MAX_REBROADCAST: usize = 1_000;
+/// Interval for rebroadcasting our unconfirmed transactions, for peers that were not connected or
+/// did not have the inputs the first time.
+const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
+/// Delay of an early rebroadcast, such as after a peer has synced to our tip.
+const EARLY_REBROADCAST_DELAY: Duration = Duration::from_millis(500);
+/// Minimum interval between rebroadcasts.
+const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
+/// How much later than a peer's status its gossip may deliver the same block.
+const GOSSIP_GRACE: Duration = Duration::from_secs(3);
+/// Consecutive tips that a mesh peer may report only by status before its gossip counts as broken.
+const MAX_MISSED: u32 = 3;
 
-/// What came by gossip and is being judged, and what is to be published.
-pub(super) struct Gossip {
+/// Owns the validation quotas, the outbox and the relay rate limits.
+pub(super) struct GossipRelay {
     pub(super) topics: Topics,
-    /// Calls for gossiped blocks under way, and for transactions: apart, so that a flood of these never costs a block.
-    pub(super) block_quota: ValidationQuota,
-    pub(super) transaction_quota: ValidationQuota,
-    /// Batches of transactions that are relayed: no more than a neighbour takes who has all of them already.
-    relayed: TokenBucket,
-    /// Bytes of blocks that are no better than the tip.
-    side_blocks: TokenBucket,
-    /// Blocks that came or went by gossip.
-    pub(super) recent_blocks: RecentBlocks,
-    pub(super) outbox: Outbox,
-    /// Where among our own transactions those begin that are announced again next.
-    next_rebroadcast: usize,
-    /// Links whose gossip did not arrive, since the start.
+    /// Peers disconnected since startup because they stopped delivering gossip.
     pub(super) silent_links: u64,
+    source: Arc<SnapshotSource>,
+    /// Separate from `transaction_quota`, so that a transaction flood cannot displace a block.
+    block_quota: ValidationQuota,
+    transaction_quota: ValidationQuota,
+    /// Limits relayed batches to what a peer tolerates if it already has all of them.
+    relayed: TokenBucket,
+    /// Limits the bytes stored for blocks whose chain has no more work than our tip.
+    side_blocks: TokenBucket,
+    recent_blocks: RecentBlocks,
+    outbox: Outbox,
+    rebroadcast_timer: Timer,
+    last_rebroadcast: Duration,
+    /// Index among our own transactions at which the next rebroadcast starts.
+    next_rebroadcast: usize,
 }
 
-impl Gossip {
-    pub(super) fn new(chain: &ChainId) -> Self {
+impl GossipRelay {
+    pub(super) fn new(chain: &ChainId, source: Arc<SnapshotSource>) -> Self {
         Self {
             topics: Topics::new(chain),
+            silent_links: 0,
+            source,
             block_quota: ValidationQuota::new(MAX_BLOCK_VALIDATIONS, 1),
             transaction_quota: ValidationQuota::new(MAX_TRANSACTION_BYTES, MIN_BATCH_COST),
             relayed: ignored_quota().with_margin(),
             side_blocks: side_blocks_quota(),
             recent_blocks: RecentBlocks::default(),
             outbox: Outbox::default(),
+            rebroadcast_timer: Timer::new(REBROADCAST_INTERVAL),
+            last_rebroadcast: Duration::ZERO,
             next_rebroadcast: 0,
-            silent_links: 0,
+        }
+    }
+
+    /// Whether a block was recently received or published by gossip.
+    pub(super) fn is_recent(&self, hash: &BlockHash) -> bool {
+        self.recent_blocks.contains(hash)
+    }
+
+    pub(super) fn on_event(&mut self, ctx: &mut Context, event: gossipsub::Event) {
+        match event {
+            gossipsub::Event::Message {
+                propagation_source,
+                message_id,
+                message,
+            } => self.on_message(ctx, propagation_source, message_id, message),
+            gossipsub::Event::Subscribed { peer_id, topic } => {
+                tracing::debug!(peer = %peer_id, %topic, "subscribed");
+                if let Some(block) = self.outbox.take_held_block() {
+                    self.publish(ctx, block);
+                }
+                if self.outbox.has_held() {
+                    let now = ctx.now();
+                    self.outbox.rebroadcast(now, std::iter::empty());
+                }
+            }
+            gossipsub::Event::Unsubscribed { .. } => {}
+            gossipsub::Event::GossipsubNotSupported { peer_id } => {
+                tracing::debug!(peer = %peer_id, "peer does not support gossipsub");
+            }
+            gossipsub::Event::SlowPeer { peer_id, .. } => {
+                tracing::debug!(peer = %peer_id, "peer is too slow for gossip");
+                // The peer may have missed a block announcement.
+                ctx.emit(Effect::PollSoon(peer_id));
+            }
+        }
+    }
+
+    /// Starts validating a message. Each message gets exactly one result: here if we are
+    /// overloaded, which is not penalized, and otherwise when its task finishes.
+    fn on_message(
+        &mut self,
+        ctx: &mut Context,
+        source: PeerId,
+        id: MessageId,
+        message: gossipsub::Message,
+    ) {
+        if let Some(peer) = ctx.peers.get_mut(&source) {
+            peer.received += 1;
+        }
+        if message.topic == self.topics.blocks.hash() {
+            if !self.block_quota.has_capacity(source, 1) {
+                count_ignored(ctx, source);
+                report(ctx, &id, source, Relay::Ignore);
+                request_headers(ctx, source);
+                return;
+            }
+            self.block_quota.begin(Some(source), 1);
+            let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+            let call = validation::check_announcement(chain, snapshots, source, id, message.data);
+            ctx.tasks.spawn(call);
+        } else if message.topic == self.topics.transactions.hash() {
+            let bytes = message.data.len();
+            if !self.transaction_quota.has_capacity(source, bytes) {
+                ctx.emit(Effect::TransactionsDropped(source));
+                count_ignored(ctx, source);
+                report(ctx, &id, source, Relay::Ignore);
+                return;
+            }
+            self.transaction_quota.begin(Some(source), bytes);
+            let mempool = ctx.mempool.clone();
+            let call = tx_validation::validate_batch(mempool, source, id, message.data);
+            ctx.tasks.spawn(call);
+        } else {
+            report(ctx, &id, source, Relay::Reject);
+        }
+    }
+
+    /// Handles the relay checks on a block announcement: relays it first, then processes it.
+    pub(super) fn on_announcement_checked(
+        &mut self,
+        ctx: &mut Context,
+        source: PeerId,
+        id: &MessageId,
+        outcome: AnnouncementResult,
+    ) {
+        self.block_quota.end(Some(source), 1);
+        let announced = match &outcome {
+            AnnouncementResult::NewBlock(message) => {
+                Some((message.header().hash(), Form::of(message)))
+            }
+            AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
+            AnnouncementResult::UnknownParent
+            | AnnouncementResult::Stale
+            | AnnouncementResult::Future
+            | AnnouncementResult::Bad(_)
+            | AnnouncementResult::OurFault => None,
+        };
+        // Each form of announcement is relayed once per block.
+        let is_first = announced.is_none_or(|(hash, form)| {
+            clear_ungossiped_tip(ctx, hash);
+            self.recent_blocks.note(hash, form)
+        });
+        let relay = if is_first {
+            outcome.relay()
+        } else {
+            Relay::Ignore
+        };
+        if relay == Relay::Ignore {
+            count_ignored(ctx, source);
+        }
+        report(ctx, id, source, relay);
+        if let AnnouncementResult::NewBlock(_) = &outcome {
+            let now = ctx.now();
+            match ctx.peers.get_mut(&source) {
+                Some(peer) => peer.block_at = Some(now),
+                // The sender has disconnected, and other peers' copies are dropped as duplicates.
+                None => ctx.emit(Effect::BroadcastStatusTwice),
+            }
+        }
+        match outcome {
+            AnnouncementResult::NewBlock(BlockGossip::Whole(block)) => {
+                self.submit_block(ctx, Some(source), Arc::new(block));
+            }
+            AnnouncementResult::NewBlock(BlockGossip::Compact(compact)) => {
+                if let Some(peer) = ctx.peers.get(&source) {
+                    let peer = peer.key;
+                    ctx.emit(Effect::CompactBlock {
+                        peer,
+                        compact: Box::new(compact),
+                        relayed: is_first,
+                    });
+                }
+            }
+            // Sync downloads the block once its header is stored.
+            AnnouncementResult::NewBlock(BlockGossip::Header(header)) => {
+                self.submit_header(ctx, source, header);
+            }
+            AnnouncementResult::UnknownParent => request_headers(ctx, source),
+            AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
+            AnnouncementResult::Known(..)
+            | AnnouncementResult::Stale
+            | AnnouncementResult::Future
+            | AnnouncementResult::OurFault => {}
+        }
+    }
+
+    /// Handles a validated transaction batch: relays it, or announces its new transactions ourselves.
+    pub(super) fn on_batch_validated(
+        &mut self,
+        ctx: &mut Context,
+        source: PeerId,
+        id: &MessageId,
+        bytes: usize,
+        result: BatchResult,
+    ) {
+        self.transaction_quota.end(Some(source), bytes);
+        if result.relay == Relay::Ignore && result.new.is_empty() {
+            count_ignored(ctx, source);
+        }
+        let now = ctx.now();
+        let relay = self.within_quota(now, result.relay);
+        let is_relayed = report(ctx, id, source, relay);
+        if let Some(misbehavior) = result.misbehavior {
+            ctx.penalize(source, misbehavior);
+        }
+        if result.relay == Relay::Accept
+            && let Some(peer) = ctx.peers.get_mut(&source)
+        {
+            peer.transactions_at = Some(now);
+        }
+        for transaction in result.left_to_announce(is_relayed) {
+            self.outbox.add(now, transaction);
         }
     }
 
     /// Applies the relay rate limit to a validated batch. Over the limit, the batch is not
     /// forwarded, and its new transactions go out in our own, larger batches.
-    pub(super) fn within_quota(&mut self, now: Duration, relay: Relay) -> Relay {
+    fn within_quota(&mut self, now: Duration, relay: Relay) -> Relay {
         match relay {
             Relay::Accept if !self.relayed.try_acquire(now, 1) => Relay::Ignore,
             Relay::Accept | Relay::Ignore | Relay::Reject => relay,
         }
+    }
+
+    /// Submits a gossiped block to the chain. Once the quota for side-chain blocks is used up,
+    /// submits only the header; sync downloads the block if its branch later gains more work.
+    pub(super) fn submit_block(
+        &mut self,
+        ctx: &mut Context,
+        source: Option<PeerId>,
+        block: Arc<Block>,
+    ) {
+        let now = ctx.now();
+        let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
+        if !exceeds_tip_work(ctx.chain.reader(), &block.header)
+            && !self.side_blocks.try_acquire(now, bytes)
+        {
+            ctx.emit(Effect::BlockDropped(block.hash()));
+            if let Some(source) = source {
+                self.submit_header(ctx, source, block.header);
+            }
+            return;
+        }
+        self.block_quota.begin(source, 1);
+        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        let call = validation::submit_gossip_block(chain, snapshots, source, block);
+        ctx.tasks.spawn(call);
+    }
+
+    /// Submits the header of an announced block, so that sync downloads the block.
+    pub(super) fn submit_header(&mut self, ctx: &mut Context, source: PeerId, header: BlockHeader) {
+        self.block_quota.begin(Some(source), 1);
+        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        let call = validation::submit_gossip_header(chain, snapshots, source, header);
+        ctx.tasks.spawn(call);
+    }
+
+    /// Notifies sync that a gossiped block or header was processed. The sender has its ancestors,
+    /// whatever its latest status says, so they can be requested from it.
+    pub(super) fn on_submitted(
+        &mut self,
+        ctx: &mut Context,
+        source: Option<PeerId>,
+        has: Option<PeerStatus>,
+        snapshot: ChainSnapshot,
+    ) {
+        self.block_quota.end(source, 1);
+        let peer = source.and_then(|source| ctx.peers.get(&source));
+        if let (Some(status), Some(peer)) = (has, peer) {
+            let peer = peer.key;
+            ctx.notify_sync(SyncEvent::PeerHas { peer, status });
+        }
+        ctx.notify_sync(SyncEvent::Facts(snapshot));
+    }
+
+    /// Announces a newly connected tip, unless it arrived by gossip or more blocks are being
+    /// downloaded.
+    ///
+    /// Reads the chain directly, because sync's snapshot may be outdated and the last block of a
+    /// burst must be announced. Unproven claims and withheld blocks do not suppress announcements.
+    pub(super) fn announce_tip(
+        &mut self,
+        ctx: &mut Context,
+        sync: &SyncDriver,
+        hash: BlockHash,
+        block: &Arc<Block>,
+    ) {
+        let reader = ctx.chain.reader();
+        let (best, tip) = (reader.best_header().height, reader.tip());
+        let behind = best.saturating_sub(tip.height) > 1 && sync.machine.is_downloading();
+        if behind || self.recent_blocks.contains(&hash) || tip.hash != hash {
+            tracing::debug!(height = tip.height, best, "not announcing block");
+            return;
+        }
+        self.publish_block(ctx, hash, Arc::clone(block));
+    }
+
+    /// Announces a block. For a large block, a background task computes the short IDs.
+    pub(super) fn publish_block(&mut self, ctx: &mut Context, hash: BlockHash, block: Arc<Block>) {
+        if block.encoded_len() <= MAX_GOSSIP_BLOCK {
+            self.publish(ctx, Publication::block(hash, &block, None));
+            return;
+        }
+        // Without a nonce, only the header is announced.
+        let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
+        ctx.tasks.spawn_blocking(move || {
+            TaskResult::Announcement(Publication::block(hash, &block, nonce))
+        });
+    }
+
+    /// Adds a transaction to the next outgoing batch.
+    pub(super) fn announce_transaction(&mut self, now: Duration, transaction: Arc<Transaction>) {
+        self.outbox.add(now, transaction);
+    }
+
+    /// Publishes the transaction batches that are due at `now`.
+    pub(super) fn flush(&mut self, ctx: &mut Context, now: Duration) {
+        for publication in self.outbox.take_ready(now) {
+            self.publish(ctx, publication);
+        }
+    }
+
+    /// Publishes a message, or holds it for a retry if that fails.
+    pub(super) fn publish(&mut self, ctx: &mut Context, publication: Publication) {
+        let (topic, data) = self.address(&publication);
+        match ctx.swarm.behaviour_mut().gossip.publish(topic, data) {
+            Ok(_) => {}
+            // Normal for a node without peers.
+            Err(PublishError::NoPeersSubscribedToTopic) => self.outbox.hold(publication),
+            // Gossipsub has marked these bytes as seen and will never send them.
+            Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
+                Publication::Block { .. } => ctx.emit(Effect::BroadcastStatus),
+                Publication::Transactions { .. } => {
+                    self.outbox.hold(publication);
+                    ctx.emit(Effect::RebroadcastSoon);
+                }
+            },
+            Err(error) => tracing::error!(%error, "cannot publish gossip message"),
+        }
+    }
+
+    /// Returns a publication's topic and bytes, and records a block as recently gossiped.
+    fn address(&mut self, publication: &Publication) -> (TopicHash, Vec<u8>) {
+        match publication {
+            Publication::Block { hash, form, data } => {
+                self.recent_blocks.note(*hash, *form);
+                (self.topics.blocks.hash(), data.clone())
+            }
+            Publication::Transactions { data, .. } => {
+                (self.topics.transactions.hash(), data.clone())
+            }
+        }
+    }
+
+    /// Returns whether a rebroadcast of our own transactions is due, and if so schedules the next.
+    pub(super) fn take_rebroadcast_due(&mut self, now: Duration) -> bool {
+        let is_due = self.rebroadcast_timer.fire(now);
+        if is_due {
+            self.last_rebroadcast = now;
+        }
+        is_due
+    }
+
+    /// Brings the next rebroadcast forward.
+    pub(super) fn rebroadcast_soon(&mut self, now: Duration) {
+        let earliest = self.last_rebroadcast + MIN_REBROADCAST_INTERVAL;
+        self.rebroadcast_timer
+            .advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));
     }
 
     /// Rebroadcasts our own unconfirmed transactions. `own` must list parents before children.
@@ -86,298 +422,134 @@ impl Gossip {
         self.outbox.rebroadcast(now, chosen);
     }
 
-    /// Returns a publication's topic and bytes, and records a block as recently gossiped.
-    fn address(&mut self, publication: &Publication) -> (TopicHash, Vec<u8>) {
-        match publication {
-            Publication::Block { hash, form, data } => {
-                self.recent_blocks.note(*hash, *form);
-                (self.topics.blocks.hash(), data.clone())
+    /// Records which mesh peers delivered block gossip, including duplicates, for the liveness
+    /// check.
+    pub(super) fn on_deliveries(&self, ctx: &mut Context, deliveries: &[Delivery]) {
+        if deliveries.is_empty() {
+            return;
+        }
+        let now = ctx.now();
+        let blocks = self.topics.blocks.hash();
+        for delivery in deliveries.iter().filter(|d| d.topic == blocks) {
+            if let Some(peer) = ctx.peers.get_mut(&delivery.peer) {
+                peer.delivered_at = now;
+                peer.missed = 0;
             }
-            Publication::Transactions { data, .. } => {
-                (self.topics.transactions.hash(), data.clone())
+        }
+    }
+
+    /// Disconnects mesh peers whose gossip stream has silently broken, so that they reconnect.
+    ///
+    /// The symptom is a peer that repeatedly reports new tips by status but delivers no block
+    /// gossip. A peer that is merely slower, or gets its blocks from us, reports only tips that
+    /// gossip has already delivered.
+    pub(super) fn check_liveness(&mut self, ctx: &mut Context, now: Duration) {
+        let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
+        let silence = ctx.config.link_times.gossip_silence;
+        let timeout = silence.max(Duration::from_secs(spacing * 10));
+        let mut dead = Vec::new();
+        for (id, peer) in ctx.peers.iter_mut() {
+            let Some((reported, _)) = peer.ungossiped_tip else {
+                continue;
+            };
+            if now < reported + GOSSIP_GRACE {
+                continue;
+            }
+            peer.ungossiped_tip = None;
+            if peer.delivered_at >= reported {
+                peer.missed = 0;
+                continue;
+            }
+            peer.missed += 1;
+            let silence = now.saturating_sub(peer.delivered_at);
+            if peer.missed >= MAX_MISSED && silence >= timeout {
+                dead.push(*id);
+            }
+        }
+        let topic = self.topics.blocks.hash();
+        for id in dead {
+            let gossip = &ctx.swarm.behaviour().gossip;
+            if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
+                // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
+                if ctx.may_log() {
+                    tracing::warn!(peer = %id, "peer delivers no block gossip; reconnecting");
+                }
+                self.silent_links += 1;
+                ctx.disconnect(id);
             }
         }
     }
 }
 
-impl Service {
-    pub(super) fn on_gossip(&mut self, event: gossipsub::Event) {
-        match event {
-            gossipsub::Event::Message {
-                propagation_source,
-                message_id,
-                message,
-            } => self.on_message(propagation_source, message_id, message),
-            gossipsub::Event::Subscribed { peer_id, topic } => {
-                tracing::debug!(peer = %peer_id, %topic, "subscribed");
-                if let Some(block) = self.gossip.outbox.take_held_block() {
-                    self.publish(block);
-                }
-                if self.gossip.outbox.has_held() {
-                    let now = self.now();
-                    self.gossip.outbox.rebroadcast(now, std::iter::empty());
-                }
-            }
-            gossipsub::Event::Unsubscribed { .. } => {}
-            gossipsub::Event::GossipsubNotSupported { peer_id } => {
-                tracing::debug!(peer = %peer_id, "peer does not support gossipsub");
-            }
-            gossipsub::Event::SlowPeer { peer_id, .. } => {
-                tracing::debug!(peer = %peer_id, "peer is too slow for gossip");
-                // The peer may have missed a block announcement.
-                self.poll_soon(peer_id);
-            }
+/// Handles the validation result of a gossiped block. An invalid block is not penalized: the
+/// sender relayed it after the same header checks as we did, and the header cost real work.
+pub(super) fn on_block_validated(
+    ctx: &mut Context,
+    source: Option<PeerId>,
+    result: BlockValidationResult,
+) {
+    let Some(source) = source else { return };
+    match result {
+        BlockValidationResult::Accepted
+        | BlockValidationResult::Future
+        | BlockValidationResult::OurFault => {}
+        // The node's event logger reports the rejection. The merkle root was checked, so
+        // `Mutated` here means a 64-byte coinbase, which honest peers relay.
+        BlockValidationResult::Invalid | BlockValidationResult::Mutated => {
+            tracing::debug!(peer = %source, "gossiped block is invalid");
         }
+        BlockValidationResult::UnknownParent => request_headers(ctx, source),
     }
+}
 
-    /// Starts validating a message. Each message gets exactly one result: here if we are
-    /// overloaded, which is not penalized, and otherwise when its task finishes.
-    fn on_message(&mut self, source: PeerId, id: MessageId, message: gossipsub::Message) {
-        if let Some(peer) = self.peers.get_mut(&source) {
-            peer.received += 1;
-        }
-        if message.topic == self.gossip.topics.blocks.hash() {
-            if !self.gossip.block_quota.has_capacity(source, 1) {
-                self.count_ignored(source);
-                self.report(&id, source, Relay::Ignore);
-                self.ask_for_chain(source);
-                return;
-            }
-            self.gossip.block_quota.begin(Some(source), 1);
-            let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-            let call = validation::check_announcement(chain, snapshot, source, id, message.data);
-            self.tasks.spawn(call);
-        } else if message.topic == self.gossip.topics.transactions.hash() {
-            let bytes = message.data.len();
-            if !self.gossip.transaction_quota.has_capacity(source, bytes) {
-                self.lost_payments(source);
-                self.count_ignored(source);
-                self.report(&id, source, Relay::Ignore);
-                return;
-            }
-            self.gossip.transaction_quota.begin(Some(source), bytes);
-            let mempool = self.mempool.clone();
-            let call = tx_validation::validate_batch(mempool, source, id, message.data);
-            self.tasks.spawn(call);
-        } else {
-            self.report(&id, source, Relay::Reject);
-        }
+/// Reports a validation result to gossipsub. Returns whether the message is forwarded;
+/// gossipsub forgets a message whose validation takes more than eight seconds.
+///
+/// # Security
+/// [`Relay::Reject`] penalizes every peer that sent the message, so use it only for messages
+/// that no honest peer forwards.
+fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: Relay) -> bool {
+    let gossip = &mut ctx.swarm.behaviour_mut().gossip;
+    gossip.report_message_validation_result(id, &source, relay.into()) && relay == Relay::Accept
+}
+
+/// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub
+/// caches each message ID for two minutes.
+///
+/// This is not misbehavior. By sending duplicate or conflicting transactions to many nodes at
+/// once, an attacker could otherwise make honest nodes ban each other.
+///
+/// # Security
+/// Gossipsub's blacklist cannot be used instead. It sends IDONTWANT to other peers for a
+/// message that it then drops, so a blacklisted peer could censor any message that it delivers
+/// first.
+fn count_ignored(ctx: &mut Context, source: PeerId) {
+    let now = ctx.now();
+    if let Some(peer) = ctx.peers.get_mut(&source)
+        && !peer.quotas.ignored.try_acquire(now, 1)
+    {
+        tracing::debug!(peer = %source, "too many ignored gossip messages; disconnecting");
+        // Reset the quota, so that this does not repeat while the connection closes.
+        peer.quotas.ignored = ignored_quota();
+        ctx.disconnect(source);
     }
+}
 
-    /// Reports a validation result to gossipsub. Returns whether the message is forwarded;
-    /// gossipsub forgets a message whose validation takes more than eight seconds.
-    ///
-    /// # Security
-    /// [`Relay::Reject`] penalizes every peer that sent the message, so use it only for messages
-    /// that no honest peer forwards.
-    pub(super) fn report(&mut self, id: &MessageId, source: PeerId, relay: Relay) -> bool {
-        let gossip = &mut self.swarm.behaviour_mut().gossip;
-        gossip.report_message_validation_result(id, &source, relay.into()) && relay == Relay::Accept
+/// Records that gossip delivered `block`, so that peers that reported it by status are not
+/// suspected of broken gossip.
+fn clear_ungossiped_tip(ctx: &mut Context, block: BlockHash) {
+    for (_, peer) in ctx.peers.iter_mut() {
+        peer.ungossiped_tip
+            .take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
     }
+}
 
-    /// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub
-    /// caches each message ID for two minutes.
-    ///
-    /// This is not misbehavior. By sending duplicate or conflicting transactions to many nodes at
-    /// once, an attacker could otherwise make honest nodes ban each other.
-    ///
-    /// # Security
-    /// Gossipsub's blacklist cannot be used instead. It sends IDONTWANT to other peers for a
-    /// message that it then drops, so a blacklisted peer could censor any message that it delivers
-    /// first.
-    pub(super) fn count_ignored(&mut self, source: PeerId) {
-        let now = self.now();
-        if let Some(peer) = self.peers.get_mut(&source)
-            && !peer.quotas.ignored.try_acquire(now, 1)
-        {
-            tracing::debug!(peer = %source, "too many ignored gossip messages; disconnecting");
-            // Reset the quota, so that this does not repeat while the connection closes.
-            peer.quotas.ignored = ignored_quota();
-            self.disconnect(source);
-        }
-    }
-
-    /// Handles the relay checks on a block announcement: relays it first, then processes it.
-    pub(super) fn on_gossip_judged(
-        &mut self,
-        source: PeerId,
-        id: &MessageId,
-        outcome: AnnouncementResult,
-    ) {
-        let brought = match &outcome {
-            AnnouncementResult::NewBlock(message) => {
-                Some((message.header().hash(), Form::of(message)))
-            }
-            AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
-            AnnouncementResult::UnknownParent
-            | AnnouncementResult::Stale
-            | AnnouncementResult::Future
-            | AnnouncementResult::Bad(_)
-            | AnnouncementResult::OurFault => None,
-        };
-        // Each form of announcement is relayed once per block.
-        let is_first = brought.is_none_or(|(hash, form)| {
-            self.clear_ungossiped_tip(hash);
-            self.gossip.recent_blocks.note(hash, form)
-        });
-        let relay = if is_first {
-            outcome.relay()
-        } else {
-            Relay::Ignore
-        };
-        if relay == Relay::Ignore {
-            self.count_ignored(source);
-        }
-        self.report(id, source, relay);
-        if let AnnouncementResult::NewBlock(_) = &outcome {
-            let now = self.now();
-            match self.peers.get_mut(&source) {
-                Some(peer) => peer.block_at = Some(now),
-                // The sender has disconnected, and other peers' copies are dropped as duplicates.
-                None => self.clock.tell_twice(),
-            }
-        }
-        match outcome {
-            AnnouncementResult::NewBlock(BlockGossip::Whole(block)) => {
-                self.submit_gossip_block(Some(source), Arc::new(block));
-            }
-            AnnouncementResult::NewBlock(BlockGossip::Compact(compact)) => {
-                if let Some(peer) = self.peers.get(&source) {
-                    let now = self.now();
-                    let action = self.compact.announced(now, peer.key, compact, is_first);
-                    self.compact_action(action);
-                }
-            }
-            // Sync downloads the block once its header is stored.
-            AnnouncementResult::NewBlock(BlockGossip::Header(header)) => {
-                self.submit_gossip_header(source, header);
-            }
-            AnnouncementResult::UnknownParent => self.ask_for_chain(source),
-            AnnouncementResult::Bad(misbehavior) => self.punish(source, misbehavior),
-            AnnouncementResult::Known(..)
-            | AnnouncementResult::Stale
-            | AnnouncementResult::Future
-            | AnnouncementResult::OurFault => {}
-        }
-    }
-
-    /// Records that gossip delivered `block`, so that peers that reported it by status are not
-    /// suspected of broken gossip.
-    fn clear_ungossiped_tip(&mut self, block: BlockHash) {
-        for (_, peer) in self.peers.iter_mut() {
-            peer.ungossiped_tip
-                .take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
-        }
-    }
-
-    /// Requests headers from a peer whose block we could not process, since gossip will not resend
-    /// it.
-    fn ask_for_chain(&mut self, source: PeerId) {
-        if let Some(peer) = self.peers.get(&source) {
-            let peer = peer.key;
-            self.sync_event(Event::UnknownParent { peer });
-        }
-    }
-
-    /// Submits a gossiped block to the chain. Once the quota for side-chain blocks is used up,
-    /// submits only the header; sync downloads the block if its branch later gains more work.
-    pub(super) fn submit_gossip_block(&mut self, source: Option<PeerId>, block: Arc<Block>) {
-        let now = self.now();
-        let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
-        if !exceeds_tip_work(self.chain.reader(), &block.header)
-            && !self.gossip.side_blocks.try_acquire(now, bytes)
-        {
-            self.compact_done(&block.hash());
-            if let Some(source) = source {
-                self.submit_gossip_header(source, block.header);
-            }
-            return;
-        }
-        self.gossip.block_quota.begin(source, 1);
-        let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-        let call = validation::submit_gossip_block(chain, snapshot, source, block);
-        self.tasks.spawn(call);
-    }
-
-    /// Submits the header of an announced block, so that sync downloads the block.
-    pub(super) fn submit_gossip_header(&mut self, source: PeerId, header: BlockHeader) {
-        self.gossip.block_quota.begin(Some(source), 1);
-        let (chain, snapshot) = (self.chain.clone(), self.syncing.snapshot());
-        let call = validation::submit_gossip_header(chain, snapshot, source, header);
-        self.tasks.spawn(call);
-    }
-
-    /// Handles the validation result of a gossiped block. An invalid block is not penalized: the
-    /// sender relayed it after the same header checks as we did, and the header cost real work.
-    pub(super) fn on_gossip_body(&mut self, source: Option<PeerId>, result: BlockValidationResult) {
-        let Some(source) = source else { return };
-        match result {
-            BlockValidationResult::Accepted
-            | BlockValidationResult::Future
-            | BlockValidationResult::OurFault => {}
-            // The node's event logger reports the rejection. The merkle root was checked, so
-            // `Mutated` here means a 64-byte coinbase, which honest peers relay.
-            BlockValidationResult::Invalid | BlockValidationResult::Mutated => {
-                tracing::debug!(peer = %source, "gossiped block is invalid");
-            }
-            BlockValidationResult::UnknownParent => self.ask_for_chain(source),
-        }
-    }
-
-    /// Notifies sync that a gossiped block or header was processed. The sender has its ancestors,
-    /// whatever its latest status says, so they can be requested from it.
-    pub(super) fn on_gossip_taken(
-        &mut self,
-        source: Option<PeerId>,
-        has: Option<PeerStatus>,
-        snapshot: ChainSnapshot,
-    ) {
-        let peer = source.and_then(|source| self.peers.get(&source));
-        if let (Some(status), Some(peer)) = (has, peer) {
-            let peer = peer.key;
-            self.sync_event(Event::PeerHas { peer, status });
-        }
-        self.sync_event(Event::Facts(snapshot));
-    }
-
-    /// Publishes a message, or holds it for a retry if that fails.
-    pub(super) fn publish(&mut self, publication: Publication) {
-        let (topic, data) = self.gossip.address(&publication);
-        match self.swarm.behaviour_mut().gossip.publish(topic, data) {
-            Ok(_) => {}
-            // Normal for a node without peers.
-            Err(PublishError::NoPeersSubscribedToTopic) => self.gossip.outbox.hold(publication),
-            // Gossipsub has marked these bytes as seen and will never send them.
-            Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
-                Publication::Block { .. } => self.tell_status(),
-                Publication::Transactions { .. } => {
-                    self.gossip.outbox.hold(publication);
-                    self.clock.repeat_soon(self.now());
-                }
-            },
-            Err(error) => tracing::error!(%error, "cannot publish gossip message"),
-        }
-    }
-
-    /// Gossip does not tell everybody our tip: statuses will.
-    pub(super) fn tell_status(&mut self) {
-        self.clock.tell();
-    }
-
-    /// Records which mesh peers delivered block gossip, including duplicates, for the liveness
-    /// check.
-    pub(super) fn on_deliveries(&mut self, deliveries: &[Delivery]) {
-        if deliveries.is_empty() {
-            return;
-        }
-        let now = self.now();
-        let blocks = self.gossip.topics.blocks.hash();
-        for delivery in deliveries.iter().filter(|d| d.topic == blocks) {
-            if let Some(peer) = self.peers.get_mut(&delivery.peer) {
-                peer.delivered_at = now;
-                peer.missed = 0;
-            }
-        }
+/// Requests headers from a peer whose block we could not process, since gossip will not resend
+/// it.
+fn request_headers(ctx: &mut Context, source: PeerId) {
+    if let Some(peer) = ctx.peers.get(&source) {
+        let peer = peer.key;
+        ctx.notify_sync(SyncEvent::UnknownParent { peer });
     }
 }
 
@@ -388,18 +560,36 @@ mod tests {
     use super::*;
     use crate::network::testing::ms;
 
+    fn relay() -> GossipRelay {
+        let source = SnapshotSource::new(crate::primitives::Work::ZERO, [0; 32]);
+        GossipRelay::new(&ChainId::from_bytes([7; 32]), Arc::new(source))
+    }
+
+    #[test]
+    fn early_rebroadcasts_are_rate_limited() {
+        let mut gossip = relay();
+        assert!(gossip.take_rebroadcast_due(ms(10_000)));
+        gossip.rebroadcast_soon(ms(10_100));
+        assert!(!gossip.take_rebroadcast_due(ms(14_999)));
+        assert!(gossip.take_rebroadcast_due(ms(15_000)));
+        gossip.rebroadcast_soon(ms(40_000));
+        assert!(gossip.take_rebroadcast_due(ms(40_500)));
+        assert!(!gossip.take_rebroadcast_due(ms(100_499)));
+        assert!(gossip.take_rebroadcast_due(ms(100_500)));
+    }
+
     /// An attacker that sends each transaction to many nodes in different batches must not make
     /// honest nodes exceed each other's quota for ignored messages.
     #[test]
     fn p11_relay_rate_stays_within_the_peers_ignore_quota() {
-        let mut gossip = Gossip::new(&ChainId::from_bytes([7; 32]));
-        let mut neighbour = ignored_quota();
+        let mut gossip = relay();
+        let mut peer_quota = ignored_quota();
         let mut relayed = 0;
         for now in (0..60_000).flat_map(|now| [now; 2]) {
             if gossip.within_quota(ms(now), Relay::Accept) == Relay::Accept {
                 relayed += 1;
                 assert!(
-                    neighbour.try_acquire(ms(now), 1),
+                    peer_quota.try_acquire(ms(now), 1),
                     "the peer disconnects after {relayed} batches"
                 );
             }
@@ -421,18 +611,22 @@ mod tests {
                 })
             })
             .collect();
-        let mut gossip = Gossip::new(&ChainId::from_bytes([7; 32]));
+        let mut gossip = relay();
         let mut repeat = |own: &[Arc<Transaction>]| -> Vec<u32> {
             gossip.rebroadcast_own(ms(0), own);
             let ready = gossip.outbox.take_ready(ms(u64::MAX)).into_iter();
-            let told = ready.flat_map(|publication| match publication {
+            let reported = ready.flat_map(|publication| match publication {
                 Publication::Transactions { transactions, .. } => transactions,
                 Publication::Block { .. } => panic!("no block was added"),
             });
-            told.map(|transaction| transaction.lock_time).collect()
+            reported.map(|transaction| transaction.lock_time).collect()
         };
         let times = [(); 3].map(|()| repeat(&own));
-        assert!(times.iter().all(|told| told.len() == MAX_REBROADCAST));
+        assert!(
+            times
+                .iter()
+                .all(|reported| reported.len() == MAX_REBROADCAST)
+        );
         let all: HashSet<u32> = times.into_iter().flatten().collect();
         assert_eq!(all.len(), own.len());
         assert_eq!(repeat(&own[..3]), [0, 1, 2], "the order is preserved");

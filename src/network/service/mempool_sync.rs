@@ -1,59 +1,80 @@
-//! Payments that passed before we were there: asked for as `network::missed` says, and told to those who ask.
+//! Drives mempool sync: requests pages of peers' mempools, and builds pages of ours.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use libp2p::PeerId;
 
-use super::{Outgoing, Service, tx_validation};
+use super::{
+    context::{Context, Outgoing},
+    gossip::GossipRelay,
+    tx_validation,
+};
 use crate::{
     mempool::{Cursor, MempoolHandle},
-    network::peers::Misbehavior,
+    network::{
+        peers::Misbehavior,
+        sync::{MempoolSync, PeerKey},
+    },
     primitives::Transaction,
     wire::{Bookmark, Request, Response, WaitingTransactions, limits::MAX_WAITING_BYTES},
 };
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
-const ANNOUNCED: usize = 1_000;
+const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
 
-impl Service {
-    /// Requests mempool pages from peers that have our tip.
-    pub(super) fn ask_mempools(&mut self, now: Duration) {
-        if self.syncing.is_initial_block_download() {
-            return;
+/// Owns the mempool sync schedule and performs its requests.
+#[derive(Default)]
+pub(super) struct MempoolSyncDriver {
+    schedule: MempoolSync,
+}
+
+impl MempoolSyncDriver {
+    /// Starts over after initial block download.
+    pub(super) fn reset(&mut self) {
+        self.schedule.reset();
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: PeerKey) {
+        self.schedule.remove_peer(peer);
+    }
+
+    /// Schedules a delayed retry of a request that got no response.
+    pub(super) fn on_timeout(&mut self, ctx: &Context, id: &PeerId) {
+        if let Some(peer) = ctx.peers.get(id) {
+            self.schedule.on_timeout(ctx.now(), peer.key);
         }
-        let tip = self.chain.reader().tip().hash;
-        let level = self.peers.iter().filter(|(_, peer)| {
+    }
+
+    /// Requests mempool pages from peers that have our tip.
+    pub(super) fn request_pages(&mut self, ctx: &mut Context, now: Duration) {
+        let tip = ctx.chain.reader().tip().hash;
+        let synced = ctx.peers.iter().filter(|(_, peer)| {
             let status = peer.status.as_ref();
             status.is_some_and(|status| status.best_hash == tip)
         });
-        let due = self.missed.due(now, level.map(|(_, peer)| peer.key));
+        let due = self.schedule.due(now, synced.map(|(_, peer)| peer.key));
         for (peer, after) in due {
-            if let Some(id) = self.peers.by_key(peer) {
-                self.send_request(id, Request::Mempool(after), Outgoing::Mempool);
+            if let Some(id) = ctx.peers.by_key(peer) {
+                ctx.send_request(id, Request::Mempool(after), Outgoing::Mempool);
             }
         }
     }
 
     /// Schedules a download of the mempool of a peer whose transactions we dropped or could not
     /// get.
-    pub(super) fn lost_payments(&mut self, id: PeerId) {
-        let now = self.now();
-        if let Some(peer) = self.peers.get(&id) {
-            self.missed.on_dropped(now, peer.key);
+    pub(super) fn on_transactions_dropped(&mut self, ctx: &Context, id: PeerId) {
+        let now = ctx.now();
+        if let Some(peer) = ctx.peers.get(&id) {
+            self.schedule.on_dropped(now, peer.key);
         }
     }
 
-    /// Starts validating a page of a peer's mempool.
-    pub(super) fn on_mempool_told(&mut self, id: PeerId, told: WaitingTransactions) {
-        let mempool = self.mempool.clone();
-        self.tasks
-            .spawn(tx_validation::validate_mempool_page(mempool, id, told));
-    }
-
     /// Handles the validation result of a mempool page.
-    pub(super) fn on_missed(
+    pub(super) fn on_page_validated(
         &mut self,
+        ctx: &mut Context,
+        gossip: &mut GossipRelay,
         id: PeerId,
         misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
@@ -61,26 +82,33 @@ impl Service {
     ) {
         tracing::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
         if let Some(misbehavior) = misbehavior {
-            self.punish(id, misbehavior);
+            ctx.penalize(id, misbehavior);
             return;
         }
-        let now = self.now();
-        for transaction in new.into_iter().take(ANNOUNCED) {
-            self.gossip.outbox.add(now, transaction);
+        let now = ctx.now();
+        for transaction in new.into_iter().take(MAX_ANNOUNCED_PER_PAGE) {
+            gossip.announce_transaction(now, transaction);
         }
-        if let Some(peer) = self.peers.get(&id) {
-            self.missed.on_page(peer.key, next);
+        if let Some(peer) = ctx.peers.get(&id) {
+            self.schedule.on_page(peer.key, next);
         }
     }
 }
 
+/// Starts validating a page of a peer's mempool.
+pub(super) fn validate_page(ctx: &mut Context, id: PeerId, page: WaitingTransactions) {
+    let mempool = ctx.mempool.clone();
+    ctx.tasks
+        .spawn(tx_validation::validate_mempool_page(mempool, id, page));
+}
+
 /// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
-pub(super) fn serve(mempool: &MempoolHandle, after: Option<Bookmark>, room: usize) -> Response {
-    let most = u64::try_from(room.min(MAX_WAITING_BYTES)).unwrap_or(u64::MAX);
-    let portion = mempool.portion_blocking(after.map(Cursor::from_bytes), most);
-    let transactions = portion.transactions.into_iter();
+pub(super) fn serve(mempool: &MempoolHandle, after: Option<Bookmark>, budget: usize) -> Response {
+    let max = u64::try_from(budget.min(MAX_WAITING_BYTES)).unwrap_or(u64::MAX);
+    let page = mempool.portion_blocking(after.map(Cursor::from_bytes), max);
+    let transactions = page.transactions.into_iter();
     Response::Mempool(WaitingTransactions {
         transactions: transactions.map(|(_, transaction)| transaction).collect(),
-        next: portion.next.map(Cursor::to_bytes),
+        next: page.next.map(Cursor::to_bytes),
     })
 }

@@ -1,189 +1,140 @@
-//! The network task: owns the swarm and everything that changes with it.
+//! The network task: an event loop that dispatches to components.
 //!
-//! Started by [`spawn`], ended by its token. It waits for five things (swarm events, results of
-//! helper tasks, commands, events of chain and mempool, the clock) and handles each without
-//! waiting for anything else.
+//! [`Service`] waits for swarm events, background task results, commands, chain and mempool events,
+//! and timer ticks, and handles each without blocking. Each component owns its state and receives
+//! the shared [`Context`] as an argument. A component notifies another by emitting an [`Effect`].
 //!
-//! | where | what |
+//! | component | job |
 //! |---|---|
-//! | `start` | the task is built |
-//! | `clock`, `ticks` | when something is due, and what is done then |
-//! | `commands`, `status` | what handles ask for, and what they are told without asking |
-//! | `dialling`, `connections` | connections are made; peers are greeted, watched, punished and dropped |
-//! | `addresses`, `own_addresses`, `kademlia` | addresses of others, and our own |
-//! | `gossip` | gossiped blocks and transactions: judged, relayed, published |
-//! | `compact` | large blocks are put together from their announcements |
-//! | `requests`, `sync`, `missed` | what peers are asked: in general, for the chain, for what waits in their mempools |
-//! | `serving`, `answering` | what they are answered, and the requests that are open |
-//! | `calls`, `transactions`, `facts` | calls of chain and mempool, in helper tasks |
-//! | `done`, `chain` | what these bring back, and what is done with it and with events of chain and mempool |
+//! | [`Discovery`] | address book, address exchange, Kademlia |
+//! | [`DialManager`] | outbound dials, DNS, mDNS |
+//! | [`ConnectionManager`] | new connections, inbound eviction |
+//! | [`BanManager`] | misbehavior scores and bans |
+//! | [`StatusExchange`] | handshake, status polls and broadcasts |
+//! | [`SyncDriver`] | headers and block download |
+//! | [`MempoolSyncDriver`] | download of peers' mempools |
+//! | [`GossipRelay`] | relay of blocks and transactions |
+//! | [`CompactDriver`] | compact block reconstruction |
+//! | [`RequestServer`] | responses to peers' requests |
+//! | [`Reporter`] | status and peer details for handles |
+//!
+//! `validation`, `tx_validation` and `chain_snapshot` contain the background tasks that call the
+//! chain and the mempool; each returns a [`TaskResult`].
 
-mod addresses;
-mod chain;
+mod bans;
 mod chain_snapshot;
 mod clock;
-mod commands;
 mod compact;
 mod connections;
+mod context;
 mod dialing;
+mod discovery;
 mod gossip;
-mod kademlia;
 mod mempool_sync;
-mod requests;
+mod reporter;
 mod serving;
 mod start;
-mod status;
+mod status_exchange;
 mod sync;
 mod task_result;
-mod ticks;
 mod tx_validation;
 mod validation;
 
-use std::{collections::HashMap, hash::RandomState, iter};
+use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use libp2p::{
-    Swarm,
-    request_response::OutboundRequestId,
-    swarm::{ConnectionId, SwarmEvent},
+    PeerId, Swarm, identify,
+    request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel},
+    swarm::SwarmEvent,
 };
-use tokio::{
-    sync::{mpsc, watch},
-    task::JoinSet,
-};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+
+use crate::{
+    chain::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent},
+    network::{
+        NetworkError,
+        behaviour::{Behaviour, BehaviourEvent},
+        compact::{Action as CompactAction, CompactBlocks},
+        gossip::{Delivery, drain_deliveries},
+        handle::Command,
+        peers::{Misbehavior, Peer, Source},
+        req_resp::{Query, Received},
+        sync::{Event as SyncEvent, RequestFailure},
+    },
+    primitives::BlockHash,
+    wire::{Protocol, Request, Response},
+};
+use bans::BanManager;
+use clock::Timer;
+use compact::CompactDriver;
+use connections::ConnectionManager;
+use context::{Context, Effect, Outgoing};
+use dialing::DialManager;
+use discovery::Discovery;
+use gossip::GossipRelay;
+use mempool_sync::MempoolSyncDriver;
+use reporter::Reporter;
+use serving::RequestServer;
+use status_exchange::StatusExchange;
+use sync::SyncDriver;
+use task_result::TaskResult;
 
 pub use start::{check_external_address, check_free, check_peer_address, spawn};
 
-use super::discovery::OwnAddresses;
-use super::req_resp::InboundRequests;
-use super::{
-    NetworkConfig, NetworkError, NetworkStatus,
-    behaviour::{Behaviour, BehaviourEvent},
-    compact::{CompactBlocks, ReconstructionId},
-    discovery::PeerStore,
-    gossip::{Delivery, drain_deliveries},
-    handle::Command,
-    peers::{Dialer, PeerTable, Scores},
-    sync::{MempoolSync, RequestId},
-    transport::Bandwidth,
-};
-use crate::{
-    chain::ChainHandle,
-    mempool::MempoolHandle,
-    primitives::{BlockHash, ChainId},
-    util::LogLimiter,
-    wire::{Protocol, Status},
-};
-use clock::Clock;
-use dialing::Dial;
-use gossip::Gossip;
-use sync::Syncing;
-use task_result::TaskResult;
-
-/// Events of chain and mempool that are handled in one turn.
+/// Interval of the timer tick, which is also the shortest delay of a transaction batch.
+const TICK: Duration = Duration::from_millis(100);
+/// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between writes of the peers file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+/// Maximum queued chain and mempool events handled per loop iteration.
 const EVENTS_AT_ONCE: usize = 256;
 
-/// A request of ours that is in flight.
-#[derive(Debug, Clone, Copy)]
-enum Outgoing {
-    Status,
-    Sync(RequestId),
-    /// For transactions of an announced block.
-    BlockTransactions(ReconstructionId),
-    Mempool,
-    Addresses,
-}
+type RequestEvent = request_response::Event<Received, Response>;
 
-/// What tells networks apart.
-struct NetworkId {
-    chain_id: ChainId,
-    genesis: BlockHash,
-}
-
-impl NetworkId {
-    /// Whether a peer with this status is on it.
-    fn is_of(&self, status: &Status) -> bool {
-        status.chain_id == self.chain_id && status.genesis == self.genesis
-    }
-}
-
-/// What decides where nobody else is to foresee it.
-struct Chance {
-    /// Which of many addresses are dialled and given.
-    addresses: u64,
-    /// Who can be spared.
-    peers: RandomState,
-}
-
-/// The state of the task. What belongs together is a part with methods of its own; what takes several parts is a method of this,
-/// in the file of its subject.
+/// The event loop and the components that it drives.
 struct Service {
-    config: NetworkConfig,
-    network: NetworkId,
-    clock: Clock,
-    swarm: Swarm<Behaviour>,
-    chain: ChainHandle,
-    mempool: MempoolHandle,
-    tasks: JoinSet<TaskResult>,
-    status: watch::Sender<NetworkStatus>,
-
-    // Whom we know, and who is connected.
-    peers: PeerTable,
-    book: PeerStore,
-    own_addresses: OwnAddresses,
-    dialer: Dialer,
-    /// Dials under way.
-    dials: HashMap<ConnectionId, Dial>,
-    scores: Scores,
-    chance: Chance,
-    bandwidth: Bandwidth,
-    /// Of lines that whoever connects can cause.
-    log_limiter: LogLimiter,
-    /// Of those about peers that were given by hand, which are dialled on whatever they are.
-    manual_log_limiter: LogLimiter,
-
-    // What we have to do with them.
-    /// Our requests.
-    outgoing: HashMap<(Protocol, OutboundRequestId), Outgoing>,
-    answering: InboundRequests,
-    syncing: Syncing,
-    gossip: Gossip,
-    compact: CompactBlocks,
-    /// Whose mempools we ask.
-    missed: MempoolSync,
+    ctx: Context,
+    discovery: Discovery,
+    dialing: DialManager,
+    connections: ConnectionManager,
+    bans: BanManager,
+    status: StatusExchange,
+    sync: SyncDriver,
+    mempool_sync: MempoolSyncDriver,
+    gossip: GossipRelay,
+    compact: CompactDriver,
+    server: RequestServer,
+    reporter: Reporter,
+    maintenance_timer: Timer,
+    save_timer: Timer,
 }
-
-/// What to tell the logs when a handler found something it cannot go on with.
-type Step = Result<(), NetworkError>;
 
 impl Service {
-    /// Milliseconds since the start.
-    fn now(&self) -> u64 {
-        self.clock.now()
-    }
-
-    /// Runs until the token is cancelled or something fails.
+    /// Runs until `cancel` is cancelled or a fatal error occurs.
     async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
         cancel: CancellationToken,
     ) -> Result<(), NetworkError> {
-        let mut events = self.chain.subscribe();
-        let mut clock = tokio::time::interval(ticks::TICK);
-        clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut events = self.ctx.chain.subscribe();
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut commands_open = true;
         loop {
             tokio::select! {
                 () = cancel.cancelled() => break,
-                (event, deliveries) = next_event(&mut self.swarm) => {
-                    self.on_deliveries(&deliveries);
+                (event, deliveries) = next_event(&mut self.ctx.swarm) => {
+                    self.gossip.on_deliveries(&mut self.ctx, &deliveries);
                     if let Some(event) = event {
                         self.on_swarm_event(event);
                     }
                 }
-                Some(done) = self.tasks.join_next() => {
-                    self.on_done(done.map_err(|error| NetworkError::Task(error.to_string()))?)?;
+                Some(joined) = self.ctx.tasks.join_next() => {
+                    let result = joined.map_err(|error| NetworkError::Task(error.to_string()))?;
+                    self.on_task_result(result)?;
                 }
                 command = commands.recv(), if commands_open => match command {
                     Some(command) => self.on_command(command),
@@ -191,38 +142,95 @@ impl Service {
                 },
                 event = events.next() => {
                     self.on_node_event(event);
-                    // A block takes thousands of payments out of the mempool, which tells of each.
-                    for event in iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
+                    // One block can cause thousands of mempool removal events.
+                    for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
                         self.on_node_event(event);
                     }
                 }
-                _ = clock.tick() => self.on_tick(),
+                _ = ticks.tick() => self.on_tick(),
             }
+            self.apply_effects();
         }
         self.shut_down().await;
         Ok(())
     }
 
+    /// Delivers all pending effects, including those that they cause.
+    fn apply_effects(&mut self) {
+        while let Some(effect) = self.ctx.next_effect() {
+            let ctx = &mut self.ctx;
+            let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+            match effect {
+                Effect::Misbehaved(peer, misbehavior) => {
+                    self.bans.penalize(ctx, store, dialer, peer, misbehavior)
+                }
+                Effect::Incompatible(peer, reason) => {
+                    self.bans.drop_incompatible(ctx, dialer, peer, reason)
+                }
+                Effect::Sync(event) => self.sync.handle(ctx, *event),
+                Effect::IbdFinished => {
+                    self.mempool_sync.reset();
+                    // Blocks connected during IBD were not announced.
+                    self.status.broadcast();
+                }
+                Effect::CompactBlock {
+                    peer,
+                    compact,
+                    relayed,
+                } => self
+                    .drive_compact(|machine, now| machine.announced(now, peer, *compact, relayed)),
+                Effect::BlockDropped(hash) => self.end_reconstruction(&hash),
+                Effect::ReconstructionEnded(hash) => {
+                    self.server
+                        .serve_deferred(ctx, &self.compact.machine, &hash)
+                }
+                Effect::TransactionsDropped(peer) => {
+                    self.mempool_sync.on_transactions_dropped(ctx, peer)
+                }
+                Effect::PollSoon(peer) => status_exchange::poll_soon(ctx, peer),
+                Effect::BroadcastStatus => self.status.broadcast(),
+                Effect::BroadcastStatusTwice => self.status.broadcast_twice(),
+                Effect::RebroadcastSoon => self.gossip.rebroadcast_soon(ctx.now()),
+                Effect::PublishStatus => self.publish_status(),
+            }
+        }
+    }
+
     fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
+        let ctx = &mut self.ctx;
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
             SwarmEvent::ConnectionEstablished {
-                peer_id,
-                connection_id,
+                peer_id: peer,
+                connection_id: id,
                 endpoint,
                 ..
-            } => self.on_connected(peer_id, connection_id, &endpoint),
+            } => {
+                let manual =
+                    self.dialing
+                        .on_connected(&mut self.discovery, ctx.now(), peer, id, &endpoint);
+                self.connections
+                    .on_connected(ctx, peer, id, &endpoint, manual);
+            }
             SwarmEvent::ConnectionClosed {
                 peer_id,
                 connection_id,
                 cause,
                 ..
-            } => self.on_disconnected(peer_id, connection_id, cause),
+            } => {
+                if let Some(peer) = connections::on_disconnected(ctx, peer_id, connection_id, cause)
+                {
+                    self.on_peer_disconnected(peer_id, &peer);
+                }
+            }
             SwarmEvent::OutgoingConnectionError {
                 connection_id,
                 peer_id,
                 error,
-            } => self.on_dial_error(connection_id, peer_id, error),
+            } => {
+                self.dialing
+                    .on_dial_error(ctx, &mut self.discovery, connection_id, peer_id, error)
+            }
             SwarmEvent::NewListenAddr { address, .. } => {
                 tracing::info!(%address, "listening");
                 self.publish_status();
@@ -240,38 +248,520 @@ impl Service {
             }
             SwarmEvent::IncomingConnectionError { error, .. } => {
                 tracing::debug!(%error, "inbound connection failed");
-                self.hint_at_network_key(&error);
+                self.connections.hint_at_network_key(ctx, &error);
             }
-            // Others tell of steps whose results come as events of their own.
+            // The remaining events are intermediate steps whose outcomes are handled above.
             _ => {}
         }
     }
 
+    /// Removes a peer from every component after its last connection has closed.
+    fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
+        let (now, key) = (self.ctx.now(), peer.key);
+        self.dialing.dialer.ended(now, &id, peer.end(now));
+        self.sync
+            .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
+        self.server.drop_deferred(id);
+        self.drive_compact(|machine, now| machine.remove_peer(now, key));
+        self.apply_effects();
+        self.mempool_sync.on_disconnected(key);
+        self.server.remove_peer(&mut self.ctx, id, key);
+        self.server.serve_next(&mut self.ctx, &self.compact.machine);
+        self.publish_status();
+    }
+
     fn on_behaviour_event(&mut self, event: BehaviourEvent) {
+        let ctx = &mut self.ctx;
         match event {
-            BehaviourEvent::Identify(event) => self.on_identify(event),
-            BehaviourEvent::Ping(event) => self.on_ping(event),
-            BehaviourEvent::Mdns(event) => self.on_mdns(event),
-            BehaviourEvent::DuplicateId(addresses) => self.on_own_id_announced(&addresses),
-            BehaviourEvent::Kademlia(told) => self.on_told(told),
+            BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+                let dialer = &mut self.dialing.dialer;
+                match status_exchange::incompatibility(ctx, &info) {
+                    Some(reason) => self.bans.drop_incompatible(ctx, dialer, peer_id, &reason),
+                    None => self.discovery.on_identify(ctx, dialer, peer_id, &info),
+                }
+            }
+            BehaviourEvent::Identify(_) => {}
+            BehaviourEvent::Ping(event) => connections::on_ping(ctx, event),
+            BehaviourEvent::Mdns(event) => self.dialing.on_mdns(ctx, event),
+            BehaviourEvent::DuplicateId(addresses) => {
+                self.dialing
+                    .on_own_id_announced(ctx, &self.discovery, &addresses)
+            }
+            BehaviourEvent::Kademlia(peer) => self.discovery.on_kademlia_peer(ctx, peer),
             BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, event),
             BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, event),
             BehaviourEvent::Blocks(event) => self.on_request_event(Protocol::Blocks, event),
             BehaviourEvent::BlockTransactions(event) => {
-                self.on_request_event(Protocol::BlockTransactions, event);
+                self.on_request_event(Protocol::BlockTransactions, event)
             }
             BehaviourEvent::Mempool(event) => self.on_request_event(Protocol::Mempool, event),
-            BehaviourEvent::Addresses(event) => {
-                self.on_request_event(Protocol::Addresses, event);
+            BehaviourEvent::Addresses(event) => self.on_request_event(Protocol::Addresses, event),
+            BehaviourEvent::Gossip(event) => self.gossip.on_event(ctx, event),
+            BehaviourEvent::Gate(never) => match never {},
+        }
+    }
+
+    fn on_request_event(&mut self, protocol: Protocol, event: RequestEvent) {
+        let (ctx, compact) = (&mut self.ctx, &self.compact.machine);
+        match event {
+            RequestEvent::Message { peer, message, .. } => match message {
+                Message::Request {
+                    request_id,
+                    request: Ok(request),
+                    channel,
+                } => self.on_request(peer, request_id, request, channel),
+                Message::Request {
+                    request: Err(reason),
+                    ..
+                } => {
+                    tracing::debug!(%peer, reason, "malformed request");
+                    ctx.penalize(peer, Misbehavior::BadRequest);
+                }
+                Message::Response {
+                    request_id,
+                    response,
+                } => {
+                    if let Some(purpose) = ctx.finish_request(protocol, request_id) {
+                        self.on_response(peer, purpose, response);
+                    }
+                }
+            },
+            RequestEvent::OutboundFailure {
+                peer,
+                request_id,
+                error,
+                ..
+            } => {
+                if let Some(purpose) = ctx.finish_request(protocol, request_id) {
+                    self.on_request_failed(peer, purpose, &error);
+                }
             }
-            BehaviourEvent::Gossip(event) => self.on_gossip(event),
-            BehaviourEvent::ConnectionGate(never) => match never {},
+            RequestEvent::InboundFailure { request_id, .. } => self
+                .server
+                .finish(ctx, compact, protocol, request_id, false),
+            RequestEvent::ResponseSent { request_id, .. } => {
+                self.server.finish(ctx, compact, protocol, request_id, true)
+            }
+        }
+    }
+
+    fn on_request(
+        &mut self,
+        id: PeerId,
+        request_id: InboundRequestId,
+        request: Request,
+        channel: ResponseChannel<Response>,
+    ) {
+        let ctx = &mut self.ctx;
+        let protocol = request.protocol();
+        let Some(peer) = ctx.peers.get_mut(&id) else {
+            return;
+        };
+        peer.received += 1;
+        if !serving::check_limits(ctx, id, &request) {
+            ctx.send_response(id, protocol, channel, Response::RateLimited);
+            return;
+        }
+        let query = match request {
+            Request::Status(status) => {
+                let response = Response::Status(ctx.own_status());
+                ctx.send_response(id, protocol, channel, response);
+                status_exchange::on_status(ctx, &self.sync, &self.gossip, id, status);
+                return;
+            }
+            Request::Addresses(max) => {
+                let response = Response::Addresses(self.discovery.addresses_for(ctx, id, max));
+                ctx.send_response(id, protocol, channel, response);
+                return;
+            }
+            Request::Headers(request) => Query::Headers(request),
+            Request::Blocks(hashes) => Query::Blocks(hashes),
+            Request::BlockTransactions(request) => Query::BlockTransactions(request),
+            Request::Mempool(after) => Query::Mempool(after),
+        };
+        self.server
+            .serve(ctx, &self.compact.machine, id, request_id, query, channel);
+    }
+
+    fn on_response(&mut self, peer: PeerId, purpose: Outgoing, response: Response) {
+        let ctx = &mut self.ctx;
+        if let Some(peer) = ctx.peers.get_mut(&peer) {
+            peer.received += 1;
+        }
+        match (purpose, response) {
+            (Outgoing::Status, response) => {
+                status_exchange::end_poll(ctx, &peer);
+                if let Response::Status(status) = response {
+                    status_exchange::on_status(ctx, &self.sync, &self.gossip, peer, status);
+                }
+            }
+            (Outgoing::Sync(request), Response::Headers(headers)) => self
+                .sync
+                .handle(ctx, SyncEvent::HeadersAnswered { request, headers }),
+            (Outgoing::Sync(request), Response::Blocks(blocks)) => self
+                .sync
+                .handle(ctx, SyncEvent::BlocksAnswered { request, blocks }),
+            (Outgoing::Sync(request), Response::RateLimited) => {
+                self.sync
+                    .on_request_failed(ctx, request, RequestFailure::RateLimited)
+            }
+            // Unreachable in practice: each codec decodes only its own protocol's responses.
+            (
+                Outgoing::Sync(request),
+                Response::Status(_)
+                | Response::RawBlocks(_)
+                | Response::BlockTransactions(_)
+                | Response::Mempool(_)
+                | Response::Addresses(_),
+            ) => self
+                .sync
+                .on_request_failed(ctx, request, RequestFailure::Malformed),
+            (Outgoing::BlockTransactions(fill), Response::BlockTransactions(transactions)) => {
+                self.drive_compact(|machine, now| machine.on_response(now, fill, transactions))
+            }
+            (Outgoing::BlockTransactions(fill), _) => {
+                self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
+            }
+            (Outgoing::Mempool, Response::Mempool(page)) => {
+                mempool_sync::validate_page(ctx, peer, page)
+            }
+            // Rate-limited: retry later.
+            (Outgoing::Mempool, _) => self.mempool_sync.on_transactions_dropped(ctx, peer),
+            (Outgoing::Addresses, Response::Addresses(list)) => {
+                self.discovery.on_addresses(ctx, peer, &list)
+            }
+            // Rate-limited: the next request follows at the usual interval.
+            (Outgoing::Addresses, _) => {}
+        }
+    }
+
+    fn on_request_failed(&mut self, peer: PeerId, purpose: Outgoing, error: &OutboundFailure) {
+        tracing::debug!(%peer, ?purpose, %error, "request failed");
+        let ctx = &mut self.ctx;
+        // Our codec reports a malformed response with this error kind.
+        let is_malformed =
+            matches!(error, OutboundFailure::Io(e) if e.kind() == ErrorKind::InvalidData);
+        match purpose {
+            Outgoing::Status => {
+                if !status_exchange::end_poll(ctx, &peer) {
+                    return;
+                }
+                if matches!(error, OutboundFailure::UnsupportedProtocols) {
+                    let reason = "the peer does not support this network's protocol";
+                    ctx.emit(Effect::Incompatible(peer, reason));
+                }
+            }
+            Outgoing::Sync(request) => {
+                let failure = match error {
+                    OutboundFailure::Timeout => RequestFailure::Timeout,
+                    OutboundFailure::Io(_) if is_malformed => RequestFailure::Malformed,
+                    OutboundFailure::DialFailure
+                    | OutboundFailure::ConnectionClosed
+                    | OutboundFailure::UnsupportedProtocols
+                    | OutboundFailure::Io(_) => RequestFailure::Broken,
+                };
+                // Sync assigns its own penalties.
+                self.sync.on_request_failed(ctx, request, failure);
+                return;
+            }
+            Outgoing::Mempool => {
+                // After `ConnectionClosed`, the peer may still have another connection.
+                if matches!(
+                    error,
+                    OutboundFailure::Timeout | OutboundFailure::ConnectionClosed
+                ) {
+                    self.mempool_sync.on_timeout(ctx, &peer);
+                }
+            }
+            Outgoing::Addresses => {}
+            Outgoing::BlockTransactions(fill) => {
+                self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
+            }
+        }
+        if is_malformed {
+            self.ctx.penalize(peer, Misbehavior::BadRequest);
+        }
+    }
+
+    fn on_task_result(&mut self, result: TaskResult) -> Result<(), NetworkError> {
+        let ctx = &mut self.ctx;
+        match result {
+            TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
+            TaskResult::HeadersValidated {
+                peer,
+                result,
+                presync,
+                has,
+                snapshot,
+            } => {
+                let best = snapshot.best_header_height;
+                tracing::debug!(?peer, verdict = ?result, best, "headers validated");
+                let event = SyncEvent::HeadersJudged {
+                    peer,
+                    verdict: result,
+                    weighing: presync,
+                    has,
+                    facts: snapshot,
+                };
+                self.sync.handle(ctx, event);
+            }
+            TaskResult::BlocksValidated { results, snapshot } => {
+                let (blocks, tip) = (results.len(), snapshot.tip_height);
+                tracing::debug!(blocks, tip, "blocks validated");
+                let event = SyncEvent::BlocksJudged {
+                    verdicts: results,
+                    facts: snapshot,
+                };
+                self.sync.handle(ctx, event);
+            }
+            TaskResult::ResponseBuilt {
+                peer,
+                protocol,
+                ticket,
+                bytes,
+                channel,
+                response,
+            } => {
+                if self.server.on_built(ctx.now(), ticket, bytes) {
+                    ctx.send_response(peer, protocol, channel, response);
+                }
+                self.server.serve_next(ctx, &self.compact.machine);
+            }
+            TaskResult::AnnouncementChecked {
+                source,
+                id,
+                outcome,
+            } => self
+                .gossip
+                .on_announcement_checked(ctx, source, &id, outcome),
+            TaskResult::GossipBlockValidated {
+                source,
+                hash,
+                result,
+                has,
+                snapshot,
+            } => {
+                gossip::on_block_validated(ctx, source, result);
+                self.gossip.on_submitted(ctx, source, has, snapshot);
+                self.end_reconstruction(&hash);
+            }
+            TaskResult::GossipHeaderSubmitted {
+                source,
+                has,
+                snapshot,
+            } => self.gossip.on_submitted(ctx, Some(source), has, snapshot),
+            TaskResult::CompactMatched { fill, matches } => {
+                self.drive_compact(|machine, now| machine.matched(now, fill, matches))
+            }
+            TaskResult::CompactAssembled { fill, block } => {
+                self.drive_compact(|machine, now| machine.assembled(now, fill, block));
+                self.ctx.emit(Effect::ReconstructionEnded(fill.block));
+            }
+            TaskResult::Announcement(publication) => self.gossip.publish(ctx, publication),
+            TaskResult::BatchValidated {
+                source,
+                id,
+                bytes,
+                result,
+            } => self
+                .gossip
+                .on_batch_validated(ctx, source, &id, bytes, result),
+            TaskResult::MempoolPageValidated {
+                source,
+                misbehavior,
+                new,
+                next,
+            } => {
+                let gossip = &mut self.gossip;
+                self.mempool_sync
+                    .on_page_validated(ctx, gossip, source, misbehavior, new, next);
+            }
+            TaskResult::OwnTransactions(own) => self.gossip.rebroadcast_own(ctx.now(), &own),
+            TaskResult::Resolved { target, addresses } => {
+                self.dialing
+                    .on_resolved(ctx, &mut self.discovery, target, addresses)
+            }
+            TaskResult::PeersFileSaved(Ok(())) => {}
+            TaskResult::PeersFileSaved(Err(error)) => {
+                tracing::warn!(%error, "cannot write the peers file")
+            }
+            TaskResult::ChainStopped(reason) => return Err(NetworkError::Chain(reason)),
+        }
+        Ok(())
+    }
+
+    fn on_node_event(&mut self, event: Result<(u64, Arc<NodeEvent>), Lagged>) {
+        match event {
+            Ok((_, event)) => match &*event {
+                NodeEvent::Chain(event) => self.on_chain_event(event),
+                NodeEvent::Mempool(MempoolEvent::Added {
+                    tx, relay: true, ..
+                }) => self
+                    .gossip
+                    .announce_transaction(self.ctx.now(), Arc::clone(tx)),
+                // Other transactions from peers were relayed with their batch, and peer events are
+                // our own.
+                NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
+                | NodeEvent::Peer(_) => {}
+            },
+            // Events are only hints: rereading the chain and the mempool recovers everything.
+            Err(Lagged { missed }) => {
+                tracing::debug!(missed, "event subscription lagged");
+                self.sync.refresh_snapshot(&mut self.ctx);
+                self.status.broadcast();
+                self.gossip.rebroadcast_soon(self.ctx.now());
+            }
+        }
+    }
+
+    fn on_chain_event(&mut self, event: &ChainEvent) {
+        match event {
+            ChainEvent::Connected { hash, block, .. } => {
+                self.end_reconstruction(hash);
+                self.gossip
+                    .announce_tip(&mut self.ctx, &self.sync, *hash, block);
+            }
+            ChainEvent::TipChanged { .. }
+            | ChainEvent::HeadersAdvanced { .. }
+            | ChainEvent::Rejected { .. } => self.sync.refresh_snapshot(&mut self.ctx),
+            // A `TipChanged` event follows.
+            ChainEvent::Disconnected { .. } | ChainEvent::Reorg { .. } => {}
+        }
+    }
+
+    /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
+    fn on_command(&mut self, command: Command) {
+        let ctx = &mut self.ctx;
+        let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+        match command {
+            Command::Peers(reply) => {
+                let _ = reply.send(self.reporter.peer_infos(ctx, &self.bans));
+            }
+            Command::Add(route, reply) => {
+                let _ = reply.send(!dialer.has_manual(&route));
+                self.dialing.add_target(ctx, Source::Manual, route);
+            }
+            Command::Try(route, reply) => {
+                self.dialing.add_target(ctx, Source::OneShot, route);
+                let _ = reply.send(());
+            }
+            Command::Remove(target, reply) => {
+                let _ = reply.send(self.dialing.remove(ctx, target));
+            }
+            Command::Added(reply) => {
+                let _ = reply.send(self.dialing.manual_peers(ctx));
+            }
+            Command::Known(reply) => {
+                let _ = reply.send(self.discovery.known_peers(ctx));
+            }
+            Command::Disconnect(choice, reply) => {
+                let _ = reply.send(connections::disconnect_matching(ctx, &choice));
+            }
+            Command::Ban(target, until, reply) => {
+                let _ = reply.send(bans::ban(ctx, store, dialer, target, until));
+            }
+            Command::Unban(target, reply) => {
+                let _ = reply.send(bans::unban(ctx, store, dialer, &target));
+            }
+            Command::Bans(reply) => {
+                let _ = reply.send(bans::list(store));
+            }
+            Command::ClearBans(reply) => {
+                bans::clear(ctx, store, dialer);
+                let _ = reply.send(());
+            }
+            Command::SetActive(active, reply) => {
+                connections::set_active(ctx, active);
+                self.publish_status();
+                let _ = reply.send(());
+            }
+            #[cfg(test)]
+            Command::Panic => panic!("boo in the network"),
+        }
+    }
+
+    fn on_tick(&mut self) {
+        let now = self.ctx.now();
+        self.gossip.flush(&mut self.ctx, now);
+        self.sync.tick(&mut self.ctx);
+        self.drive_compact(CompactBlocks::tick);
+        self.apply_effects();
+        self.server.serve_next(&mut self.ctx, &self.compact.machine);
+        self.status.tick(&mut self.ctx, now);
+        if self.maintenance_timer.fire(now) {
+            self.maintain_peers(now);
+        }
+        if self.save_timer.fire(now) {
+            self.discovery.save(&mut self.ctx);
+        }
+        if self.gossip.take_rebroadcast_due(now) {
+            let mempool = self.ctx.mempool.clone();
+            self.ctx
+                .tasks
+                .spawn(tx_validation::own_transactions(mempool));
+        }
+    }
+
+    fn maintain_peers(&mut self, now: Duration) {
+        let ctx = &mut self.ctx;
+        dialing::check_mdns_flood(ctx);
+        self.dialing.dial_due(ctx, &mut self.discovery);
+        status_exchange::check_handshakes(ctx, now);
+        connections::check_restarted(ctx, now);
+        connections::close_duplicates(ctx, now);
+        status_exchange::poll_peers(ctx, now);
+        discovery::request_addresses(ctx, now);
+        if !self.sync.is_behind() {
+            self.mempool_sync.request_pages(ctx, now);
+        }
+        self.discovery.kademlia_tick(ctx, now);
+        self.gossip.check_liveness(ctx, now);
+        self.publish_status();
+    }
+
+    fn drive_compact<A: IntoIterator<Item = CompactAction>>(
+        &mut self,
+        input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
+    ) {
+        self.compact.drive(&mut self.ctx, &mut self.gossip, input);
+    }
+
+    /// Drops the reconstructions of a block that the chain has processed or will not get, and
+    /// serves the requests that were deferred for it.
+    fn end_reconstruction(&mut self, hash: &BlockHash) {
+        self.compact.machine.forget(hash);
+        self.server
+            .serve_deferred(&mut self.ctx, &self.compact.machine, hash);
+    }
+
+    fn publish_status(&self) {
+        self.reporter
+            .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
+    }
+
+    /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
+    /// dropped.
+    async fn shut_down(mut self) {
+        self.gossip.flush(&mut self.ctx, Duration::MAX);
+        self.ctx.tasks.abort_all();
+        // A write of the peers file cannot be aborted, and two concurrent writers would corrupt it.
+        self.join_tasks().await;
+        self.discovery.save(&mut self.ctx);
+        self.join_tasks().await;
+        tracing::debug!("network stopped");
+    }
+
+    async fn join_tasks(&mut self) {
+        while let Some(joined) = self.ctx.tasks.join_next().await {
+            if let Ok(TaskResult::PeersFileSaved(Err(error))) = joined {
+                tracing::warn!(%error, "cannot write the peers file");
+            }
         }
     }
 }
 
-/// Polls the swarm once it has something, and takes what was delivered by gossip meanwhile (see
-/// [`drain_deliveries`]): after every poll, on the thread that polled.
+/// Waits for a swarm event or for gossip deliveries. Deliveries are thread-local, so they are
+/// drained after every poll (see [`drain_deliveries`]).
 async fn next_event(
     swarm: &mut Swarm<Behaviour>,
 ) -> (Option<SwarmEvent<BehaviourEvent>>, Vec<Delivery>) {

@@ -1,109 +1,131 @@
-//! Answering peers: at once where that costs nothing, else from the chain, within their quotas and as there is room.
+//! Serves peers' requests for headers, blocks and transactions, within their quotas and the
+//! response memory budget.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use libp2p::{
     PeerId,
     request_response::{InboundRequestId, ResponseChannel},
 };
 
-use super::{Service, compact, mempool_sync, task_result::TaskResult, validation};
+use super::{
+    context::{Context, response_bytes},
+    mempool_sync,
+    task_result::TaskResult,
+    validation,
+};
 use crate::{
+    chain::ChainReader,
     network::{
+        NetworkError,
+        compact::{CompactBlocks, pick},
         discovery::NetGroup,
         limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost},
         peers::{Misbehavior, Peer},
-        req_resp::{BudgetAction, HEADER_BYTES, Query, QueuedRequest, Ticket},
+        req_resp::{BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket},
         sync::PeerKey,
     },
-    primitives::{Block, Encode},
-    wire::{Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
+    primitives::{Block, BlockHash},
+    wire::{BlockTransactionsRequest, Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
 };
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
 const MAX_RATE_LIMITED: u32 = 50;
 
-impl Service {
-    /// A peer asks.
-    pub(super) fn on_request(
-        &mut self,
-        id: PeerId,
-        request_id: InboundRequestId,
-        request: Request,
-        channel: ResponseChannel<Response>,
-    ) {
-        let now = self.now();
-        let protocol = request.protocol();
-        let Some(peer) = self.peers.get_mut(&id) else {
-            return;
-        };
-        peer.received += 1;
-        let is_busy = match &request {
-            // These are answered at once.
-            Request::Status(_) | Request::Addresses(_) => false,
-            Request::Headers(_)
-            | Request::Blocks(_)
-            | Request::BlockTransactions(_)
-            | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
-        };
-        if is_busy || !admit(peer, now, &request) {
-            peer.rate_limited += 1;
-            if peer.rate_limited >= MAX_RATE_LIMITED {
-                peer.rate_limited = 0;
-                self.punish(id, Misbehavior::Flood);
-            }
-            self.send_response(id, protocol, channel, Response::RateLimited);
-            return;
-        }
-        peer.rate_limited = 0;
-        match request {
-            Request::Status(status) => {
-                let answer = Response::Status(self.own_status());
-                self.send_response(id, protocol, channel, answer);
-                self.on_status(id, status);
-            }
-            Request::Addresses(most) => {
-                let answer = Response::Addresses(self.addresses_for(id, most));
-                self.send_response(id, protocol, channel, answer);
-            }
-            Request::Headers(request) => {
-                self.begin_serving(id, protocol, request_id);
-                self.enqueue(id, request_id, Query::Headers(request), channel);
-            }
-            Request::Blocks(hashes) => {
-                self.begin_serving(id, protocol, request_id);
-                self.enqueue(id, request_id, Query::Blocks(hashes), channel);
-            }
-            Request::BlockTransactions(request) => {
-                self.begin_serving(id, protocol, request_id);
-                self.serve_block_transactions(id, request_id, request, channel);
-            }
-            Request::Mempool(after) => {
-                self.begin_serving(id, protocol, request_id);
-                self.enqueue(id, request_id, Query::Mempool(after), channel);
-            }
-        }
-    }
+/// Owns the inbound requests that need the chain or the mempool, and builds their responses in
+/// background tasks.
+#[derive(Default)]
+pub(super) struct RequestServer {
+    requests: InboundRequests,
+}
 
-    fn begin_serving(&mut self, id: PeerId, protocol: Protocol, request: InboundRequestId) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.serving += 1;
-            self.answering.begin(protocol, request, id, peer.key);
-        }
-    }
-
-    /// Queues a request for the response budget, and starts all responses that fit.
-    pub(super) fn enqueue(
+impl RequestServer {
+    /// Starts serving an admitted request.
+    pub(super) fn serve(
         &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
         id: PeerId,
         request: InboundRequestId,
         query: Query,
         channel: ResponseChannel<Response>,
     ) {
-        let judged = self.judged(&query).map(Arc::as_ref);
-        let size = query.size(self.largest_block(), judged);
-        let address = self.peers.get(&id).and_then(Peer::address);
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            peer.serving += 1;
+            self.requests.begin(query.protocol(), request, id, peer.key);
+        }
+        match query {
+            Query::BlockTransactions(wanted) => {
+                self.serve_block_transactions(ctx, compact, id, request, wanted, channel)
+            }
+            Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => {
+                self.enqueue(ctx, compact, id, request, query, channel)
+            }
+        }
+    }
+
+    /// Queues a request for a block's transactions, or defers it while the block is reconstructed.
+    fn serve_block_transactions(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        peer: PeerId,
+        id: InboundRequestId,
+        request: BlockTransactionsRequest,
+        channel: ResponseChannel<Response>,
+    ) {
+        if compact.is_reconstructing(&request.block()) {
+            // Bounded by `MAX_SERVING_PER_PEER`.
+            self.requests.defer(DeferredRequest {
+                peer,
+                id,
+                request,
+                channel,
+            });
+            return;
+        }
+        self.enqueue(
+            ctx,
+            compact,
+            peer,
+            id,
+            Query::BlockTransactions(request),
+            channel,
+        );
+    }
+
+    /// Resumes the deferred requests for a block whose reconstruction has succeeded or failed.
+    pub(super) fn serve_deferred(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        hash: &BlockHash,
+    ) {
+        for deferred in self.requests.take_deferred(hash) {
+            let DeferredRequest {
+                peer,
+                id,
+                request,
+                channel,
+            } = deferred;
+            self.serve_block_transactions(ctx, compact, peer, id, request, channel);
+        }
+    }
+
+    /// Queues a request for the response budget, and starts all responses that fit.
+    fn enqueue(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        id: PeerId,
+        request: InboundRequestId,
+        query: Query,
+        channel: ResponseChannel<Response>,
+    ) {
+        let in_memory = in_memory_block(compact, &query).map(Arc::as_ref);
+        let size = query.size(max_block_size(ctx), in_memory);
+        let address = ctx.peers.get(&id).and_then(Peer::address);
         let group = address
             .and_then(NetGroup::of_address)
             .unwrap_or(NetGroup::Local);
@@ -112,59 +134,51 @@ impl Service {
             query,
             channel,
         };
-        if self.answering.enqueue(request, group, size, queued) {
-            self.serve_next();
+        if self.requests.enqueue(request, group, size, queued) {
+            self.serve_next(ctx, compact);
         }
-    }
-
-    /// The reconstructed block that a query refers to, while the chain is validating it.
-    fn judged(&self, query: &Query) -> Option<&Arc<Block>> {
-        match query {
-            Query::BlockTransactions(request) => self.compact.validating(&request.block()),
-            Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => None,
-        }
-    }
-
-    /// The maximum block size of this chain, in bytes.
-    fn largest_block(&self) -> usize {
-        let most = self.chain.reader().spec().max_block_size;
-        usize::try_from(most).map_or(MAX_BLOCK_BYTES, |most| most.min(MAX_BLOCK_BYTES))
     }
 
     /// Starts building all responses that fit the budget.
-    pub(super) fn serve_next(&mut self) {
-        let now = self.now();
-        let connected = self.peers.iter().count();
-        while let Some(step) = self.answering.next(now, connected) {
+    pub(super) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+        let now = ctx.now();
+        let connected = ctx.peers.iter().count();
+        while let Some(step) = self.requests.next(now, connected) {
             match step {
                 BudgetAction::Build { ticket, bytes } => {
-                    if let Some(queued) = self.answering.dequeue(now, ticket) {
-                        self.build_response(ticket, queued, bytes);
+                    if let Some(queued) = self.requests.dequeue(now, ticket) {
+                        Self::build_response(ctx, compact, ticket, queued, bytes);
                     }
                 }
-                BudgetAction::Disconnect { peer } => self.cut(peer),
+                BudgetAction::Disconnect { peer } => self.disconnect_stalled(ctx, peer),
             }
         }
     }
 
-    fn build_response(&mut self, ticket: Ticket, queued: QueuedRequest, room: usize) {
+    fn build_response(
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        ticket: Ticket,
+        queued: QueuedRequest,
+        budget: usize,
+    ) {
         let QueuedRequest {
             peer,
             query,
             channel,
         } = queued;
         let protocol = query.protocol();
-        let judged = self.judged(&query).cloned();
-        let reader = self.chain.reader().clone();
-        let mempool = self.mempool.clone();
-        self.tasks.spawn_blocking(move || {
+        let in_memory = in_memory_block(compact, &query).cloned();
+        let reader = ctx.chain.reader().clone();
+        let mempool = ctx.mempool.clone();
+        ctx.tasks.spawn_blocking(move || {
             let response = match &query {
                 Query::Headers(request) => Ok(validation::serve_headers(&reader, request)),
-                Query::Blocks(hashes) => validation::serve_blocks(&reader, hashes, room),
+                Query::Blocks(hashes) => validation::serve_blocks(&reader, hashes, budget),
                 Query::BlockTransactions(request) => {
-                    compact::block_transactions(&reader, judged.as_deref(), request)
+                    block_transactions(&reader, in_memory.as_deref(), request)
                 }
-                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, room)),
+                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget)),
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -180,75 +194,86 @@ impl Service {
         });
     }
 
-    /// Disconnects a peer whose unread responses block other peers' requests. This is not
-    /// penalized, because its link may just be slow.
-    fn cut(&mut self, key: PeerKey) {
-        let Some(id) = self.peers.by_key(key) else {
-            return;
-        };
-        self.forget_serving(id, key);
-        let now = self.now();
-        if self.log_limiter.allows(now) {
-            tracing::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
-        }
-        self.disconnect(id);
+    /// Records that a response of `bytes` was built. Returns false if its request has ended.
+    pub(super) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
+        self.requests.built(now, ticket, bytes)
     }
 
-    /// Sends a response and charges its size to the peer's quota.
-    pub(super) fn send_response(
-        &mut self,
-        peer: PeerId,
-        protocol: Protocol,
-        channel: ResponseChannel<Response>,
-        response: Response,
-    ) {
-        if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.sent += 1;
-            match &response {
-                Response::Headers(_) | Response::RawBlocks(_) => {
-                    peer.quotas.chain.charge(response_bytes(&response) as u64);
-                }
-                Response::Status(_)
-                | Response::Blocks(_)
-                | Response::BlockTransactions(_)
-                | Response::Mempool(_)
-                | Response::Addresses(_)
-                | Response::RateLimited => {}
-            }
+    /// Disconnects a peer whose unread responses block other peers' requests. This is not
+    /// penalized, because its link may just be slow.
+    fn disconnect_stalled(&mut self, ctx: &mut Context, key: PeerKey) {
+        let Some(id) = ctx.peers.by_key(key) else {
+            return;
+        };
+        self.remove_peer(ctx, id, key);
+
+        if ctx.may_log() {
+            tracing::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
         }
-        let behaviour = self.swarm.behaviour_mut().requests(protocol);
-        if behaviour.send_response(channel, response).is_err() {
-            tracing::debug!(%peer, "request ended before its response was sent");
-        }
+        ctx.disconnect(id);
     }
 
     /// Ends an inbound request; `read` is whether the peer read the response.
-    pub(super) fn end_serving(
+    pub(super) fn finish(
         &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
         protocol: Protocol,
         request: InboundRequestId,
         read: bool,
     ) {
-        let Some((id, key)) = self.answering.end(protocol, request, read) else {
+        let Some((id, key)) = self.requests.end(protocol, request, read) else {
             return;
         };
-        if let Some(peer) = self.peers.get_mut(&id)
+        if let Some(peer) = ctx.peers.get_mut(&id)
             && peer.key == key
         {
             peer.serving = peer.serving.saturating_sub(1);
         }
-        self.serve_next();
+        self.serve_next(ctx, compact);
+    }
+
+    /// Drops the deferred requests of a disconnected peer.
+    pub(super) fn drop_deferred(&mut self, id: PeerId) {
+        self.requests.drop_deferred(id);
     }
 
     /// Cancels all requests of a peer that has disconnected or is being disconnected.
-    pub(super) fn forget_serving(&mut self, id: PeerId, key: PeerKey) {
-        self.answering.forget(id, key);
-        if let Some(peer) = self.peers.get_mut(&id)
+    pub(super) fn remove_peer(&mut self, ctx: &mut Context, id: PeerId, key: PeerKey) {
+        self.requests.forget(id, key);
+        if let Some(peer) = ctx.peers.get_mut(&id)
             && peer.key == key
         {
             peer.serving = 0;
         }
     }
+}
+
+/// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
+/// rejected as rate-limited.
+pub(super) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+    let now = ctx.now();
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return false;
+    };
+    let is_busy = match request {
+        // These are served immediately and need no slot.
+        Request::Status(_) | Request::Addresses(_) => false,
+        Request::Headers(_)
+        | Request::Blocks(_)
+        | Request::BlockTransactions(_)
+        | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
+    };
+    if !is_busy && admit(peer, now, request) {
+        peer.rate_limited = 0;
+        return true;
+    }
+    peer.rate_limited += 1;
+    if peer.rate_limited >= MAX_RATE_LIMITED {
+        peer.rate_limited = 0;
+        ctx.penalize(id, Misbehavior::Flood);
+    }
+    false
 }
 
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
@@ -268,21 +293,35 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
     }
 }
 
-/// Payload size of a response built by a background task, excluding protobuf overhead.
-fn response_bytes(response: &Response) -> usize {
-    match response {
-        Response::Headers(headers) => headers.len() * HEADER_BYTES,
-        Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
-        Response::BlockTransactions(list) => list.iter().map(Encode::encoded_len).sum(),
-        Response::Mempool(told) => {
-            let transactions = told.transactions.iter();
-            transactions.map(|one| one.encoded_len()).sum()
-        }
-        Response::Status(_)
-        | Response::Blocks(_)
-        | Response::Addresses(_)
-        | Response::RateLimited => 0,
+/// The reconstructed block that a query refers to, while the chain is validating it.
+fn in_memory_block<'a>(compact: &'a CompactBlocks, query: &Query) -> Option<&'a Arc<Block>> {
+    match query {
+        Query::BlockTransactions(request) => compact.validating(&request.block()),
+        Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => None,
     }
+}
+
+/// The maximum block size of this chain, in bytes.
+fn max_block_size(ctx: &Context) -> usize {
+    let max = ctx.chain.reader().spec().max_block_size;
+    usize::try_from(max).map_or(MAX_BLOCK_BYTES, |max| max.min(MAX_BLOCK_BYTES))
+}
+
+/// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested
+/// transaction is missing. Blocking.
+fn block_transactions(
+    reader: &ChainReader,
+    in_memory: Option<&Block>,
+    request: &BlockTransactionsRequest,
+) -> Result<Response, NetworkError> {
+    let transactions = match in_memory {
+        Some(block) => pick(block, request.places()),
+        None => reader
+            .block(&request.block())
+            .map_err(|error| NetworkError::Chain(error.to_string()))?
+            .map_or_else(Vec::new, |block| pick(&block, request.places())),
+    };
+    Ok(Response::BlockTransactions(transactions))
 }
 
 #[cfg(test)]
@@ -296,7 +335,7 @@ mod tests {
             discovery::socket_address,
             peers::{Connection, PeerTable},
         },
-        primitives::{BlockHash, ChainId, Work},
+        primitives::{BlockHash, ChainId, Encode, Work},
         wire::{Status, limits::MAX_BLOCKS},
     };
 
@@ -339,11 +378,11 @@ mod tests {
         let blocks = chain.extend(5);
         let hashes: Vec<_> = blocks.iter().map(|block| block.hash()).collect();
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
-        let served = |room| {
-            let answer = validation::serve_blocks(chain.reader(), &hashes, room)
+        let served = |budget| {
+            let response = validation::serve_blocks(chain.reader(), &hashes, budget)
                 .expect("the blocks are stored");
-            match &answer {
-                Response::RawBlocks(list) => (list.len(), response_bytes(&answer)),
+            match &response {
+                Response::RawBlocks(list) => (list.len(), response_bytes(&response)),
                 other => panic!("unexpected {other:?}"),
             }
         };

@@ -1,8 +1,6 @@
 //! Startup: validates the configuration, builds the swarm and spawns the network task.
 
 use std::{
-    collections::HashMap,
-    hash::RandomState,
     io::ErrorKind,
     net::{SocketAddr, TcpListener, UdpSocket},
     sync::Arc,
@@ -12,14 +10,17 @@ use std::{
 use libp2p::Multiaddr;
 use tokio::{
     sync::{mpsc, watch},
-    task::{JoinHandle, JoinSet},
+    task::JoinHandle,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::{
-    Chance, NetworkId, Service, chain_snapshot::SnapshotSource, clock::Clock, gossip::Gossip,
-    sync::Syncing,
+    MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service, bans::BanManager, chain_snapshot::SnapshotSource,
+    clock::Timer, compact::CompactDriver, connections::ConnectionManager, context::Context,
+    dialing::DialManager, discovery::Discovery, gossip::GossipRelay,
+    mempool_sync::MempoolSyncDriver, reporter::Reporter, serving::RequestServer,
+    status_exchange::StatusExchange, sync::SyncDriver,
 };
 use crate::{
     chain::ChainHandle,
@@ -27,17 +28,14 @@ use crate::{
     network::{
         AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
         behaviour,
-        compact::CompactBlocks,
-        discovery::{OwnAddresses, PeerStore, Route, is_dialable, quic_address, socket_address},
+        discovery::{PeerStore, Route, is_dialable, quic_address, socket_address},
         gossip::MeshSize,
-        limits::{COMMAND_BUFFER, MANUAL_PEER_LOG_LINES, UNTRUSTED_LOG_LINES},
-        peers::{Dialer, PeerTable, Scores, Source, load_or_create_identity},
-        req_resp::InboundRequests,
-        sync::{MempoolSync, SyncState},
+        limits::COMMAND_BUFFER,
+        peers::{Dialer, Source, load_or_create_identity},
+        sync::SyncState,
         transport::{Bandwidth, NetworkKey},
     },
     primitives::unix_now,
-    util::LogLimiter,
 };
 
 /// Starts the network task. Must be called inside a tokio runtime.
@@ -87,7 +85,7 @@ pub fn spawn(
             {
                 swarm.behaviour_mut().gate.add_manual(&peer);
             }
-            dialer.add(source, route, 0);
+            dialer.add(source, route, Duration::ZERO);
         }
     }
     for (peer, addresses) in known {
@@ -95,7 +93,7 @@ pub fn spawn(
             addresses,
             peer: Some(peer),
         };
-        dialer.add(Source::Known, route, 0);
+        dialer.add(Source::Known, route, Duration::ZERO);
     }
     // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
     for address in &config.listen {
@@ -150,36 +148,20 @@ pub fn spawn(
             .await
             .map_err(|error| NetworkError::Task(error.to_string()))?;
         let service = Service {
-            network: NetworkId {
-                chain_id: id,
-                genesis: chain.reader().spec().genesis_block().hash(),
-            },
-            clock: Clock::start(),
-            tasks: JoinSet::new(),
-            status,
-            peers: PeerTable::default(),
-            book,
-            own_addresses: OwnAddresses::new(external),
-            dialer,
-            dials: HashMap::new(),
-            scores: Scores::default(),
-            chance: Chance {
-                addresses: address_salt,
-                peers: RandomState::new(),
-            },
-            bandwidth,
-            log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
-            manual_log_limiter: LogLimiter::new("incompatible manual peers", MANUAL_PEER_LOG_LINES),
-            outgoing: HashMap::new(),
-            answering: InboundRequests::default(),
-            syncing: Syncing::new(snapshot, source),
-            gossip: Gossip::new(&id),
-            compact: CompactBlocks::default(),
-            missed: MempoolSync::default(),
-            config,
-            swarm,
-            chain,
-            mempool,
+            ctx: Context::new(config, swarm, chain, mempool),
+            discovery: Discovery::new(book, external, address_salt),
+            dialing: DialManager::new(dialer),
+            connections: ConnectionManager::new(),
+            bans: BanManager::new(),
+            status: StatusExchange::new(),
+            sync: SyncDriver::new(snapshot, Arc::clone(&source)),
+            mempool_sync: MempoolSyncDriver::default(),
+            gossip: GossipRelay::new(&id, source),
+            compact: CompactDriver::default(),
+            server: RequestServer::default(),
+            reporter: Reporter::new(status, bandwidth),
+            maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
+            save_timer: Timer::new(SAVE_INTERVAL),
         };
         service.run(received, cancel).await
     };

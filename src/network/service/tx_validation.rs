@@ -208,7 +208,7 @@ mod tests {
         let transaction = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 1_000_000)]);
         let (ours, theirs) = (transaction(0), transaction(1));
         mempool
-            .submit_blocking(ours.clone(), TxSource::Mdns)
+            .submit_blocking(ours.clone(), TxSource::Local)
             .unwrap();
         let peer = TxSource::Peer("a peer".into());
         mempool.submit_blocking(theirs, peer).unwrap();

@@ -34,17 +34,17 @@ use crate::{
 /// Runs [`SnapshotSource::read`] on a blocking thread.
 async fn read_snapshot(
     chain: &ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
 ) -> Result<ChainSnapshot, String> {
     let reader = chain.reader().clone();
-    tokio::task::spawn_blocking(move || snapshot.read(&reader))
+    tokio::task::spawn_blocking(move || snapshots.read(&reader))
         .await
         .map_err(|error| error.to_string())
 }
 
 /// Takes a new chain snapshot.
-pub(super) async fn refresh(chain: ChainHandle, snapshot: Arc<SnapshotSource>) -> TaskResult {
-    read_snapshot(&chain, snapshot)
+pub(super) async fn refresh(chain: ChainHandle, snapshots: Arc<SnapshotSource>) -> TaskResult {
+    read_snapshot(&chain, snapshots)
         .await
         .map_or_else(TaskResult::ChainStopped, TaskResult::Snapshot)
 }
@@ -52,17 +52,16 @@ pub(super) async fn refresh(chain: ChainHandle, snapshot: Arc<SnapshotSource>) -
 /// Submits to the chain those headers that have proven enough work.
 pub(super) async fn validate_headers(
     chain: ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     peer: PeerKey,
     headers: Vec<BlockHeader>,
     min_work: Work,
     presync: Option<Box<HeadersPresync>>,
 ) -> TaskResult {
-    let (reader, source) = (chain.reader().clone(), Arc::clone(&snapshot));
+    let (reader, source) = (chain.reader().clone(), Arc::clone(&snapshots));
     let now = chain.now();
-    let check_headers_work =
-        move || source.check_headers_work(&reader, now, headers, min_work, presync);
-    let (stored, presync) = match tokio::task::spawn_blocking(check_headers_work).await {
+    let check = move || source.check_headers_work(&reader, now, headers, min_work, presync);
+    let (stored, presync) = match tokio::task::spawn_blocking(check).await {
         Ok(Ok(outcome)) => (Ok(outcome.store), outcome.weighing),
         Ok(Err(error)) => {
             tracing::debug!(?peer, %error, "headers rejected before storage");
@@ -82,9 +81,9 @@ pub(super) async fn validate_headers(
     };
     let has = last.and_then(|hash| chain_up_to(chain.reader(), &hash));
     if let Some(has) = &has {
-        snapshot.add_tip(has.best_hash);
+        snapshots.add_tip(has.best_hash);
     }
-    match read_snapshot(&chain, snapshot).await {
+    match read_snapshot(&chain, snapshots).await {
         Ok(snapshot) => TaskResult::HeadersValidated {
             peer,
             result,
@@ -134,7 +133,7 @@ pub(super) struct SubmitOrder {
 /// blocks fail with it, or stay stored on their branch.
 pub(super) async fn validate_blocks(
     chain: ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     blocks: Vec<Arc<Block>>,
     more: bool,
     order: SubmitOrder,
@@ -164,7 +163,7 @@ pub(super) async fn validate_blocks(
             break;
         }
     }
-    match read_snapshot(&chain, snapshot).await {
+    match read_snapshot(&chain, snapshots).await {
         Ok(snapshot) => TaskResult::BlocksValidated { results, snapshot },
         Err(error) => TaskResult::ChainStopped(error),
     }
@@ -212,12 +211,12 @@ fn block_result(error: &SubmitError) -> Option<BlockValidationResult> {
 /// and, for a full block, the merkle root.
 pub(super) async fn check_announcement(
     chain: ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     source: PeerId,
     id: MessageId,
     data: Vec<u8>,
 ) -> TaskResult {
-    let outcome = match check_block_message(&chain, &snapshot, &data) {
+    let outcome = match check_block_message(&chain, &snapshots, &data) {
         Ok(outcome) => outcome,
         Err(gone) => return TaskResult::ChainStopped(gone),
     };
@@ -230,7 +229,7 @@ pub(super) async fn check_announcement(
 
 fn check_block_message(
     chain: &ChainHandle,
-    snapshot: &SnapshotSource,
+    snapshots: &SnapshotSource,
     data: &[u8],
 ) -> Result<AnnouncementResult, String> {
     let message = match BlockGossip::decode(data) {
@@ -251,7 +250,7 @@ fn check_block_message(
         return announcement_result(&error).ok_or_else(|| error.to_string());
     }
     let reader = chain.reader();
-    if !snapshot.should_relay(reader, &header) {
+    if !snapshots.should_relay(reader, &header) {
         return Ok(AnnouncementResult::Stale);
     }
     let hash = header.hash();
@@ -282,7 +281,7 @@ fn announcement_result(error: &SubmitError) -> Option<AnnouncementResult> {
 /// Submits a gossiped block to the chain.
 pub(super) async fn submit_gossip_block(
     chain: ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     source: Option<PeerId>,
     block: Arc<Block>,
 ) -> TaskResult {
@@ -293,9 +292,9 @@ pub(super) async fn submit_gossip_block(
     };
     let has = chain_up_to(chain.reader(), &hash);
     if let Some(has) = &has {
-        snapshot.add_tip(has.best_hash);
+        snapshots.add_tip(has.best_hash);
     }
-    match read_snapshot(&chain, snapshot).await {
+    match read_snapshot(&chain, snapshots).await {
         Ok(snapshot) => TaskResult::GossipBlockValidated {
             source,
             hash,
@@ -310,7 +309,7 @@ pub(super) async fn submit_gossip_block(
 /// Submits the header of an announced block to the chain.
 pub(super) async fn submit_gossip_header(
     chain: ChainHandle,
-    snapshot: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     source: PeerId,
     header: BlockHeader,
 ) -> TaskResult {
@@ -321,9 +320,9 @@ pub(super) async fn submit_gossip_header(
     };
     let has = chain_up_to(chain.reader(), &header.hash()).filter(|_| accepted);
     if let Some(has) = &has {
-        snapshot.add_tip(has.best_hash);
+        snapshots.add_tip(has.best_hash);
     }
-    match read_snapshot(&chain, snapshot).await {
+    match read_snapshot(&chain, snapshots).await {
         Ok(snapshot) => TaskResult::GossipHeaderSubmitted {
             source,
             has,

@@ -185,9 +185,9 @@ impl Peer {
 
     /// Starts the grace period for a claim of more work than `target`, and expires an old
     /// refutation.
-    pub(super) fn check_claim(&mut self, now: Duration, goal: Work) {
+    pub(super) fn check_claim(&mut self, now: Duration, target: Work) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
-        if self.claims_above(goal) {
+        if self.claims_above(target) {
             self.credit_until.get_or_insert(now + CLAIM_GRACE);
         }
     }
@@ -227,9 +227,9 @@ impl Peer {
     /// Records a failure to deliver a block of the chain ending at `target`. It counts only if that
     /// is the peer's own chain: other peers, even those that relayed the header, may lack the
     /// block.
-    pub(super) fn failed_to_send(&mut self, now: Duration, goal: &BlockHash) {
+    pub(super) fn failed_to_send(&mut self, now: Duration, target: &BlockHash) {
         let sent = self.sent.map(|sent| sent.best_hash);
-        if [Some(self.claimed.best_hash), sent].contains(&Some(*goal)) {
+        if [Some(self.claimed.best_hash), sent].contains(&Some(*target)) {
             self.undelivered_since.get_or_insert(now);
         }
     }

@@ -177,7 +177,7 @@ impl HeadersPresync {
 
     /// The salted commitment bit of the current header, if its height has one.
     fn commitment(&self, hash: &BlockHash) -> Option<bool> {
-        // The offset is secret too, so that an attacker cannot tell which heights are checked.
+        // The offset is secret too, so that an attacker cannot know which heights are checked.
         let offset = u32::from(self.salt[31]) % COMMITMENT_PERIOD;
         (self.end.height() % COMMITMENT_PERIOD == offset).then(|| {
             let salted = [self.salt, hash.to_bytes()].concat();

@@ -337,10 +337,10 @@ fn offline_peers_do_not_starve_advertised_peers() {
     for now in (0..4_000_000).step_by(5_000) {
         dial(&mut dialer, now);
     }
-    let heard = PeerId::random();
-    dialer.learn(Source::Advertised, heard, address(200), ms(4_000_000));
+    let advertised = PeerId::random();
+    dialer.learn(Source::Advertised, advertised, address(200), ms(4_000_000));
     let mut times = (4_000_000..4_600_000).step_by(5_000);
-    assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(heard))));
+    assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(advertised))));
 }
 
 #[test]

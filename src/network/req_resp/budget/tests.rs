@@ -371,8 +371,8 @@ fn limits_hold_and_nothing_leaks() {
         let usage = budget.usage();
         for peer_usage in usage.values() {
             assert!(peer_usage.bytes <= QUARTER && peer_usage.small <= SMALL_RESPONSE_BYTES);
-            let netgroup_left = bytes_of(&usage, |_, other| other.group == peer_usage.group);
-            assert!(peer_usage.group == NetGroup::Local || netgroup_left <= QUARTER);
+            let netgroup_usage = bytes_of(&usage, |_, other| other.group == peer_usage.group);
+            assert!(peer_usage.group == NetGroup::Local || netgroup_usage <= QUARTER);
         }
     }
     for peer in 0..PEERS {
