@@ -1,4 +1,6 @@
-//! What the tests of several swarms share.
+//! Helpers for the network tests.
+
+use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::{
@@ -6,7 +8,7 @@ use libp2p::{
     swarm::{NetworkBehaviour, SwarmEvent},
 };
 
-/// Listens on loopback, and tells where.
+/// Listens on a free loopback port and returns the address.
 pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiaddr {
     swarm
         .listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())
@@ -16,4 +18,9 @@ pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiad
             return address;
         }
     }
+}
+
+/// Shorthand for [`Duration::from_millis`].
+pub(super) const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
 }

@@ -1,4 +1,5 @@
-//! Putting a block together, and taking transactions out of one. Both take milliseconds for a large block, so helper tasks do it.
+//! Block reconstruction and transaction extraction. Both take milliseconds for a large block, so
+//! they run in background tasks.
 
 use std::sync::Arc;
 
@@ -7,12 +8,9 @@ use crate::{
     wire::limits::MAX_BLOCK_BYTES,
 };
 
-/// The block of `header` and `transactions`, if these are what the header commits to.
-pub(in crate::network) fn assemble(
-    header: BlockHeader,
-    transactions: &[Arc<Transaction>],
-) -> Option<Block> {
-    // A false announcement may name more than fits; it is not copied.
+/// Builds the block, or returns `None` if it is oversized, mutated or has the wrong merkle root.
+pub(crate) fn assemble(header: BlockHeader, transactions: &[Arc<Transaction>]) -> Option<Block> {
+    // Check the size before cloning: a forged compact block can reference too many transactions.
     let bytes: usize = transactions.iter().map(|tx| tx.encoded_len()).sum();
     if bytes > MAX_BLOCK_BYTES {
         return None;
@@ -26,13 +24,13 @@ pub(in crate::network) fn assemble(
     (root == header.merkle_root && !mutated).then_some(block)
 }
 
-/// The transactions at `places`; none if the block has not all of them.
-pub(in crate::network) fn pick(block: &Block, places: &[u32]) -> Vec<Transaction> {
-    let at = |place: &u32| {
-        let place = usize::try_from(*place).ok()?;
-        block.transactions.get(place).cloned()
+/// Returns the transactions at `indexes`, or an empty list if any index is out of range.
+pub(crate) fn pick(block: &Block, indexes: &[u32]) -> Vec<Transaction> {
+    let at = |index: &u32| {
+        let index = usize::try_from(*index).ok()?;
+        block.transactions.get(index).cloned()
     };
-    places
+    indexes
         .iter()
         .map(at)
         .collect::<Option<_>>()

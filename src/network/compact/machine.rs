@@ -1,176 +1,173 @@
-//! The state of each announcement that is being filled.
+//! The state machine that tracks each compact block under reconstruction.
 
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
+    time::Duration,
 };
 
 use crate::{
     network::{
         limits::{block_transactions_quota, max_streams},
-        quota::Quota,
         sync::PeerKey,
     },
     primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction},
+    util::TokenBucket,
     wire::{BlockTransactionsRequest, CompactBlock, Protocol},
 };
 
-/// Announcements being filled at once; each may hold as much as the largest block. Others are fetched whole.
-const MAX_FILLED: usize = 8;
-/// Announcements of one block being filled at once: whoever copies a fresh header and makes up the rest is often the first.
-const MAX_FILLED_OF_BLOCK: usize = 3;
-/// Requests to one peer at once: half of the streams, since both directions share them.
-pub(super) const MAX_ASKED_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
-/// The announcer has this many milliseconds to send what is missing. As long an announcement that failed may leave its block to
-/// others.
-const PATIENCE: u64 = 2_000;
+/// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are
+/// downloaded in full.
+const MAX_RECONSTRUCTIONS: usize = 8;
+/// Maximum concurrent reconstructions of one block. More than one is needed because a forged
+/// compact block with a copied header often arrives first.
+const MAX_RECONSTRUCTIONS_PER_BLOCK: usize = 3;
+/// Maximum concurrent requests to one peer: half of the streams, which both directions share.
+pub(super) const MAX_REQUESTS_PER_PEER: usize = max_streams(Protocol::BlockTransactions) / 2;
+/// Time for the announcing peer to send missing transactions. Also how long a failed reconstruction
+/// defers to other reconstructions of the same block.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// One announcement: which block, and whose.
+/// Identifies a reconstruction by block and announcing peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::network) struct Fill {
-    /// The block.
-    pub(in crate::network) block: BlockHash,
-    /// Who announced it.
-    pub(in crate::network) peer: PeerKey,
+pub(crate) struct ReconstructionId {
+    pub(crate) block: BlockHash,
+    pub(crate) peer: PeerKey,
 }
 
-/// Something to do.
+/// An action that the caller must perform.
 #[derive(Debug)]
-pub(in crate::network) enum Action {
-    /// Ask the mempool for these transactions.
+pub(crate) enum Action {
+    /// Look up short IDs in the mempool.
     Match {
-        /// For which announcement.
-        fill: Fill,
-        /// What the ids were made with.
+        fill: ReconstructionId,
+        /// The key from which the short IDs were derived.
         key: ShortIdKey,
-        /// All different.
+        /// Contains no duplicates.
         ids: Vec<ShortId>,
     },
-    /// Ask the announcer for transactions.
-    Ask {
-        /// For which announcement.
-        fill: Fill,
-        /// For which transactions.
+    /// Request missing transactions from the announcing peer.
+    Request {
+        fill: ReconstructionId,
         request: BlockTransactionsRequest,
     },
-    /// Put the block together.
+    /// Assemble the block and check its merkle root.
     Assemble {
-        /// For which announcement.
-        fill: Fill,
-        /// Its header.
+        fill: ReconstructionId,
         header: BlockHeader,
-        /// What it seems to consist of.
+        /// Candidate transactions, in block order.
         transactions: Vec<Arc<Transaction>>,
     },
-    /// The block is whole: give it to the chain.
-    Take {
-        /// Who announced it.
+    /// Submit the reconstructed block to the chain.
+    Submit {
+        /// The announcing peer.
         peer: PeerKey,
-        /// It; its merkle root is right.
+        /// The block, with a verified merkle root.
         block: Arc<Block>,
-        /// What was relayed of it is another announcement, and may be a false one: others are to get a right one.
+        /// Whether to announce the block ourselves: the compact block that we relayed came from
+        /// another peer and may be forged.
         announce: bool,
     },
-    /// Fetch the block like any other whose header is known.
-    FetchWhole {
-        /// Who announced it.
+    /// Submit the header, so that sync downloads the full block.
+    FetchFull {
+        /// The announcing peer.
         peer: PeerKey,
-        /// Its header.
         header: BlockHeader,
     },
 }
 
-/// How far a block is.
+/// Progress of one reconstruction.
 #[derive(Debug)]
 enum State {
-    /// The mempool is asked.
+    /// Waiting for the mempool lookup.
     Matching(CompactBlock),
-    /// The announcer is asked for what is missing.
-    Asking {
+    /// Waiting for the peer to send missing transactions.
+    Requesting {
         header: BlockHeader,
-        /// The block's transactions, as far as they are here.
+        /// The block's transactions in order; `None` where missing.
         found: Vec<Option<Arc<Transaction>>>,
-        /// How many are not.
+        /// Number of `None` entries in `found`.
         missing: usize,
-        until: u64,
+        until: Duration,
     },
-    /// It is put together.
+    /// Waiting for a background task to assemble the block.
     Assembling(BlockHeader),
-    /// The chain judges it; meanwhile others may be given parts of it.
-    Judged(Arc<Block>),
+    /// The chain is validating the block. Its transactions can already be served to peers.
+    Validating(Arc<Block>),
 }
 
 #[derive(Debug)]
-struct Filled {
+struct Reconstruction {
     state: State,
-    /// Others were given this announcement.
+    /// Whether we relayed this peer's compact block.
     relayed: bool,
-    /// Since when the block is being filled, whoever's announcement came first.
-    since: u64,
+    /// When the earliest reconstruction of this block started.
+    since: Duration,
 }
 
-/// See the module's documentation.
+/// Tracks all compact blocks under reconstruction.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Compact {
-    fills: HashMap<Fill, Filled>,
-    /// How many announcements of each peer are being filled, or were lately. The mempool is looked through for each, and the peer
-    /// may have to be asked for the rest: 80 % of its quota for that at most.
-    begun: HashMap<PeerKey, Quota>,
+pub(crate) struct CompactBlocks {
+    entries: HashMap<ReconstructionId, Reconstruction>,
+    /// Per-peer rate limit on reconstructions. Each one scans the mempool and may need a request,
+    /// so the limit is 80% of the peer's quota for such requests.
+    quotas: HashMap<PeerKey, TokenBucket>,
 }
 
-impl Compact {
-    /// A peer announced a block whose header is right. `relayed` says whether others were given this announcement.
-    pub(in crate::network) fn announced(
+impl CompactBlocks {
+    /// Handles a compact block with a valid header. `relayed` is whether we relayed this message.
+    pub(crate) fn announced(
         &mut self,
-        now: u64,
+        now: Duration,
         peer: PeerKey,
         compact: CompactBlock,
         relayed: bool,
     ) -> Option<Action> {
         let header = compact.header;
         let block = header.hash();
-        let fill = Fill { block, peer };
-        let (count, is_whole) = self.fills_of(&block);
-        if is_whole || count >= MAX_FILLED_OF_BLOCK || self.fills.contains_key(&fill) {
+        let fill = ReconstructionId { block, peer };
+        let (count, is_complete) = self.progress_of(&block);
+        if is_complete || count >= MAX_RECONSTRUCTIONS_PER_BLOCK || self.entries.contains_key(&fill)
+        {
             return None;
         }
         let different: HashSet<_> = compact.short_ids.iter().collect();
         let is_ambiguous = different.len() < compact.short_ids.len();
-        if is_ambiguous || self.fills.len() >= MAX_FILLED || !self.may_begin(now, peer) {
-            return (count == 0).then_some(Action::FetchWhole { peer, header });
+        if is_ambiguous || self.entries.len() >= MAX_RECONSTRUCTIONS || !self.may_begin(now, peer) {
+            return (count == 0).then_some(Action::FetchFull { peer, header });
         }
         let (key, ids) = (compact.key(), compact.short_ids.clone());
-        let filled = Filled {
+        let entry = Reconstruction {
             state: State::Matching(compact),
             relayed,
-            since: self.filled_since(&block).unwrap_or(now),
+            since: self.started_at(&block).unwrap_or(now),
         };
-        self.fills.insert(fill, filled);
+        self.entries.insert(fill, entry);
         Some(Action::Match { fill, key, ids })
     }
 
-    /// How many announcements of a block are being filled, and whether it is whole.
-    fn fills_of(&self, block: &BlockHash) -> (usize, bool) {
-        let fills = self.fills.iter().filter(|(fill, _)| fill.block == *block);
-        fills.fold((0, false), |(count, is_whole), (_, filled)| {
-            let judged = matches!(filled.state, State::Judged(_));
-            (count + 1, is_whole || judged)
+    /// Returns the number of reconstructions of a block, and whether one has completed.
+    fn progress_of(&self, block: &BlockHash) -> (usize, bool) {
+        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
+        entries.fold((0, false), |(count, is_complete), (_, entry)| {
+            let validating = matches!(entry.state, State::Validating(_));
+            (count + 1, is_complete || validating)
         })
     }
 
-    fn filled_since(&self, block: &BlockHash) -> Option<u64> {
-        let fills = self.fills.iter().filter(|(fill, _)| fill.block == *block);
-        fills.map(|(_, filled)| filled.since).min()
+    fn started_at(&self, block: &BlockHash) -> Option<Duration> {
+        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
+        entries.map(|(_, entry)| entry.since).min()
     }
 
-    /// The mempool has answered; an answer that is too short lacks the rest.
-    pub(in crate::network) fn matched(
+    /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
+    pub(crate) fn matched(
         &mut self,
-        now: u64,
-        fill: Fill,
+        now: Duration,
+        fill: ReconstructionId,
         matches: Vec<Option<Arc<Transaction>>>,
     ) -> Option<Action> {
-        let State::Matching(compact) = &self.fills.get(&fill)?.state else {
+        let State::Matching(compact) = &self.entries.get(&fill)?.state else {
             return None;
         };
         let (header, count) = (compact.header, compact.short_ids.len());
@@ -180,58 +177,59 @@ impl Compact {
             .chain(matches.take(count))
             .collect();
         let missing = (0..).zip(&found).filter(|(_, tx)| tx.is_none());
-        let places: Vec<u32> = missing.map(|(place, _)| place).collect();
-        if places.is_empty() {
+        let indexes: Vec<u32> = missing.map(|(index, _)| index).collect();
+        if indexes.is_empty() {
             return self.assemble(fill, header, found.into_iter().flatten().collect());
         }
-        let missing = places.len();
-        match BlockTransactionsRequest::new(fill.block, places) {
-            Some(request) if self.may_ask(fill.peer) => {
-                self.fills.get_mut(&fill)?.state = State::Asking {
+        let missing = indexes.len();
+        match BlockTransactionsRequest::new(fill.block, indexes) {
+            Some(request) if self.may_request(fill.peer) => {
+                self.entries.get_mut(&fill)?.state = State::Requesting {
                     header,
                     found,
                     missing,
-                    until: now + PATIENCE,
+                    until: now + RESPONSE_TIMEOUT,
                 };
-                Some(Action::Ask { fill, request })
+                Some(Action::Request { fill, request })
             }
-            Some(_) | None => self.give_up(now, fill, header),
+            Some(_) | None => self.abandon(now, fill, header),
         }
     }
 
-    fn may_begin(&mut self, now: u64, peer: PeerKey) -> bool {
-        let quota = self.begun.entry(peer);
+    fn may_begin(&mut self, now: Duration, peer: PeerKey) -> bool {
+        let quota = self.quotas.entry(peer);
         quota
-            .or_insert_with(|| block_transactions_quota().own_share())
-            .take(now, 1)
+            .or_insert_with(|| block_transactions_quota().with_margin())
+            .try_acquire(now, 1)
     }
 
-    fn may_ask(&self, peer: PeerKey) -> bool {
-        let is_asked = |(fill, filled): &(&Fill, &Filled)| {
-            fill.peer == peer && matches!(filled.state, State::Asking { .. })
+    fn may_request(&self, peer: PeerKey) -> bool {
+        let is_requested = |(fill, entry): &(&ReconstructionId, &Reconstruction)| {
+            fill.peer == peer && matches!(entry.state, State::Requesting { .. })
         };
-        self.fills.iter().filter(is_asked).count() < MAX_ASKED_PER_PEER
+        self.entries.iter().filter(is_requested).count() < MAX_REQUESTS_PER_PEER
     }
 
-    /// The announcer has sent what was missing, or says by an empty list that it cannot.
-    pub(in crate::network) fn answered(
+    /// Handles the peer's response. An empty list means that the peer cannot supply the
+    /// transactions.
+    pub(crate) fn on_response(
         &mut self,
-        now: u64,
-        fill: Fill,
+        now: Duration,
+        fill: ReconstructionId,
         transactions: Vec<Transaction>,
     ) -> Option<Action> {
-        let State::Asking {
+        let State::Requesting {
             header,
             found,
             missing,
             ..
-        } = &mut self.fills.get_mut(&fill)?.state
+        } = &mut self.entries.get_mut(&fill)?.state
         else {
             return None;
         };
         let header = *header;
         if transactions.len() != *missing {
-            return self.give_up(now, fill, header);
+            return self.abandon(now, fill, header);
         }
         let mut sent = transactions.into_iter().map(Arc::new);
         let found = std::mem::take(found).into_iter();
@@ -239,24 +237,28 @@ impl Compact {
         self.assemble(fill, header, all)
     }
 
-    /// The announcer has not answered.
-    pub(in crate::network) fn unanswered(&mut self, now: u64, fill: Fill) -> Option<Action> {
-        match &self.fills.get(&fill)?.state {
-            State::Asking { header, .. } => {
+    /// Handles a failed request for missing transactions.
+    pub(crate) fn on_request_failed(
+        &mut self,
+        now: Duration,
+        fill: ReconstructionId,
+    ) -> Option<Action> {
+        match &self.entries.get(&fill)?.state {
+            State::Requesting { header, .. } => {
                 let header = *header;
-                self.give_up(now, fill, header)
+                self.abandon(now, fill, header)
             }
-            State::Matching(_) | State::Assembling(_) | State::Judged(_) => None,
+            State::Matching(_) | State::Assembling(_) | State::Validating(_) => None,
         }
     }
 
     fn assemble(
         &mut self,
-        fill: Fill,
+        fill: ReconstructionId,
         header: BlockHeader,
         transactions: Vec<Arc<Transaction>>,
     ) -> Option<Action> {
-        self.fills.get_mut(&fill)?.state = State::Assembling(header);
+        self.entries.get_mut(&fill)?.state = State::Assembling(header);
         Some(Action::Assemble {
             fill,
             header,
@@ -264,82 +266,92 @@ impl Compact {
         })
     }
 
-    /// The block was put together, or is not what its header commits to.
-    pub(in crate::network) fn assembled(
+    /// Handles the assembly result; `None` means that the transactions do not match the header.
+    pub(crate) fn assembled(
         &mut self,
-        now: u64,
-        fill: Fill,
+        now: Duration,
+        fill: ReconstructionId,
         block: Option<Arc<Block>>,
     ) -> Option<Action> {
-        let filled = self.fills.get_mut(&fill)?;
-        let State::Assembling(header) = filled.state else {
+        let entry = self.entries.get_mut(&fill)?;
+        let State::Assembling(header) = entry.state else {
             return None;
         };
         let Some(block) = block else {
-            return self.give_up(now, fill, header);
+            return self.abandon(now, fill, header);
         };
-        filled.state = State::Judged(Arc::clone(&block));
-        let announce = !filled.relayed;
-        self.fills
+        entry.state = State::Validating(Arc::clone(&block));
+        let announce = !entry.relayed;
+        self.entries
             .retain(|other, _| other.block != fill.block || *other == fill);
-        Some(Action::Take {
+        Some(Action::Submit {
             peer: fill.peer,
             block,
             announce,
         })
     }
 
-    /// The block is to be fetched, unless another announcement of it is being filled. That counts for [`PATIENCE`] from the
-    /// first one on: forgers that take turns would keep the block away otherwise.
-    fn give_up(&mut self, now: u64, fill: Fill, header: BlockHeader) -> Option<Action> {
-        let since = self.fills.remove(&fill)?.since;
+    /// Abandons a reconstruction and falls back to a full download, unless another reconstruction
+    /// of the block is in progress. That exception ends [`RESPONSE_TIMEOUT`] after the first one
+    /// started, or alternating attackers could delay the block forever.
+    fn abandon(
+        &mut self,
+        now: Duration,
+        fill: ReconstructionId,
+        header: BlockHeader,
+    ) -> Option<Action> {
+        let since = self.entries.remove(&fill)?.since;
         let peer = fill.peer;
-        let (others, _) = self.fills_of(&fill.block);
-        let is_late = now >= since + PATIENCE;
-        (others == 0 || is_late).then_some(Action::FetchWhole { peer, header })
+        let (others, _) = self.progress_of(&fill.block);
+        let is_late = now >= since + RESPONSE_TIMEOUT;
+        (others == 0 || is_late).then_some(Action::FetchFull { peer, header })
     }
 
-    /// The chain has the block, or will not have it.
-    pub(in crate::network) fn forget(&mut self, hash: &BlockHash) {
-        self.fills.retain(|fill, _| fill.block != *hash);
+    /// Drops all reconstructions of a block that the chain has accepted or rejected.
+    pub(crate) fn forget(&mut self, hash: &BlockHash) {
+        self.entries.retain(|fill, _| fill.block != *hash);
     }
 
-    /// A peer is gone: what it was asked for has to come from others.
-    pub(in crate::network) fn gone(&mut self, now: u64, peer: PeerKey) -> Vec<Action> {
-        self.begun.remove(&peer);
-        self.give_up_asking(now, |fill, _| fill.peer == peer)
+    /// Abandons the reconstructions that are waiting for a disconnected peer.
+    pub(crate) fn remove_peer(&mut self, now: Duration, peer: PeerKey) -> Vec<Action> {
+        self.quotas.remove(&peer);
+        self.abandon_requests(now, |fill, _| fill.peer == peer)
     }
 
-    /// Gives up on announcers that take too long.
-    pub(in crate::network) fn tick(&mut self, now: u64) -> Vec<Action> {
-        self.give_up_asking(now, |_, until| until <= now)
+    /// Abandons the reconstructions whose request has timed out.
+    pub(crate) fn tick(&mut self, now: Duration) -> Vec<Action> {
+        self.abandon_requests(now, |_, until| until <= now)
     }
 
-    fn give_up_asking(&mut self, now: u64, which: impl Fn(&Fill, u64) -> bool) -> Vec<Action> {
-        let asking = self
-            .fills
+    fn abandon_requests(
+        &mut self,
+        now: Duration,
+        which: impl Fn(&ReconstructionId, Duration) -> bool,
+    ) -> Vec<Action> {
+        let requesting = self
+            .entries
             .iter()
-            .filter_map(|(fill, filled)| match filled.state {
-                State::Asking { header, until, .. } => {
+            .filter_map(|(fill, entry)| match entry.state {
+                State::Requesting { header, until, .. } => {
                     which(fill, until).then_some((*fill, header))
                 }
-                State::Matching(_) | State::Assembling(_) | State::Judged(_) => None,
+                State::Matching(_) | State::Assembling(_) | State::Validating(_) => None,
             });
-        let given_up: Vec<_> = asking.collect();
-        let give_up = |(fill, header)| self.give_up(now, fill, header);
-        given_up.into_iter().filter_map(give_up).collect()
+        let given_up: Vec<_> = requesting.collect();
+        let abandon = |(fill, header)| self.abandon(now, fill, header);
+        given_up.into_iter().filter_map(abandon).collect()
     }
 
-    /// Whether the block is not whole yet, but may be soon.
-    pub(in crate::network) fn is_filling(&self, hash: &BlockHash) -> bool {
-        let (count, is_whole) = self.fills_of(hash);
-        count > 0 && !is_whole
+    /// Whether reconstruction of the block is in progress and has not completed.
+    pub(crate) fn is_reconstructing(&self, hash: &BlockHash) -> bool {
+        let (count, is_complete) = self.progress_of(hash);
+        count > 0 && !is_complete
     }
 
-    /// The block, while the chain judges it.
-    pub(in crate::network) fn judged(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
-        self.fills.iter().find_map(|(fill, filled)| {
-            if let (State::Judged(block), true) = (&filled.state, fill.block == *hash) {
+    /// Returns the reconstructed block while the chain is validating it.
+    pub(crate) fn validating(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
+        self.entries.iter().find_map(|(fill, entry)| {
+            if let (State::Validating(block), true) = (&entry.state, fill.block == *hash) {
                 return Some(block);
             }
             None

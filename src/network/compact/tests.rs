@@ -1,10 +1,13 @@
-//! Laws of filling blocks: any block is filled whatever part of it is known; whatever goes wrong ends in fetching it whole.
+//! Tests of compact block reconstruction and its fallback to a full download.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::{Action, Compact, Fill, assemble, machine::MAX_ASKED_PER_PEER, pick};
+use super::{
+    Action, CompactBlocks, ReconstructionId, assemble, machine::MAX_REQUESTS_PER_PEER, pick,
+};
+use crate::network::testing::ms;
 use crate::{
     network::sync::PeerKey,
     primitives::{
@@ -32,7 +35,8 @@ fn transaction(number: u32) -> Transaction {
     }
 }
 
-/// A block of `count` transactions whose first has the number `first`; the coinbase alone makes it too large to go whole.
+/// A block of `count` transactions numbered from `first`. Its coinbase alone makes it too large to
+/// be gossiped in full.
 fn block(first: u32, count: u32) -> Block {
     let mut transactions: Vec<_> = (first..first + count).map(transaction).collect();
     transactions[0].inputs[0].script_sig = Script::from(vec![0x51; MAX_GOSSIP_BLOCK]);
@@ -54,220 +58,239 @@ fn block(first: u32, count: u32) -> Block {
 fn announce(block: &Block) -> CompactBlock {
     match BlockGossip::announce(block, Some(9)) {
         BlockGossip::Compact(compact) => compact,
-        other => panic!("not {other:?}"),
+        other => panic!("unexpected {other:?}"),
     }
 }
 
-/// The announcement of `block` by [`PEER`].
-fn fill(block: &Block) -> Fill {
+/// The ID of the reconstruction of `block` as announced by [`PEER`].
+fn fill(block: &Block) -> ReconstructionId {
     let block = block.hash();
-    Fill { block, peer: PEER }
+    ReconstructionId { block, peer: PEER }
 }
 
-/// What a mempool that knows the transactions for which `knows` holds would answer.
+/// The lookup result of a mempool that has the transactions whose index satisfies `knows`.
 fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<Arc<Transaction>>> {
     let others = block.transactions.iter().enumerate().skip(1);
     others
-        .map(|(place, tx)| knows(place).then(|| Arc::new(tx.clone())))
+        .map(|(index, tx)| knows(index).then(|| Arc::new(tx.clone())))
         .collect()
 }
 
-/// Announces `block` and answers for the mempool.
+/// Announces `block` and supplies the mempool lookup result.
 fn begin(
-    compact: &mut Compact,
+    compact: &mut CompactBlocks,
     now: u64,
     block: &Block,
     knows: impl Fn(usize) -> bool,
 ) -> Option<Action> {
-    match compact.announced(now, PEER, announce(block), true) {
+    match compact.announced(ms(now), PEER, announce(block), true) {
         Some(Action::Match { fill: at, key, ids }) => {
             assert_eq!(at, fill(block));
             let others = block.transactions.iter().skip(1);
             let expected: Vec<_> = others.map(|tx| key.short_id(&tx.txid())).collect();
             assert_eq!(ids, expected);
-            compact.matched(now, at, matches(block, knows))
+            compact.matched(ms(now), at, matches(block, knows))
         }
         other => other,
     }
 }
 
-/// Does what [`Action::Assemble`] asks for.
-fn put_together(compact: &mut Compact, action: Option<Action>) -> Option<Action> {
+/// Performs an [`Action::Assemble`].
+fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<Action> {
     match action {
         Some(Action::Assemble {
             fill,
             header,
             transactions,
         }) => {
-            assert!(compact.is_filling(&fill.block));
-            compact.assembled(0, fill, assemble(header, &transactions).map(Arc::new))
+            assert!(compact.is_reconstructing(&fill.block));
+            compact.assembled(ms(0), fill, assemble(header, &transactions).map(Arc::new))
         }
-        other => panic!("not {other:?}"),
+        other => panic!("unexpected {other:?}"),
     }
 }
 
-fn is_fetched_whole(action: Option<Action>, block: &Block) -> bool {
-    matches!(action, Some(Action::FetchWhole { peer: PEER, header }) if header == block.header)
+fn is_full_download(action: Option<Action>, block: &Block) -> bool {
+    matches!(action, Some(Action::FetchFull { peer: PEER, header }) if header == block.header)
 }
 
 proptest! {
     #[test]
-    fn a_block_is_filled_whatever_part_of_it_is_known(known in prop::collection::vec(any::<bool>(), 0..40)) {
+    fn block_is_reconstructed_from_any_mempool_subset(known in prop::collection::vec(any::<bool>(), 0..40)) {
         let block = block(0, u32::try_from(known.len()).unwrap() + 1);
         let hash = block.hash();
-        let mut compact = Compact::default();
-        let mut action = begin(&mut compact, 0, &block, |place| known[place - 1]);
-        if let Some(Action::Ask { fill: at, request }) = &action {
+        let mut compact = CompactBlocks::default();
+        let mut action = begin(&mut compact, 0, &block, |index| known[index - 1]);
+        if let Some(Action::Request { fill: at, request }) = &action {
             prop_assert_eq!(*at, fill(&block));
             prop_assert_eq!(request.block(), hash);
             let missing = pick(&block, request.places());
             prop_assert_eq!(missing.len(), known.iter().filter(|known| !**known).count());
-            action = compact.answered(0, fill(&block), missing);
+            action = compact.on_response(ms(0), fill(&block), missing);
         } else {
             prop_assert!(known.iter().all(|known| *known));
         }
-        match put_together(&mut compact, action) {
-            Some(Action::Take { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
-            other => prop_assert!(false, "not {:?}", other),
+        match run_assembly(&mut compact, action) {
+            Some(Action::Submit { peer: PEER, block: whole, announce: false }) => prop_assert_eq!(&*whole, &block),
+            other => prop_assert!(false, "unexpected {:?}", other),
         }
-        prop_assert!(!compact.is_filling(&hash));
-        prop_assert_eq!(compact.judged(&hash).map(|whole| whole.hash()), Some(hash));
+        prop_assert!(!compact.is_reconstructing(&hash));
+        prop_assert_eq!(compact.validating(&hash).map(|whole| whole.hash()), Some(hash));
         compact.forget(&hash);
-        prop_assert!(compact.judged(&hash).is_none());
+        prop_assert!(compact.validating(&hash).is_none());
     }
 }
 
 #[test]
-fn an_announcer_that_cannot_or_does_not_answer_is_passed_over() {
+fn failed_transaction_request_falls_back_to_full_download() {
     let block = block(0, 5);
     let at = fill(&block);
-    let mut compact = Compact::default();
-    for answer in [vec![], vec![transaction(1)]] {
-        let action = begin(&mut compact, 0, &block, |place| place < 3);
-        assert!(matches!(action, Some(Action::Ask { .. })));
-        assert!(is_fetched_whole(compact.answered(0, at, answer), &block));
+    let mut compact = CompactBlocks::default();
+    for response in [vec![], vec![transaction(1)]] {
+        let action = begin(&mut compact, 0, &block, |index| index < 3);
+        assert!(matches!(action, Some(Action::Request { .. })));
+        assert!(is_full_download(
+            compact.on_response(ms(0), at, response),
+            &block
+        ));
     }
     begin(&mut compact, 20_000, &block, |_| false);
-    assert!(is_fetched_whole(compact.unanswered(20_000, at), &block));
+    assert!(is_full_download(
+        compact.on_request_failed(ms(20_000), at),
+        &block
+    ));
 
     begin(&mut compact, 20_000, &block, |_| false);
-    assert!(compact.tick(21_999).is_empty());
-    assert!(is_fetched_whole(compact.tick(22_000).pop(), &block));
+    assert!(compact.tick(ms(21_999)).is_empty());
+    assert!(is_full_download(compact.tick(ms(22_000)).pop(), &block));
     assert!(
         compact
-            .answered(22_000, at, block.transactions[1..].to_vec())
+            .on_response(ms(22_000), at, block.transactions[1..].to_vec())
             .is_none()
     );
 
     begin(&mut compact, 40_000, &block, |_| false);
-    assert!(compact.gone(40_000, PeerKey(2)).is_empty());
-    assert!(is_fetched_whole(compact.gone(40_000, PEER).pop(), &block));
+    assert!(compact.remove_peer(ms(40_000), PeerKey(2)).is_empty());
+    assert!(is_full_download(
+        compact.remove_peer(ms(40_000), PEER).pop(),
+        &block
+    ));
 }
 
-/// A stopped or restarting mempool knows nothing; the announcer has it all.
+/// A stopped or restarting mempool returns no matches, so all transactions are requested.
 #[test]
-fn a_mempool_that_does_not_answer_lacks_everything() {
+fn empty_mempool_result_requests_all_transactions() {
     let block = block(0, 4);
-    let mut compact = Compact::default();
-    assert!(compact.announced(0, PEER, announce(&block), true).is_some());
-    let action = compact.matched(0, fill(&block), Vec::new());
-    assert!(matches!(action, Some(Action::Ask { request, .. }) if request.places() == [1, 2, 3]));
+    let mut compact = CompactBlocks::default();
+    assert!(
+        compact
+            .announced(ms(0), PEER, announce(&block), true)
+            .is_some()
+    );
+    let action = compact.matched(ms(0), fill(&block), Vec::new());
+    assert!(
+        matches!(action, Some(Action::Request { request, .. }) if request.places() == [1, 2, 3])
+    );
 }
 
-/// Two transactions of the block share a short id, or one of ours has the id of one of the block's: nobody's fault.
+/// Covers a collision within the block and a collision with a mempool transaction.
 #[test]
-fn collisions_end_in_the_whole_block_and_are_forgotten() {
+fn short_id_collision_falls_back_to_full_download() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let mut twice = announce(&block);
     twice.short_ids[3] = twice.short_ids[0];
-    assert!(is_fetched_whole(
-        compact.announced(0, PEER, twice, true),
+    assert!(is_full_download(
+        compact.announced(ms(0), PEER, twice, true),
         &block
     ));
 
     let mut found = matches(&block, |_| true);
     found[2] = Some(Arc::new(transaction(99)));
-    assert!(compact.announced(0, PEER, announce(&block), true).is_some());
-    let action = compact.matched(0, fill(&block), found);
-    assert!(is_fetched_whole(put_together(&mut compact, action), &block));
+    assert!(
+        compact
+            .announced(ms(0), PEER, announce(&block), true)
+            .is_some()
+    );
+    let action = compact.matched(ms(0), fill(&block), found);
+    assert!(is_full_download(run_assembly(&mut compact, action), &block));
 
     let action = begin(&mut compact, 0, &block, |_| true);
-    let taken = put_together(&mut compact, action);
-    assert!(matches!(taken, Some(Action::Take { .. })));
+    let taken = run_assembly(&mut compact, action);
+    assert!(matches!(taken, Some(Action::Submit { .. })));
 }
 
-/// P5: anybody can copy a fresh header and make up the rest, and be the first. Every large block had to be fetched for that once.
+/// P5: a forged compact block that arrives first must not force a full download.
 #[test]
-fn p05_a_false_announcement_does_not_keep_the_right_one_away() {
+fn p05_forged_compact_block_does_not_block_the_real_one() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let mut copied = announce(&block);
     copied.coinbase = transaction(77);
     let forger = PeerKey(6);
-    let Some(Action::Match { fill: at, .. }) = compact.announced(0, forger, copied.clone(), true)
+    let Some(Action::Match { fill: at, .. }) =
+        compact.announced(ms(0), forger, copied.clone(), true)
     else {
-        panic!("it cannot be told from a right one");
+        panic!("a forged compact block is indistinguishable at this stage");
     };
-    let asked = compact.matched(0, at, Vec::new());
-    assert!(matches!(asked, Some(Action::Ask { fill, .. }) if fill == at));
-    // The forger's silence costs nothing, and its neighbours are told rightly.
-    let action = compact.announced(1, PEER, announce(&block), false);
+    let requested = compact.matched(ms(0), at, Vec::new());
+    assert!(matches!(requested, Some(Action::Request { fill, .. }) if fill == at));
+    // The unresponsive attacker causes no delay, and we announce the real block ourselves.
+    let action = compact.announced(ms(1), PEER, announce(&block), false);
     assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
-    let action = compact.matched(1, fill(&block), matches(&block, |_| true));
-    match put_together(&mut compact, action) {
-        Some(Action::Take { announce, .. }) => assert!(announce),
-        other => panic!("not {other:?}"),
+    let action = compact.matched(ms(1), fill(&block), matches(&block, |_| true));
+    match run_assembly(&mut compact, action) {
+        Some(Action::Submit { announce, .. }) => assert!(announce),
+        other => panic!("unexpected {other:?}"),
     }
-    assert!(compact.tick(10_000).is_empty());
-    assert!(compact.unanswered(10_000, at).is_none());
+    assert!(compact.tick(ms(10_000)).is_empty());
+    assert!(compact.on_request_failed(ms(10_000), at).is_none());
     compact.forget(&block.hash());
 
-    // Where all are false, the block is fetched; more than three are not looked at.
+    // If all are forged, the full block is downloaded. Only three announcements are tried.
     let forgers = [6, 7, 8, 9].map(PeerKey);
     let taken = forgers.map(|forger| {
-        let action = compact.announced(20_000, forger, copied.clone(), true);
+        let action = compact.announced(ms(20_000), forger, copied.clone(), true);
         action.is_some()
     });
     assert_eq!(taken, [true, true, true, false]);
     for forger in &forgers[..3] {
         let block = block.hash();
-        let at = Fill {
+        let at = ReconstructionId {
             block,
             peer: *forger,
         };
-        compact.matched(20_000, at, Vec::new());
+        compact.matched(ms(20_000), at, Vec::new());
     }
-    let given_up = compact.tick(30_000);
-    assert!(matches!(given_up[..], [Action::FetchWhole { .. }, ..]));
-    assert!(!compact.is_filling(&block.hash()));
+    let given_up = compact.tick(ms(30_000));
+    assert!(matches!(given_up[..], [Action::FetchFull { .. }, ..]));
+    assert!(!compact.is_reconstructing(&block.hash()));
 }
 
-/// P5: a failed announcement left its block to any other that was being filled. Two forgers that took turns were enough to keep
-/// the block away for as long as they liked.
+/// P5: two attackers whose reconstructions always overlap must not postpone the download forever.
 #[test]
-fn p05_forgers_that_take_turns_do_not_keep_a_block_away() {
+fn p05_alternating_attackers_cannot_delay_a_block() {
     let block = block(0, 5);
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let fetched_at = (0_u64..10).map(|turn| turn * 500).find(|now| {
         let peer = PeerKey(6 + now / 500 % 2);
-        let at = Fill {
+        let at = ReconstructionId {
             block: block.hash(),
             peer,
         };
-        // Its last turn ends with an answer that is none, and the next begins at once.
-        let given_up = compact.answered(*now, at, Vec::new());
-        compact.announced(*now, peer, announce(&block), false);
-        let asked = compact.matched(*now, at, Vec::new());
-        assert!(matches!(asked, Some(Action::Ask { .. })));
-        matches!(given_up, Some(Action::FetchWhole { .. }))
+        // The attacker fails its previous request with an empty response and announces again.
+        let given_up = compact.on_response(ms(*now), at, Vec::new());
+        compact.announced(ms(*now), peer, announce(&block), false);
+        let requested = compact.matched(ms(*now), at, Vec::new());
+        assert!(matches!(requested, Some(Action::Request { .. })));
+        matches!(given_up, Some(Action::FetchFull { .. }))
     });
     assert_eq!(fetched_at, Some(2_000));
 }
 
-/// A tail that repeats keeps the merkle root (CVE-2012-2459); such a body is not the block's.
+/// Duplicating trailing transactions preserves the merkle root (CVE-2012-2459).
 #[test]
-fn a_mutated_body_is_never_put_together() {
+fn mutated_block_is_not_assembled() {
     let block = block(0, 6);
     let mut transactions: Vec<_> = block.transactions.iter().cloned().map(Arc::new).collect();
     assert!(assemble(block.header, &transactions).is_some());
@@ -276,52 +299,51 @@ fn a_mutated_body_is_never_put_together() {
 }
 
 #[test]
-fn places_that_a_block_does_not_have_are_answered_by_nothing() {
+fn out_of_range_index_returns_no_transactions() {
     let block = block(0, 3);
     assert_eq!(pick(&block, &[1, 2]), block.transactions[1..]);
     assert!(pick(&block, &[1, 3]).is_empty());
 }
 
-/// Whoever withheld a block and announced it again and again, each time under another nonce, had the mempool looked through each
-/// time, and kept it busy.
+/// Re-announcing a withheld block with new nonces must not trigger unlimited mempool scans.
 #[test]
-fn p05_announcements_of_a_peer_are_filled_within_its_quota() {
+fn p05_reconstructions_are_rate_limited_per_peer() {
     let block = block(0, 3);
-    let mut compact = Compact::default();
-    let filled = (0..60).filter(|now| {
-        let action = compact.announced(*now, PEER, announce(&block), false);
-        compact.matched(*now, fill(&block), Vec::new());
-        compact.answered(*now, fill(&block), Vec::new());
-        let is_filled = matches!(action, Some(Action::Match { .. }));
-        assert!(is_filled || is_fetched_whole(action, &block));
-        is_filled
+    let mut compact = CompactBlocks::default();
+    let entry = (0..60).filter(|now| {
+        let action = compact.announced(ms(*now), PEER, announce(&block), false);
+        compact.matched(ms(*now), fill(&block), Vec::new());
+        compact.on_response(ms(*now), fill(&block), Vec::new());
+        let is_started = matches!(action, Some(Action::Match { .. }));
+        assert!(is_started || is_full_download(action, &block));
+        is_started
     });
-    assert_eq!(filled.count(), 12, "80 % of 16");
+    assert_eq!(entry.count(), 12, "80 % of 16");
 }
 
 #[test]
-fn blocks_at_once_and_questions_at_once_are_bounded() {
-    let mut compact = Compact::default();
+fn concurrent_reconstructions_and_requests_are_bounded() {
+    let mut compact = CompactBlocks::default();
     let blocks: Vec<_> = (0..20).map(|number| block(number * 100, 3)).collect();
-    let mut asked = 0;
+    let mut requested = 0;
     for block in &blocks {
         match begin(&mut compact, 0, block, |_| false) {
-            Some(Action::Ask { .. }) => asked += 1,
-            other => assert!(is_fetched_whole(other, block)),
+            Some(Action::Request { .. }) => requested += 1,
+            other => assert!(is_full_download(other, block)),
         }
     }
-    assert_eq!(asked, MAX_ASKED_PER_PEER);
+    assert_eq!(requested, MAX_REQUESTS_PER_PEER);
 
-    let mut compact = Compact::default();
+    let mut compact = CompactBlocks::default();
     let taken = blocks.iter().filter(|block| {
-        let action = compact.announced(0, PEER, announce(block), true);
+        let action = compact.announced(ms(0), PEER, announce(block), true);
         matches!(action, Some(Action::Match { .. }))
     });
     assert_eq!(taken.count(), 8);
     compact.forget(&blocks[0].hash());
     assert!(
         compact
-            .announced(0, PEER, announce(&blocks[19]), true)
+            .announced(ms(0), PEER, announce(&blocks[19]), true)
             .is_some()
     );
 }

@@ -1,8 +1,9 @@
-//! What waits to be published: batches being filled, and messages that nobody could take.
+//! Outgoing gossip: batches transactions and holds messages that could not be published.
 
 use std::{
     collections::{HashSet, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use super::{recent::Form, settings::MAX_TRANSACTION_MESSAGE};
@@ -14,33 +15,30 @@ use crate::{
     },
 };
 
-/// A batch is published this many milliseconds after its first transaction, or when it is full.
-const BATCH_DELAY: u64 = 100;
-/// While batches stay small each waits twice as long as the one before, up to this: few transactions do not each cost a message.
-const QUIET_DELAY: u64 = 500;
-/// A batch of fewer transactions is small. Beyond, messages cost little for each transaction.
+/// A batch is published this long after its first transaction was added, or when it is full.
+const BATCH_DELAY: Duration = Duration::from_millis(100);
+/// The delay doubles after each small batch, up to this limit, to save messages at low volume.
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(500);
+/// A batch with fewer transactions is small. Larger batches have little overhead per transaction.
 const SMALL_BATCH: usize = 8;
-/// What a message has beside one transaction at most, in bytes.
-const FRAME: usize = 64;
-/// Batches that nobody could take yet. When there are more the oldest is forgotten: its
-/// transactions are announced again while they stay in the mempool.
-const MAX_WAITING: usize = 64;
+/// Maximum encoding overhead of a batch with one transaction, in bytes.
+const BATCH_OVERHEAD: usize = 64;
+/// Maximum unpublished batches held for a retry. The oldest is dropped first; its transactions are
+/// rebroadcast later while they remain in the mempool.
+const MAX_HELD: usize = 64;
 
-/// A message for a topic.
+/// A message to publish on a gossip topic.
 #[derive(Debug, Clone)]
-pub(in crate::network) enum Publication {
-    /// Announces a block.
+pub(crate) enum Publication {
+    /// A block announcement.
     Block {
-        /// Its hash.
         hash: BlockHash,
-        /// How it is announced.
         form: Form,
         /// The encoded message.
         data: Vec<u8>,
     },
     /// A batch of transactions.
     Transactions {
-        /// What is in it.
         transactions: Vec<Arc<Transaction>>,
         /// The encoded message.
         data: Vec<u8>,
@@ -48,8 +46,9 @@ pub(in crate::network) enum Publication {
 }
 
 impl Publication {
-    /// Announces `block`, whose hash is `hash`; a large one by short ids where there is a nonce. Takes milliseconds for these.
-    pub(in crate::network) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
+    /// Encodes the announcement of `block`. A large block becomes a compact block if `nonce` is
+    /// given, which takes milliseconds.
+    pub(crate) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
         let message = BlockGossip::announce(block, nonce);
         Self::Block {
             hash,
@@ -59,28 +58,29 @@ impl Publication {
     }
 }
 
-/// See the module's documentation.
+/// Transaction batches and block announcements that have not been published yet.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Outbox {
+pub(crate) struct Outbox {
     batch: Vec<Arc<Transaction>>,
     batch_bytes: usize,
-    /// When the batch must go, if it is not empty.
-    due: Option<u64>,
-    /// Small batches in a row.
-    quiet: u32,
+    /// When the current batch must be published; `None` if it is empty.
+    due: Option<Duration>,
+    /// Number of consecutive small batches.
+    small_batches: u32,
     ready: VecDeque<Publication>,
     round: u32,
-    /// Only the newest block is worth repeating.
-    waiting_block: Option<Publication>,
-    waiting: VecDeque<Vec<Arc<Transaction>>>,
+    /// The latest unpublished block. Older blocks are not worth a retry.
+    held_block: Option<Publication>,
+    held: VecDeque<Vec<Arc<Transaction>>>,
 }
 
 impl Outbox {
-    /// Adds a transaction to the batch. One that no message can hold is left to blocks.
-    pub(in crate::network) fn add(&mut self, now: u64, transaction: Arc<Transaction>) {
+    /// Adds a transaction to the current batch. A transaction too large for any message is skipped
+    /// and propagates only in blocks.
+    pub(crate) fn add(&mut self, now: Duration, transaction: Arc<Transaction>) {
         let bytes = transaction.encoded_len();
-        if bytes > MAX_TRANSACTION_MESSAGE - FRAME {
-            tracing::warn!(bytes, "a transaction is too large to be gossiped");
+        if bytes > MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD {
+            tracing::warn!(bytes, "transaction is too large to gossip");
             return;
         }
         if self.batch_bytes + bytes > BATCH_TARGET_BYTES {
@@ -88,66 +88,66 @@ impl Outbox {
         }
         self.batch.push(transaction);
         self.batch_bytes += bytes;
-        let delay = BATCH_DELAY.saturating_mul(1 << self.quiet.min(8));
-        self.due.get_or_insert(now + delay.min(QUIET_DELAY));
+        let delay = BATCH_DELAY.saturating_mul(1 << self.small_batches.min(8));
+        self.due.get_or_insert(now + delay.min(MAX_BATCH_DELAY));
         if self.batch.len() >= MAX_BATCH_TRANSACTIONS || self.batch_bytes >= BATCH_TARGET_BYTES {
-            self.quiet = 0;
+            self.small_batches = 0;
             self.close_batch();
         }
     }
 
-    /// Announces transactions again, and those that wait: in other messages than before, since gossip
-    /// drops what it has seen.
-    pub(in crate::network) fn repeat<'a>(
+    /// Queues `transactions` and all unpublished batches again. A new round number changes the
+    /// message bytes, because gossipsub drops messages that it has already seen.
+    pub(crate) fn rebroadcast<'a>(
         &mut self,
-        now: u64,
+        now: Duration,
         transactions: impl Iterator<Item = &'a Arc<Transaction>>,
     ) {
         self.close_batch();
         self.round = self.round.wrapping_add(1);
         let mut added = HashSet::new();
-        let waiting: Vec<_> = self.waiting.drain(..).flatten().collect();
-        for transaction in waiting.into_iter().chain(transactions.map(Arc::clone)) {
+        let held: Vec<_> = self.held.drain(..).flatten().collect();
+        for transaction in held.into_iter().chain(transactions.map(Arc::clone)) {
             if added.insert(transaction.txid()) {
                 self.add(now, transaction);
             }
         }
     }
 
-    /// Batches that are full or old enough.
-    pub(in crate::network) fn take_ready(&mut self, now: u64) -> VecDeque<Publication> {
+    /// Returns the batches that are full or due.
+    pub(crate) fn take_ready(&mut self, now: Duration) -> VecDeque<Publication> {
         if self.due.is_some_and(|due| due <= now) {
             if self.batch.len() < SMALL_BATCH {
-                self.quiet = self.quiet.saturating_add(1);
+                self.small_batches = self.small_batches.saturating_add(1);
             } else {
-                self.quiet = 0;
+                self.small_batches = 0;
             }
             self.close_batch();
         }
         std::mem::take(&mut self.ready)
     }
 
-    /// Keeps what nobody could take for the next subscription.
-    pub(in crate::network) fn keep(&mut self, publication: Publication) {
+    /// Holds a message that could not be published, to retry when a peer subscribes.
+    pub(crate) fn hold(&mut self, publication: Publication) {
         match publication {
-            Publication::Block { .. } => self.waiting_block = Some(publication),
+            Publication::Block { .. } => self.held_block = Some(publication),
             Publication::Transactions { transactions, .. } => {
-                if self.waiting.len() >= MAX_WAITING {
-                    self.waiting.pop_front();
+                if self.held.len() >= MAX_HELD {
+                    self.held.pop_front();
                 }
-                self.waiting.push_back(transactions);
+                self.held.push_back(transactions);
             }
         }
     }
 
-    /// The block that waited for a subscriber.
-    pub(in crate::network) fn take_waiting_block(&mut self) -> Option<Publication> {
-        self.waiting_block.take()
+    /// Takes the block announcement held by [`Self::hold`].
+    pub(crate) fn take_held_block(&mut self) -> Option<Publication> {
+        self.held_block.take()
     }
 
-    /// Whether transactions wait for [`Self::repeat`].
-    pub(in crate::network) fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+    /// Whether unpublished transactions are waiting for [`Self::rebroadcast`].
+    pub(crate) fn has_held(&self) -> bool {
+        !self.held.is_empty()
     }
 
     fn close_batch(&mut self) {
@@ -167,6 +167,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::testing::ms;
     use crate::{
         primitives::{OutPoint, Script, TxIn, TxOut, UncheckedAmount},
         wire::decode_transaction_batch,
@@ -202,92 +203,93 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_waits_a_moment_and_no_longer() {
+    fn batch_is_published_after_its_delay() {
         let mut outbox = Outbox::default();
-        outbox.add(1_000, transaction(0, 100));
-        outbox.add(1_050, transaction(1, 100));
-        assert!(outbox.take_ready(1_099).is_empty());
-        assert_eq!(sizes(&outbox.take_ready(1_100)), [2]);
-        assert!(outbox.take_ready(9_999).is_empty());
+        outbox.add(ms(1_000), transaction(0, 100));
+        outbox.add(ms(1_050), transaction(1, 100));
+        assert!(outbox.take_ready(ms(1_099)).is_empty());
+        assert_eq!(sizes(&outbox.take_ready(ms(1_100))), [2]);
+        assert!(outbox.take_ready(ms(9_999)).is_empty());
     }
 
     #[test]
-    fn batches_wait_longer_while_few_transactions_come() {
+    fn batch_delay_grows_at_low_volume() {
         let mut outbox = Outbox::default();
         let mut now = 0;
         for expected in [100, 200, 400, 500, 500] {
-            outbox.add(now, transaction(0, 100));
-            assert!(outbox.take_ready(now + expected - 1).is_empty());
-            assert_eq!(sizes(&outbox.take_ready(now + expected)), [1]);
+            outbox.add(ms(now), transaction(0, 100));
+            assert!(outbox.take_ready(ms(now + expected - 1)).is_empty());
+            assert_eq!(sizes(&outbox.take_ready(ms(now + expected))), [1]);
             now += 10_000;
         }
         for tag in 0..SMALL_BATCH {
-            outbox.add(now, transaction(tag, 100));
+            outbox.add(ms(now), transaction(tag, 100));
         }
-        assert_eq!(sizes(&outbox.take_ready(now + 500)), [SMALL_BATCH]);
-        outbox.add(now, transaction(0, 100));
-        assert_eq!(sizes(&outbox.take_ready(now + 100)), [1]);
+        assert_eq!(sizes(&outbox.take_ready(ms(now + 500))), [SMALL_BATCH]);
+        outbox.add(ms(now), transaction(0, 100));
+        assert_eq!(sizes(&outbox.take_ready(ms(now + 100))), [1]);
     }
 
     #[test]
     fn batches_are_closed_by_count_and_by_bytes() {
         let mut outbox = Outbox::default();
         for tag in 0..300 {
-            outbox.add(0, transaction(tag, 50));
+            outbox.add(ms(0), transaction(tag, 50));
         }
-        assert_eq!(sizes(&outbox.take_ready(0)), [256]);
-        assert_eq!(sizes(&outbox.take_ready(100)), [44]);
+        assert_eq!(sizes(&outbox.take_ready(ms(0))), [256]);
+        assert_eq!(sizes(&outbox.take_ready(ms(100))), [44]);
         for tag in 0..4 {
-            outbox.add(200, transaction(tag, 30_000));
+            outbox.add(ms(200), transaction(tag, 30_000));
         }
-        assert_eq!(sizes(&outbox.take_ready(200)), [2]);
-        assert_eq!(sizes(&outbox.take_ready(300)), [2]);
-        // The largest that a mempool takes, and the largest that any message has.
-        for bytes in [100_000, MAX_TRANSACTION_MESSAGE - FRAME] {
-            outbox.add(400, transaction(0, 10));
+        assert_eq!(sizes(&outbox.take_ready(ms(200))), [2]);
+        assert_eq!(sizes(&outbox.take_ready(ms(300))), [2]);
+        // The largest transaction that the mempool accepts, and the largest that fits a message.
+        for bytes in [100_000, MAX_TRANSACTION_MESSAGE - BATCH_OVERHEAD] {
+            outbox.add(ms(400), transaction(0, 10));
             let rest = transaction(0, 70_000).encoded_len() - 70_000;
-            outbox.add(400, transaction(1, bytes - rest));
-            assert_eq!(sizes(&outbox.take_ready(400)), [1, 1], "{bytes}");
+            outbox.add(ms(400), transaction(1, bytes - rest));
+            assert_eq!(sizes(&outbox.take_ready(ms(400))), [1, 1], "{bytes}");
         }
     }
 
     #[test]
-    fn what_waits_is_bounded_and_only_the_newest_block_is_kept() {
+    fn held_batches_are_bounded_and_only_the_latest_block_is_kept() {
         let mut outbox = Outbox::default();
         for i in 0..200 {
-            outbox.keep(Publication::Transactions {
+            outbox.hold(Publication::Transactions {
                 transactions: vec![transaction(usize::from(i), 10)],
                 data: Vec::new(),
             });
-            outbox.keep(Publication::Block {
+            outbox.hold(Publication::Block {
                 hash: BlockHash::from_bytes([i; 32]),
                 form: Form::Whole,
                 data: vec![i],
             });
         }
-        let block = outbox.take_waiting_block();
+        let block = outbox.take_held_block();
         assert!(matches!(block, Some(Publication::Block { data, .. }) if data == [199]));
-        assert!(outbox.take_waiting_block().is_none());
-        assert_eq!(outbox.waiting.len(), MAX_WAITING);
-        outbox.repeat(0, std::iter::empty());
-        assert!(!outbox.has_waiting());
-        assert_eq!(sizes(&outbox.take_ready(1_000)), [MAX_WAITING]);
+        assert!(outbox.take_held_block().is_none());
+        assert_eq!(outbox.held.len(), MAX_HELD);
+        outbox.rebroadcast(ms(0), std::iter::empty());
+        assert!(!outbox.has_held());
+        assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [MAX_HELD]);
     }
 
-    /// gossipsub takes a message for published that no queue had room for: the same bytes never go out again.
+    /// Gossipsub marks a message as seen even if all send queues were full, and never sends the
+    /// same bytes again.
     #[test]
-    fn what_was_not_taken_goes_in_other_bytes() {
+    fn retried_batch_has_different_bytes() {
         let mut outbox = Outbox::default();
-        outbox.add(0, transaction(1, 10));
-        let first = outbox.take_ready(1_000).remove(0).unwrap();
+        outbox.add(ms(0), transaction(1, 10));
+        let first = outbox.take_ready(ms(1_000)).remove(0).unwrap();
         let Publication::Transactions { data, .. } = &first else {
             panic!("no block was added");
         };
         let before = data.clone();
-        outbox.keep(first);
+        outbox.hold(first);
         let own = [transaction(1, 10), transaction(2, 10)];
-        outbox.repeat(1_000, own.iter());
-        let again = outbox.take_ready(2_000);
+        outbox.rebroadcast(ms(1_000), own.iter());
+        let again = outbox.take_ready(ms(2_000));
         assert_eq!(sizes(&again), [2], "each transaction once");
         assert!(matches!(&again[0], Publication::Transactions { data, .. } if *data != before));
     }

@@ -1,26 +1,26 @@
-//! Which blocks came or went by gossip lately.
+//! Blocks recently received or published by gossip.
 
 use std::collections::VecDeque;
 
 use crate::{primitives::BlockHash, wire::BlockGossip};
 
-/// Entries remembered: far more than the blocks of the two minutes for which gossipsub itself remembers messages.
+/// Cache size: far more than the blocks found during gossipsub's two-minute duplicate cache.
 const MAX_RECENT: usize = 512;
 
-/// How a block is announced. Each form of a block is relayed once.
+/// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::network) enum Form {
-    /// With its body.
+pub(crate) enum Form {
+    /// The full block.
     Whole,
-    /// By short transaction ids. These depend on a nonce, so there may be many such messages of one block.
+    /// A compact block. Short IDs depend on a nonce, so one block can have many such messages.
     Compact,
-    /// By its header.
+    /// The header only.
     Header,
 }
 
 impl Form {
     /// The form of an announcement.
-    pub(in crate::network) fn of(message: &BlockGossip) -> Self {
+    pub(crate) fn of(message: &BlockGossip) -> Self {
         match message {
             BlockGossip::Whole(_) => Self::Whole,
             BlockGossip::Compact(_) => Self::Compact,
@@ -29,13 +29,13 @@ impl Form {
     }
 }
 
-/// See the module's documentation.
+/// A bounded FIFO cache of block announcements.
 #[derive(Debug, Default)]
-pub(in crate::network) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
+pub(crate) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
 
 impl RecentBlocks {
-    /// Notes that a block came or went in this form; returns whether it is the first time.
-    pub(in crate::network) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
+    /// Records an announcement. Returns true if this form of the block is new.
+    pub(crate) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
         if self.0.contains(&(hash, form)) {
             return false;
         }
@@ -46,8 +46,8 @@ impl RecentBlocks {
         true
     }
 
-    /// Whether a block came or went in any form.
-    pub(in crate::network) fn contains(&self, hash: &BlockHash) -> bool {
+    /// Whether the block was announced in any form.
+    pub(crate) fn contains(&self, hash: &BlockHash) -> bool {
         self.0.iter().any(|(known, _)| known == hash)
     }
 }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_form_of_a_block_is_new_once() {
+    fn each_announcement_form_is_new_once() {
         let mut recent = RecentBlocks::default();
         let hash = BlockHash::from_bytes([1; 32]);
         assert!(!recent.contains(&hash));

@@ -1,4 +1,4 @@
-//! gossipsub with our settings in real swarms on loopback.
+//! Tests of our gossipsub settings, using real swarms on loopback.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -8,11 +8,11 @@ use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, swarm::SwarmEvent, t
 use super::{GossipBehaviour, MeshSize, Topics, build};
 use crate::{network::testing::listen, primitives::ChainId};
 
-/// No wait takes longer; nothing is decided by it.
-const LIMIT: Duration = Duration::from_secs(60);
-/// More neighbours than the mesh of a small network may have, so that some get lists of ids instead of messages.
+/// Upper bound on every wait, to turn a hang into a failure.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// More peers than fit in the small mesh, so that some receive IHAVE instead of messages.
 const PEERS: usize = 10;
-/// More messages than ids fit into what a receiver takes by default (16 KiB of control data).
+/// Enough messages that their IDs exceed the default control message limit of 16 KiB.
 const MESSAGES: u32 = 3_000;
 
 fn topics() -> Topics {
@@ -33,10 +33,10 @@ fn swarm() -> Swarm<GossipBehaviour> {
         .build()
 }
 
-/// A receiver refuses control data above its limit and breaks the link, but a sender puts up to 5,000 ids into one message unless
-/// told otherwise. Whoever is not in the mesh must still hear what comes after a burst.
+/// A receiver closes the stream on oversized control data, but by default a sender puts up to 5,000
+/// IDs in one message. Peers outside the mesh must still receive messages after a burst.
 #[tokio::test]
-async fn trap03_a_burst_of_messages_breaks_no_link() {
+async fn trap03_message_burst_breaks_no_connection() {
     let topic = topics().transactions;
     let mut publisher = swarm();
     let address = listen(&mut publisher).await;
@@ -61,21 +61,23 @@ async fn trap03_a_burst_of_messages_breaks_no_link() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("they meet");
+    tokio::time::timeout(TIMEOUT, meet)
+        .await
+        .expect("the peers connect and subscribe");
 
     for number in 0..MESSAGES {
-        // Queues are shorter than the burst; what they do not take is told by its id.
+        // The burst overflows the send queues; dropped messages are announced by IHAVE.
         let _ = publisher
             .behaviour_mut()
             .publish(topic.hash(), number.to_be_bytes());
     }
     let mut heartbeats = tokio::time::interval(Duration::from_secs(1));
     let mut last = MESSAGES;
-    let mut heard: HashSet<PeerId> = HashSet::new();
+    let mut received: HashSet<PeerId> = HashSet::new();
     let all_hear = async {
-        while heard.len() < PEERS {
+        while received.len() < PEERS {
             tokio::select! {
-                // Some heartbeats after the burst, and then each second, a message that all must hear.
+                // Starting a few heartbeats after the burst, publish one probe per second.
                 _ = heartbeats.tick() => {
                     last += 1;
                     if last > MESSAGES + 4 {
@@ -89,27 +91,27 @@ async fn trap03_a_burst_of_messages_breaks_no_link() {
                     if let SwarmEvent::Behaviour(gossipsub::Event::Message { message, .. }) = event {
                         let number = message.data.try_into().map(u32::from_be_bytes).unwrap();
                         if number > MESSAGES + 4 {
-                            heard.insert(id);
+                            received.insert(id);
                         }
                     }
                 }
             }
         }
     };
-    let result = tokio::time::timeout(LIMIT, all_hear).await;
+    let result = tokio::time::timeout(TIMEOUT, all_hear).await;
     assert!(
         result.is_ok(),
         "only {} of {PEERS} links are alive",
-        heard.len()
+        received.len()
     );
 }
 
-/// What had waited for some seconds was dropped as soon as the link went on, and nobody sent it again: payments were lost on
-/// every line that stood still for a moment.
+/// Messages queued during a stall of a few seconds must not be dropped, because they are never
+/// resent.
 #[tokio::test]
-async fn what_waits_for_a_link_that_stands_still_arrives() {
-    /// More than the buffers on the way hold, and fewer than may wait.
-    const WAITING: u32 = 200;
+async fn messages_queued_during_a_stall_are_delivered() {
+    /// More than the transport buffers hold, but fewer than the send queue's limit.
+    const QUEUED: u32 = 200;
     let topic = topics().transactions;
     let (mut publisher, mut peer) = (swarm(), swarm());
     let address = listen(&mut publisher).await;
@@ -126,14 +128,16 @@ async fn what_waits_for_a_link_that_stands_still_arrives() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, meet).await.expect("they meet");
-    for number in 0..WAITING {
+    tokio::time::timeout(TIMEOUT, meet)
+        .await
+        .expect("the peers connect and subscribe");
+    for number in 0..QUEUED {
         let mut data = vec![0; 100_000];
         data[..4].copy_from_slice(&number.to_be_bytes());
         let published = publisher.behaviour_mut().publish(topic.hash(), data);
-        published.expect("it can wait");
+        published.expect("the send queue has capacity");
     }
-    // The peer takes nothing meanwhile.
+    // Stall the connection by not polling the peer.
     let mut end = std::pin::pin!(tokio::time::sleep(Duration::from_secs(6)));
     loop {
         tokio::select! {
@@ -141,19 +145,19 @@ async fn what_waits_for_a_link_that_stands_still_arrives() {
             _ = publisher.select_next_some() => {}
         }
     }
-    let mut heard = HashSet::new();
+    let mut received = HashSet::new();
     let hear = async {
-        while heard.len() < WAITING as usize {
+        while received.len() < QUEUED as usize {
             tokio::select! {
                 _ = publisher.select_next_some() => {}
                 event = peer.select_next_some() => {
                     if let SwarmEvent::Behaviour(gossipsub::Event::Message { message, .. }) = event {
-                        heard.insert(message.data[..4].to_vec());
+                        received.insert(message.data[..4].to_vec());
                     }
                 }
             }
         }
     };
-    let all = tokio::time::timeout(LIMIT, hear).await;
-    assert!(all.is_ok(), "only {} of {WAITING} arrived", heard.len());
+    let all = tokio::time::timeout(TIMEOUT, hear).await;
+    assert!(all.is_ok(), "only {} of {QUEUED} arrived", received.len());
 }

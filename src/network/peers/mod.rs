@@ -1,38 +1,30 @@
-//! Who we know, who we dial, who we trust.
+//! Peer management.
 //!
-//! `address` reads peer addresses; `addresses` is the table of known ones; `observed` finds out our own;
-//! `places` shares connections between the two directions, and `eviction` says who goes for a newcomer;
-//! `identity` keeps our key; `book` is the file of known peers and `bans`; `dialer` decides whom to dial and
-//! when, and `stale` watches the tip for it; `score` weighs misbehaviour; `table` holds what we
-//! know of connected peers. All take the clock as an argument (milliseconds since start, or Unix seconds
-//! in what is kept), except for the two that touch files.
+//! - `table`: state of connected peers.
+//! - `dialer`, `stale_tip`: which peers to dial, and when.
+//! - `slots`, `eviction`: how many connections to keep, and which to close.
+//! - `connection_gate`, `connection_counts`: enforcement of bans and connection limits.
+//! - `score`, `bans`: misbehavior scores and the ban list.
+//! - `identity`: our libp2p key.
 
-mod address;
-mod addresses;
 mod bans;
-mod book;
+mod connection_counts;
+mod connection_gate;
 mod dialer;
 mod eviction;
 mod identity;
-mod observed;
-mod places;
 mod score;
-mod stale;
+mod slots;
+mod stale_tip;
 mod table;
 
-pub(super) use address::{
-    Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
-    socket_address, socket_text, strip_peer_id,
-};
-pub(super) use addresses::{Group, Reach, told_of_ourselves};
-pub use bans::{BanTarget, Subnet};
-pub(super) use book::AddressBook;
-pub use book::check_peers_file;
+pub(super) use bans::Bans;
+pub use bans::{BanEntry, BanTarget, Subnet};
+pub(super) use connection_gate::ConnectionGate;
 pub(super) use dialer::{Dialer, Source, TargetId};
 pub(super) use eviction::evict;
 pub use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
-pub(super) use observed::{Believed, Observed};
-pub(super) use places::{Places, spare};
-pub use score::{Fault, Scores, Verdict};
+pub use score::{BanAction, Misbehavior, Scores};
+pub(super) use slots::{Slots, select_surplus};
 pub(super) use table::{Connection, Peer, PeerTable};

@@ -1,90 +1,96 @@
-//! Misbehaviour: what weighs how much, and when it is enough. Public, so that whole networks can be simulated with it.
+//! Misbehavior scores. Public so that whole networks can be simulated with them.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use libp2p::PeerId;
 
-use crate::network::sync::SyncFault;
+use crate::network::sync::SyncMisbehavior;
 
-/// At this score a peer is banned.
+/// The score at which a peer is banned.
 const BAN_AT: f64 = 100.0;
-/// The score halves in this many milliseconds.
-const HALF_LIFE: f64 = 600_000.0;
-/// Peers whose score is remembered; the lowest makes room. Scores outlive connections, so that
-/// reconnecting does not clear them.
+/// Scores decay exponentially with this half-life.
+const HALF_LIFE: Duration = Duration::from_secs(600);
+/// Maximum scores stored; the lowest is evicted. Scores outlive connections, so that a peer cannot
+/// clear its score by reconnecting.
 const MAX_SCORES: usize = 1_000;
 
-/// What a peer did wrong.
+/// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
-    /// Found by sync.
-    Sync(SyncFault),
-    /// A gossiped message that does not decode, or a body that is not its header's.
+pub enum Misbehavior {
+    /// A violation detected by chain sync.
+    Sync(SyncMisbehavior),
+    /// A gossip message that is malformed, or a block that does not match its header.
     BadGossip,
-    /// A gossiped header that breaks a rule.
+    /// A gossiped header that violates a consensus rule.
     InvalidHeader,
-    /// A batch with a transaction that no chain state could make valid.
+    /// A transaction that is invalid regardless of the chain state.
     InvalidTransaction,
-    /// A request that does not decode.
+    /// A malformed request or response.
     BadRequest,
-    /// More requests than allowed, again and again.
+    /// Repeated requests over the rate limit.
     Flood,
 }
 
-impl Fault {
-    /// Four levels: slips that happen to honest peers (1), what honest software should not do (10),
-    /// what it cannot do without a bug (35), and what only an attacker does (100).
+impl Misbehavior {
+    /// The score penalty: 1 for what happens to honest peers, 10 for what honest software should
+    /// not do, 35 for what needs a bug, and 100 for what only an attacker does.
     fn weight(self) -> f64 {
         match self {
-            Self::Sync(SyncFault::Silent) => 1.0,
+            Self::Sync(SyncMisbehavior::Silent) => 1.0,
             Self::Flood
             | Self::Sync(
-                SyncFault::FalseClaim | SyncFault::UnconnectedHeaders | SyncFault::UnsolicitedBlock,
+                SyncMisbehavior::FalseClaim
+                | SyncMisbehavior::UnconnectedHeaders
+                | SyncMisbehavior::UnsolicitedBlock,
             ) => 10.0,
-            // Honest nodes relay headers and serve blocks before they have judged the bodies.
-            Self::Sync(SyncFault::InvalidBlock) => 10.0,
+            // Honest nodes relay headers and serve blocks before fully validating them.
+            Self::Sync(SyncMisbehavior::InvalidBlock) => 10.0,
             Self::BadRequest
             | Self::InvalidTransaction
-            | Self::Sync(SyncFault::Malformed | SyncFault::MutatedBlock) => 35.0,
+            | Self::Sync(SyncMisbehavior::Malformed | SyncMisbehavior::MutatedBlock) => 35.0,
             Self::BadGossip
             | Self::InvalidHeader
-            | Self::Sync(SyncFault::DiscontinuousHeaders | SyncFault::InvalidHeaders) => 100.0,
+            | Self::Sync(SyncMisbehavior::DiscontinuousHeaders | SyncMisbehavior::InvalidHeaders) => {
+                100.0
+            }
         }
     }
 }
 
-/// What follows from a fault.
+/// The action to take after recording misbehavior.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// Nothing yet.
+pub enum BanAction {
+    /// The score is below the ban threshold.
     Tolerate,
-    /// Enough: ban it (or warn about it, if it is reserved or local).
+    /// Ban the peer, or only log a warning if it is a manual or local peer.
     Ban,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Score {
     value: f64,
-    updated: u64,
+    updated: Duration,
 }
 
 impl Score {
-    fn at(self, now: u64) -> f64 {
-        // Milliseconds of one process fit exactly into a float.
-        let elapsed = now.saturating_sub(self.updated) as f64;
-        self.value * 0.5_f64.powf(elapsed / HALF_LIFE)
+    fn at(self, now: Duration) -> f64 {
+        let elapsed = now.saturating_sub(self.updated);
+        self.value * 0.5_f64.powf(elapsed.div_duration_f64(HALF_LIFE))
     }
 }
 
-/// The scores of all peers, connected or not.
+/// Misbehavior scores of connected and recently connected peers.
 #[derive(Debug, Default)]
 pub struct Scores {
     scores: HashMap<PeerId, Score>,
 }
 
 impl Scores {
-    /// Holds `fault` against `peer`. After a ban the score begins at zero.
-    pub fn punish(&mut self, now: u64, peer: PeerId, fault: Fault) -> Verdict {
+    /// Adds the penalty for `misbehavior` to the score of `peer`. A ban resets the score to zero.
+    /// `now` is in milliseconds since any fixed instant.
+    pub fn punish(&mut self, now: u64, peer: PeerId, misbehavior: Misbehavior) -> BanAction {
+        let previous = self.get(now, &peer);
+        let now = Duration::from_millis(now);
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
             let scores = self.scores.iter();
             let lowest = scores.min_by(|a, b| a.1.at(now).total_cmp(&b.1.at(now)));
@@ -92,21 +98,22 @@ impl Scores {
                 self.scores.remove(&lowest);
             }
         }
-        let value = self.get(now, &peer) + fault.weight();
+        let value = previous + misbehavior.weight();
         if value >= BAN_AT {
             self.scores.remove(&peer);
-            return Verdict::Ban;
+            return BanAction::Ban;
         }
         let score = Score {
             value,
             updated: now,
         };
         self.scores.insert(peer, score);
-        Verdict::Tolerate
+        BanAction::Tolerate
     }
 
-    /// The score of `peer`: 0 is spotless, 100 is banned.
+    /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.
     pub fn get(&self, now: u64, peer: &PeerId) -> f64 {
+        let now = Duration::from_millis(now);
         self.scores.get(peer).map_or(0.0, |score| score.at(now))
     }
 }
@@ -116,35 +123,46 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_add_up_and_fade() {
+    fn penalties_accumulate_and_decay() {
         let mut scores = Scores::default();
         let peer = PeerId::random();
-        let fault = Fault::BadRequest;
-        assert_eq!(scores.punish(0, peer, fault), Verdict::Tolerate);
-        assert_eq!(scores.punish(0, peer, fault), Verdict::Tolerate);
+        let misbehavior = Misbehavior::BadRequest;
+        assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
+        assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
         assert!((scores.get(600_000, &peer) - 35.0).abs() < 1e-9);
-        assert_eq!(scores.punish(600_000, peer, fault), Verdict::Tolerate);
-        assert_eq!(scores.punish(600_000, peer, fault), Verdict::Ban);
+        assert_eq!(
+            scores.punish(600_000, peer, misbehavior),
+            BanAction::Tolerate
+        );
+        assert_eq!(scores.punish(600_000, peer, misbehavior), BanAction::Ban);
         assert!(scores.get(600_000, &peer).abs() < f64::EPSILON);
     }
 
     #[test]
-    fn slips_of_honest_peers_never_ban() {
+    fn occasional_timeouts_never_ban() {
         let mut scores = Scores::default();
         let peer = PeerId::random();
         for minute in 0..600 {
-            let verdict = scores.punish(minute * 60_000, peer, Fault::Sync(SyncFault::Silent));
-            assert_eq!(verdict, Verdict::Tolerate);
+            let result = scores.punish(
+                minute * 60_000,
+                peer,
+                Misbehavior::Sync(SyncMisbehavior::Silent),
+            );
+            assert_eq!(result, BanAction::Tolerate);
         }
     }
 
     #[test]
-    fn remembered_peers_are_bounded_and_the_worst_are_kept() {
+    fn scores_are_bounded_and_the_highest_are_kept() {
         let mut scores = Scores::default();
         let bad = PeerId::random();
-        scores.punish(0, bad, Fault::BadRequest);
+        scores.punish(0, bad, Misbehavior::BadRequest);
         for _ in 0..2 * MAX_SCORES {
-            scores.punish(0, PeerId::random(), Fault::Sync(SyncFault::Silent));
+            scores.punish(
+                0,
+                PeerId::random(),
+                Misbehavior::Sync(SyncMisbehavior::Silent),
+            );
         }
         assert_eq!(scores.scores.len(), MAX_SCORES);
         assert!(scores.get(0, &bad) > 30.0);

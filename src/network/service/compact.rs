@@ -1,169 +1,92 @@
-//! Carrying out what `compact` decides, serving parts of blocks, and announcing our own.
+//! Drives compact block reconstruction: performs its mempool lookups, requests and assembly.
 
-use std::sync::Arc;
-
-use libp2p::{
-    PeerId,
-    request_response::{InboundRequestId, ResponseChannel},
-};
+use std::{sync::Arc, time::Duration};
 
 use super::{
-    Outgoing, Service,
-    answering::{Waiting, Wanted},
-    done::Done,
+    context::{Context, Effect, Outgoing},
+    gossip::GossipRelay,
+    task_result::TaskResult,
 };
 use crate::{
-    chain::ChainReader,
-    network::{
-        NetworkError,
-        compact::{Action, Fill, assemble, pick},
-        gossip::Publication,
-        sync::PeerKey,
-    },
-    primitives::{Block, BlockHash, Encode},
-    wire::{BlockTransactionsRequest, Request, Response, limits::MAX_GOSSIP_BLOCK},
+    network::compact::{Action, CompactBlocks, assemble},
+    wire::Request,
 };
 
-impl Service {
-    pub(super) fn compact_action(&mut self, action: Option<Action>) {
+/// Owns the reconstruction state machine and performs its actions.
+#[derive(Default)]
+pub(super) struct CompactDriver {
+    pub(super) machine: CompactBlocks,
+}
+
+impl CompactDriver {
+    /// Applies `input` to the state machine at the current time, and performs the resulting
+    /// actions.
+    pub(super) fn drive<A: IntoIterator<Item = Action>>(
+        &mut self,
+        ctx: &mut Context,
+        gossip: &mut GossipRelay,
+        input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
+    ) {
+        for action in input(&mut self.machine, ctx.now()) {
+            self.perform(ctx, gossip, action);
+        }
+    }
+
+    fn perform(&mut self, ctx: &mut Context, gossip: &mut GossipRelay, action: Action) {
         match action {
-            None => {}
-            Some(Action::Match { fill, key, ids }) => {
-                let mempool = self.mempool.clone();
-                self.tasks.spawn(async move {
+            Action::Match { fill, key, ids } => {
+                let mempool = ctx.mempool.clone();
+                ctx.tasks.spawn(async move {
                     let matches = mempool.by_short_ids(key, ids).await;
-                    Done::CompactMatched { fill, matches }
+                    TaskResult::CompactMatched { fill, matches }
                 });
             }
-            Some(Action::Ask { fill, request }) => {
+            Action::Request { fill, request } => {
                 let hash = fill.block;
-                match self.peers.by_key(fill.peer) {
+                match ctx.peers.by_key(fill.peer) {
                     Some(peer) => {
-                        tracing::debug!(%peer, block = %hash, missing = request.places().len(), "asking for transactions of a block");
+                        tracing::debug!(%peer, block = %hash, missing = request.places().len(), "requesting missing transactions of a compact block");
                         let purpose = Outgoing::BlockTransactions(fill);
-                        self.send_request(peer, Request::BlockTransactions(request), purpose);
+                        ctx.send_request(peer, Request::BlockTransactions(request), purpose);
                     }
-                    None => self.compact_unanswered(fill),
+                    None => self.drive(ctx, gossip, |machine, now| {
+                        machine.on_request_failed(now, fill)
+                    }),
                 }
             }
-            Some(Action::Assemble {
+            Action::Assemble {
                 fill,
                 header,
                 transactions,
-            }) => {
-                self.tasks.spawn_blocking(move || Done::CompactAssembled {
-                    fill,
-                    block: assemble(header, &transactions).map(Arc::new),
-                });
+            } => {
+                ctx.tasks
+                    .spawn_blocking(move || TaskResult::CompactAssembled {
+                        fill,
+                        block: assemble(header, &transactions).map(Arc::new),
+                    });
             }
-            Some(Action::Take {
+            Action::Submit {
                 peer,
                 block,
                 announce,
-            }) => {
+            } => {
                 if announce {
-                    self.publish_block(block.hash(), Arc::clone(&block));
+                    gossip.publish_block(ctx, block.hash(), Arc::clone(&block));
                 }
-                self.take_gossip_block(self.peers.by_key(peer), block);
+                let source = ctx.peers.by_key(peer);
+                gossip.submit_block(ctx, source, block);
             }
-            Some(Action::FetchWhole { peer, header }) => {
+            Action::FetchFull { peer, header } => {
                 let hash = header.hash();
-                tracing::debug!(block = %hash, "an announced block is fetched whole");
-                self.serve_waiting(&hash);
-                if let Some(source) = self.peers.by_key(peer) {
-                    self.take_gossip_header(source, header);
+                tracing::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
+                ctx.emit(Effect::ReconstructionEnded(hash));
+                if let Some(source) = ctx.peers.by_key(peer) {
+                    gossip.submit_header(ctx, source, header);
                 }
-                // Whoever has it, or has it before the announcer, tells so in its status.
-                self.clock.tell_twice();
+                // Exchange statuses to learn which peers have the block, possibly before the
+                // announcer.
+                ctx.emit(Effect::BroadcastStatusTwice);
             }
         }
     }
-
-    /// The request to the announcer has failed.
-    pub(super) fn compact_unanswered(&mut self, fill: Fill) {
-        let action = self.compact.unanswered(self.now(), fill);
-        self.compact_action(action);
-    }
-
-    pub(super) fn compact_tick(&mut self, now: u64) {
-        for action in self.compact.tick(now) {
-            self.compact_action(Some(action));
-        }
-    }
-
-    /// A peer has disconnected.
-    pub(super) fn compact_gone(&mut self, id: PeerId, peer: PeerKey) {
-        self.answering.forget_waiting(id);
-        for action in self.compact.gone(self.now(), peer) {
-            self.compact_action(Some(action));
-        }
-    }
-
-    /// The chain has this block, or will not have it from here.
-    pub(super) fn compact_done(&mut self, hash: &BlockHash) {
-        self.compact.forget(hash);
-        self.serve_waiting(hash);
-    }
-
-    /// Answers a request for transactions of a block, in its turn or when the block is whole.
-    pub(super) fn serve_block_transactions(
-        &mut self,
-        peer: PeerId,
-        id: InboundRequestId,
-        request: BlockTransactionsRequest,
-        channel: ResponseChannel<Response>,
-    ) {
-        if self.compact.is_filling(&request.block()) {
-            // `MAX_SERVING_PER_PEER` for each peer at most.
-            self.answering.wait(Waiting {
-                peer,
-                id,
-                request,
-                channel,
-            });
-            return;
-        }
-        self.park(peer, id, Wanted::Parts(request), channel);
-    }
-
-    /// A block is whole, or will not be: whoever waits for parts of it gets an answer.
-    pub(super) fn serve_waiting(&mut self, hash: &BlockHash) {
-        for waiting in self.answering.take_waiting(hash) {
-            let Waiting {
-                peer,
-                id,
-                request,
-                channel,
-            } = waiting;
-            self.serve_block_transactions(peer, id, request, channel);
-        }
-    }
-
-    /// Announces a block of ours. The short ids of a large one are made by a helper.
-    pub(super) fn publish_block(&mut self, hash: BlockHash, block: Arc<Block>) {
-        if block.encoded_len() <= MAX_GOSSIP_BLOCK {
-            self.publish(Publication::block(hash, &block, None));
-            return;
-        }
-        // Without randomness the block goes by its header.
-        let nonce = getrandom::u64().ok().filter(|_| self.config.compact_blocks);
-        self.tasks
-            .spawn_blocking(move || Done::Announcement(Publication::block(hash, &block, nonce)));
-    }
-}
-
-/// The transactions asked for, from the block that is being judged or from the disk; none if one is not there. Blocking.
-pub(super) fn block_transactions(
-    reader: &ChainReader,
-    judged: Option<&Block>,
-    request: &BlockTransactionsRequest,
-) -> Result<Response, NetworkError> {
-    let transactions = match judged {
-        Some(block) => pick(block, request.places()),
-        None => reader
-            .block(&request.block())
-            .map_err(|error| NetworkError::Chain(error.to_string()))?
-            .map_or_else(Vec::new, |block| pick(&block, request.places())),
-    };
-    Ok(Response::BlockTransactions(transactions))
 }

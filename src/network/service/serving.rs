@@ -1,6 +1,7 @@
-//! Answering peers: at once where that costs nothing, else from the chain, within their quotas and as there is room.
+//! Serves peers' requests for headers, blocks and transactions, within their quotas and the
+//! response memory budget.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use libp2p::{
     PeerId,
@@ -8,244 +9,239 @@ use libp2p::{
 };
 
 use super::{
-    Service,
-    answering::{HEADER_BYTES, Parked, Wanted},
-    calls, compact,
-    done::Done,
-    missed,
+    context::{Context, response_bytes},
+    mempool_sync,
+    task_result::TaskResult,
+    validation,
 };
 use crate::{
+    chain::ChainReader,
     network::{
-        answer_room::{Step, Ticket},
+        NetworkError,
+        compact::{CompactBlocks, pick},
+        discovery::NetGroup,
         limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost},
-        peers::{Fault, Group, Peer},
+        peers::{Misbehavior, Peer},
+        req_resp::{BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket},
         sync::PeerKey,
     },
-    primitives::{Block, Encode},
-    wire::{Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
+    primitives::{Block, BlockHash},
+    wire::{BlockTransactionsRequest, Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
 };
 
-/// Refused requests in a row that are a fault. Honest nodes keep to 80 % of the quotas.
-const MAX_REFUSED: u32 = 50;
+/// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
+/// quotas.
+const MAX_RATE_LIMITED: u32 = 50;
 
-impl Service {
-    /// A peer asks.
-    pub(super) fn on_request(
+/// Owns the inbound requests that need the chain or the mempool, and builds their responses in
+/// background tasks.
+#[derive(Default)]
+pub(super) struct RequestServer {
+    requests: InboundRequests,
+}
+
+impl RequestServer {
+    /// Starts serving an admitted request.
+    pub(super) fn serve(
         &mut self,
-        id: PeerId,
-        request_id: InboundRequestId,
-        request: Request,
-        channel: ResponseChannel<Response>,
-    ) {
-        let now = self.now();
-        let protocol = request.protocol();
-        let Some(peer) = self.peers.get_mut(&id) else {
-            return;
-        };
-        peer.received += 1;
-        let is_busy = match &request {
-            // These are answered at once.
-            Request::Status(_) | Request::Addresses(_) => false,
-            Request::Headers(_)
-            | Request::Blocks(_)
-            | Request::BlockTransactions(_)
-            | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
-        };
-        if is_busy || !admit(peer, now, &request) {
-            peer.refused += 1;
-            if peer.refused >= MAX_REFUSED {
-                peer.refused = 0;
-                self.punish(id, Fault::Flood);
-            }
-            self.send_answer(id, protocol, channel, Response::RateLimited);
-            return;
-        }
-        peer.refused = 0;
-        match request {
-            Request::Status(status) => {
-                let answer = Response::Status(self.own_status());
-                self.send_answer(id, protocol, channel, answer);
-                self.on_status(id, status);
-            }
-            Request::Addresses(most) => {
-                let answer = Response::Addresses(self.addresses_for(id, most));
-                self.send_answer(id, protocol, channel, answer);
-            }
-            Request::Headers(request) => {
-                self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Headers(request), channel);
-            }
-            Request::Blocks(hashes) => {
-                self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Blocks(hashes), channel);
-            }
-            Request::BlockTransactions(request) => {
-                self.begin_serving(id, protocol, request_id);
-                self.serve_block_transactions(id, request_id, request, channel);
-            }
-            Request::Mempool(after) => {
-                self.begin_serving(id, protocol, request_id);
-                self.park(id, request_id, Wanted::Waiting(after), channel);
-            }
-        }
-    }
-
-    fn begin_serving(&mut self, id: PeerId, protocol: Protocol, request: InboundRequestId) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.serving += 1;
-            self.answering.begin(protocol, request, id, peer.key);
-        }
-    }
-
-    /// Lets a request wait for room, and answers whatever there is room for.
-    pub(super) fn park(
-        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
         id: PeerId,
         request: InboundRequestId,
-        wanted: Wanted,
+        query: Query,
         channel: ResponseChannel<Response>,
     ) {
-        let judged = self.judged(&wanted).map(Arc::as_ref);
-        let size = wanted.size(self.largest_block(), judged);
-        let address = self.peers.get(&id).and_then(Peer::address);
-        let group = address.and_then(Group::of_address).unwrap_or(Group::Local);
-        let parked = Parked {
-            peer: id,
-            wanted,
-            channel,
-        };
-        if self.answering.park(request, group, size, parked) {
-            self.serve_next();
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            peer.serving += 1;
+            self.requests.begin(query.protocol(), request, id, peer.key);
         }
-    }
-
-    /// The block that parts are wanted of, while the chain judges it.
-    fn judged(&self, wanted: &Wanted) -> Option<&Arc<Block>> {
-        match wanted {
-            Wanted::Parts(request) => self.compact.judged(&request.block()),
-            Wanted::Headers(_) | Wanted::Blocks(_) | Wanted::Waiting(_) => None,
-        }
-    }
-
-    /// The most bytes of a block on this network.
-    fn largest_block(&self) -> usize {
-        let most = self.chain.reader().spec().max_block_size;
-        usize::try_from(most).map_or(MAX_BLOCK_BYTES, |most| most.min(MAX_BLOCK_BYTES))
-    }
-
-    /// Answers whatever there is room for.
-    pub(super) fn serve_next(&mut self) {
-        let now = self.now();
-        let connected = self.peers.iter().count();
-        while let Some(step) = self.answering.next(now, connected) {
-            match step {
-                Step::Make { ticket, bytes } => {
-                    if let Some(parked) = self.answering.unpark(now, ticket) {
-                        self.make_answer(ticket, parked, bytes);
-                    }
-                }
-                Step::Cut { peer } => self.cut(peer),
+        match query {
+            Query::BlockTransactions(wanted) => {
+                self.serve_block_transactions(ctx, compact, id, request, wanted, channel)
+            }
+            Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => {
+                self.enqueue(ctx, compact, id, request, query, channel)
             }
         }
     }
 
-    fn make_answer(&mut self, ticket: Ticket, parked: Parked, room: usize) {
-        let Parked {
+    /// Queues a request for a block's transactions, or defers it while the block is reconstructed.
+    fn serve_block_transactions(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        peer: PeerId,
+        id: InboundRequestId,
+        request: BlockTransactionsRequest,
+        channel: ResponseChannel<Response>,
+    ) {
+        if compact.is_reconstructing(&request.block()) {
+            // Bounded by `MAX_SERVING_PER_PEER`.
+            self.requests.defer(DeferredRequest {
+                peer,
+                id,
+                request,
+                channel,
+            });
+            return;
+        }
+        self.enqueue(
+            ctx,
+            compact,
             peer,
-            wanted,
+            id,
+            Query::BlockTransactions(request),
             channel,
-        } = parked;
-        let protocol = wanted.protocol();
-        let judged = self.judged(&wanted).cloned();
-        let reader = self.chain.reader().clone();
-        let mempool = self.mempool.clone();
-        self.tasks.spawn_blocking(move || {
-            let response = match &wanted {
-                Wanted::Headers(request) => Ok(calls::serve_headers(&reader, request)),
-                Wanted::Blocks(hashes) => calls::serve_blocks(&reader, hashes, room),
-                Wanted::Parts(request) => {
-                    compact::block_transactions(&reader, judged.as_deref(), request)
+        );
+    }
+
+    /// Resumes the deferred requests for a block whose reconstruction has succeeded or failed.
+    pub(super) fn serve_deferred(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        hash: &BlockHash,
+    ) {
+        for deferred in self.requests.take_deferred(hash) {
+            let DeferredRequest {
+                peer,
+                id,
+                request,
+                channel,
+            } = deferred;
+            self.serve_block_transactions(ctx, compact, peer, id, request, channel);
+        }
+    }
+
+    /// Queues a request for the response budget, and starts all responses that fit.
+    fn enqueue(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        id: PeerId,
+        request: InboundRequestId,
+        query: Query,
+        channel: ResponseChannel<Response>,
+    ) {
+        let in_memory = in_memory_block(compact, &query).map(Arc::as_ref);
+        let size = query.size(max_block_size(ctx), in_memory);
+        let address = ctx.peers.get(&id).and_then(Peer::address);
+        let group = address
+            .and_then(NetGroup::of_address)
+            .unwrap_or(NetGroup::Local);
+        let queued = QueuedRequest {
+            peer: id,
+            query,
+            channel,
+        };
+        if self.requests.enqueue(request, group, size, queued) {
+            self.serve_next(ctx, compact);
+        }
+    }
+
+    /// Starts building all responses that fit the budget.
+    pub(super) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+        let now = ctx.now();
+        let connected = ctx.peers.iter().count();
+        while let Some(step) = self.requests.next(now, connected) {
+            match step {
+                BudgetAction::Build { ticket, bytes } => {
+                    if let Some(queued) = self.requests.dequeue(now, ticket) {
+                        Self::build_response(ctx, compact, ticket, queued, bytes);
+                    }
                 }
-                Wanted::Waiting(after) => Ok(missed::serve(&mempool, *after, room)),
+                BudgetAction::Disconnect { peer } => self.disconnect_stalled(ctx, peer),
+            }
+        }
+    }
+
+    fn build_response(
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        ticket: Ticket,
+        queued: QueuedRequest,
+        budget: usize,
+    ) {
+        let QueuedRequest {
+            peer,
+            query,
+            channel,
+        } = queued;
+        let protocol = query.protocol();
+        let in_memory = in_memory_block(compact, &query).cloned();
+        let reader = ctx.chain.reader().clone();
+        let mempool = ctx.mempool.clone();
+        ctx.tasks.spawn_blocking(move || {
+            let response = match &query {
+                Query::Headers(request) => Ok(validation::serve_headers(&reader, request)),
+                Query::Blocks(hashes) => validation::serve_blocks(&reader, hashes, budget),
+                Query::BlockTransactions(request) => {
+                    block_transactions(&reader, in_memory.as_deref(), request)
+                }
+                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget)),
             };
             match response {
-                Ok(response) => Done::Served {
+                Ok(response) => TaskResult::ResponseBuilt {
                     peer,
                     protocol,
                     ticket,
-                    bytes: answer_bytes(&response),
+                    bytes: response_bytes(&response),
                     channel,
                     response,
                 },
-                Err(error) => Done::ChainGone(error.to_string()),
+                Err(error) => TaskResult::ChainStopped(error.to_string()),
             }
         });
     }
 
-    /// Disconnects a peer that leaves its answers unread while others wait for the room that they take. No fault: its line may be
-    /// slow.
-    fn cut(&mut self, key: PeerKey) {
-        let Some(id) = self.peers.by_key(key) else {
+    /// Records that a response of `bytes` was built. Returns false if its request has ended.
+    pub(super) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
+        self.requests.built(now, ticket, bytes)
+    }
+
+    /// Disconnects a peer whose unread responses block other peers' requests. This is not
+    /// penalized, because its link may just be slow.
+    fn disconnect_stalled(&mut self, ctx: &mut Context, key: PeerKey) {
+        let Some(id) = ctx.peers.by_key(key) else {
             return;
         };
-        self.forget_serving(id, key);
-        let now = self.now();
-        if self.log_budget.allows(now) {
-            tracing::info!(peer = %id, "it has not read its answers for 10 s, and others wait for the room: disconnected");
+        self.remove_peer(ctx, id, key);
+
+        if ctx.may_log() {
+            tracing::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
         }
-        self.disconnect(id);
+        ctx.disconnect(id);
     }
 
-    /// Sends an answer and charges its bytes.
-    pub(super) fn send_answer(
+    /// Ends an inbound request; `read` is whether the peer read the response.
+    pub(super) fn finish(
         &mut self,
-        peer: PeerId,
-        protocol: Protocol,
-        channel: ResponseChannel<Response>,
-        response: Response,
-    ) {
-        if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.sent += 1;
-            match &response {
-                Response::Headers(_) | Response::RawBlocks(_) => {
-                    peer.quotas.chain.charge(answer_bytes(&response) as u64);
-                }
-                Response::Status(_)
-                | Response::Blocks(_)
-                | Response::BlockTransactions(_)
-                | Response::Mempool(_)
-                | Response::Addresses(_)
-                | Response::RateLimited => {}
-            }
-        }
-        let behaviour = self.swarm.behaviour_mut().requests(protocol);
-        if behaviour.send_response(channel, response).is_err() {
-            tracing::debug!(%peer, "an answer came too late");
-        }
-    }
-
-    /// A request of a peer has ended: its answer was `read`, or not.
-    pub(super) fn end_serving(
-        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
         protocol: Protocol,
         request: InboundRequestId,
         read: bool,
     ) {
-        let Some((id, key)) = self.answering.end(protocol, request, read) else {
+        let Some((id, key)) = self.requests.end(protocol, request, read) else {
             return;
         };
-        if let Some(peer) = self.peers.get_mut(&id)
+        if let Some(peer) = ctx.peers.get_mut(&id)
             && peer.key == key
         {
             peer.serving = peer.serving.saturating_sub(1);
         }
-        self.serve_next();
+        self.serve_next(ctx, compact);
     }
 
-    /// A peer is gone, or has to go: nothing is made for it any more.
-    pub(super) fn forget_serving(&mut self, id: PeerId, key: PeerKey) {
-        self.answering.forget(id, key);
-        if let Some(peer) = self.peers.get_mut(&id)
+    /// Drops the deferred requests of a disconnected peer.
+    pub(super) fn drop_deferred(&mut self, id: PeerId) {
+        self.requests.drop_deferred(id);
+    }
+
+    /// Cancels all requests of a peer that has disconnected or is being disconnected.
+    pub(super) fn remove_peer(&mut self, ctx: &mut Context, id: PeerId, key: PeerKey) {
+        self.requests.forget(id, key);
+        if let Some(peer) = ctx.peers.get_mut(&id)
             && peer.key == key
         {
             peer.serving = 0;
@@ -253,38 +249,79 @@ impl Service {
     }
 }
 
-/// Whether the peer's quotas allow the request; takes what it costs beside the bytes of its answer.
-fn admit(peer: &mut Peer, now: u64, request: &Request) -> bool {
+/// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
+/// rejected as rate-limited.
+pub(super) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+    let now = ctx.now();
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return false;
+    };
+    let is_busy = match request {
+        // These are served immediately and need no slot.
+        Request::Status(_) | Request::Addresses(_) => false,
+        Request::Headers(_)
+        | Request::Blocks(_)
+        | Request::BlockTransactions(_)
+        | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
+    };
+    if !is_busy && admit(peer, now, request) {
+        peer.rate_limited = 0;
+        return true;
+    }
+    peer.rate_limited += 1;
+    if peer.rate_limited >= MAX_RATE_LIMITED {
+        peer.rate_limited = 0;
+        ctx.penalize(id, Misbehavior::Flood);
+    }
+    false
+}
+
+/// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
+fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
     match request {
-        Request::Status(_) => peer.quotas.status.take(now, 1),
-        // Nothing but greetings before the handshake.
+        Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
+        // Only status requests are allowed before the handshake.
         _ if peer.status.is_none() => false,
-        Request::Headers(_) => peer.quotas.chain.take(now, REQUEST_COST),
+        Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
         Request::Blocks(hashes) => {
             let cost = blocks_request_cost(hashes.len());
-            peer.quotas.chain.take(now, cost)
+            peer.quotas.chain.try_acquire(now, cost)
         }
-        Request::BlockTransactions(_) => peer.quotas.block_transactions.take(now, 1),
-        Request::Mempool(_) => peer.quotas.mempool.take(now, 1),
-        Request::Addresses(_) => peer.quotas.addresses.take(now, 1),
+        Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
+        Request::Mempool(_) => peer.quotas.mempool.try_acquire(now, 1),
+        Request::Addresses(_) => peer.quotas.addresses.try_acquire(now, 1),
     }
 }
 
-/// Bytes of an answer that was made by a helper, without what protobuf adds.
-fn answer_bytes(response: &Response) -> usize {
-    match response {
-        Response::Headers(headers) => headers.len() * HEADER_BYTES,
-        Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
-        Response::BlockTransactions(list) => list.iter().map(Encode::encoded_len).sum(),
-        Response::Mempool(told) => {
-            let transactions = told.transactions.iter();
-            transactions.map(|one| one.encoded_len()).sum()
-        }
-        Response::Status(_)
-        | Response::Blocks(_)
-        | Response::Addresses(_)
-        | Response::RateLimited => 0,
+/// The reconstructed block that a query refers to, while the chain is validating it.
+fn in_memory_block<'a>(compact: &'a CompactBlocks, query: &Query) -> Option<&'a Arc<Block>> {
+    match query {
+        Query::BlockTransactions(request) => compact.validating(&request.block()),
+        Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => None,
     }
+}
+
+/// The maximum block size of this chain, in bytes.
+fn max_block_size(ctx: &Context) -> usize {
+    let max = ctx.chain.reader().spec().max_block_size;
+    usize::try_from(max).map_or(MAX_BLOCK_BYTES, |max| max.min(MAX_BLOCK_BYTES))
+}
+
+/// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested
+/// transaction is missing. Blocking.
+fn block_transactions(
+    reader: &ChainReader,
+    in_memory: Option<&Block>,
+    request: &BlockTransactionsRequest,
+) -> Result<Response, NetworkError> {
+    let transactions = match in_memory {
+        Some(block) => pick(block, request.places()),
+        None => reader
+            .block(&request.block())
+            .map_err(|error| NetworkError::Chain(error.to_string()))?
+            .map_or_else(Vec::new, |block| pick(&block, request.places())),
+    };
+    Ok(Response::BlockTransactions(transactions))
 }
 
 #[cfg(test)]
@@ -294,27 +331,34 @@ mod tests {
     use super::*;
     use crate::{
         chain::testing::TestChain,
-        network::peers::{Connection, PeerTable, socket_address},
-        primitives::{BlockHash, ChainId, Work},
+        network::{
+            discovery::socket_address,
+            peers::{Connection, PeerTable},
+        },
+        primitives::{BlockHash, ChainId, Encode, Work},
         wire::{Status, limits::MAX_BLOCKS},
     };
 
-    /// However many blocks a request named, it cost 1 KiB where none of them was there: 16 million could be looked up in 10 s.
+    /// With only the flat 1 KiB request cost, a peer could trigger 16 million lookups of unknown
+    /// blocks in 10 s.
     #[test]
-    fn blocks_that_are_not_there_are_paid_for() {
+    fn lookups_of_unknown_blocks_are_charged() {
         let mut peers = PeerTable::default();
         let id = PeerId::random();
         let connection = Connection {
             id: ConnectionId::new_unchecked(1),
             address: socket_address(([203, 0, 113, 5], 7667).into()),
             inbound: true,
-            since: 0,
-            again: false,
+            since: Duration::ZERO,
+            is_reconnect: false,
         };
         peers.connect(id, connection, false);
-        let peer = peers.get_mut(&id).expect("it is connected");
+        let peer = peers.get_mut(&id).expect("the peer is connected");
         let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
-        assert!(!admit(peer, 0, &request), "it has not greeted");
+        assert!(
+            !admit(peer, Duration::ZERO, &request),
+            "no requests before the handshake"
+        );
         peer.status = Some(Status {
             chain_id: ChainId::from_bytes([0; 32]),
             genesis: BlockHash::default(),
@@ -323,29 +367,29 @@ mod tests {
             total_work: Work::ZERO,
             agent: String::new(),
         });
-        let admitted = (0..10_000).take_while(|_| admit(peer, 0, &request));
+        let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
     }
 
     /// P13.
     #[test]
-    fn p13_an_answer_keeps_to_its_room_and_has_one_block_at_least() {
+    fn p13_blocks_response_respects_its_budget_but_has_at_least_one_block() {
         let chain = TestChain::new();
         let blocks = chain.extend(5);
         let hashes: Vec<_> = blocks.iter().map(|block| block.hash()).collect();
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
-        let served = |room| {
-            let answer =
-                calls::serve_blocks(chain.reader(), &hashes, room).expect("they are there");
-            match &answer {
-                Response::RawBlocks(list) => (list.len(), answer_bytes(&answer)),
-                other => panic!("not {other:?}"),
+        let served = |budget| {
+            let response = validation::serve_blocks(chain.reader(), &hashes, budget)
+                .expect("the blocks are stored");
+            match &response {
+                Response::RawBlocks(list) => (list.len(), response_bytes(&response)),
+                other => panic!("unexpected {other:?}"),
             }
         };
         assert_eq!(served(0), (1, sizes[0]));
         assert_eq!(served(sizes[0] + sizes[1]), (2, sizes[0] + sizes[1]));
         assert_eq!(served(usize::MAX), (5, sizes.iter().sum::<usize>()));
-        // Who is sent an invalid block holds it against the sender.
+        // The peer would penalize us for sending an invalid block.
         let handle = chain.handle();
         handle.invalidate_block_blocking(hashes[3]).expect("known");
         assert_eq!(served(usize::MAX).0, 3);

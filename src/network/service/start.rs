@@ -1,8 +1,6 @@
-//! Building the task and starting it.
+//! Startup: validates the configuration, builds the swarm and spawns the network task.
 
 use std::{
-    collections::HashMap,
-    hash::RandomState,
     io::ErrorKind,
     net::{SocketAddr, TcpListener, UdpSocket},
     sync::Arc,
@@ -12,14 +10,17 @@ use std::{
 use libp2p::Multiaddr;
 use tokio::{
     sync::{mpsc, watch},
-    task::{JoinHandle, JoinSet},
+    task::JoinHandle,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::{
-    Chance, NetworkId, Service, answering::Answering, clock::Clock, facts::FactsSource,
-    gossip::Gossip, own_addresses::OwnAddresses, sync::Syncing,
+    MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service, bans::BanManager, chain_snapshot::SnapshotSource,
+    clock::Timer, compact::CompactDriver, connections::ConnectionManager, context::Context,
+    dialing::DialManager, discovery::Discovery, gossip::GossipRelay,
+    mempool_sync::MempoolSyncDriver, reporter::Reporter, serving::RequestServer,
+    status_exchange::StatusExchange, sync::SyncDriver,
 };
 use crate::{
     chain::ChainHandle,
@@ -27,29 +28,24 @@ use crate::{
     network::{
         AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
         behaviour,
-        compact::Compact,
+        discovery::{PeerStore, Route, is_dialable, quic_address, socket_address},
         gossip::MeshSize,
-        limits::{COMMAND_BUFFER, OWN_LINES, STRANGER_LINES},
-        log_budget::LogBudget,
-        missed::Missed,
-        network_key::NetworkKey,
-        peers::{
-            AddressBook, Dialer, PeerTable, Route, Scores, Source, is_dialable,
-            load_or_create_identity, quic_address, socket_address,
-        },
+        limits::COMMAND_BUFFER,
+        peers::{Dialer, Source, load_or_create_identity},
         sync::SyncState,
-        traffic::Traffic,
+        transport::{Bandwidth, NetworkKey},
     },
     primitives::unix_now,
 };
 
-/// Starts the network. Must be called inside a tokio runtime.
+/// Starts the network task. Must be called inside a tokio runtime.
 ///
-/// The task ends when `cancel` is cancelled, or with an error when the chain is gone or one of its
-/// helper tasks panicked; the caller joins it and stops the node on an error.
+/// The task ends when `cancel` is cancelled. It fails if the chain stops or a background task
+/// panics; the caller should join it and stop the node on an error.
 ///
 /// # Errors
-/// [`NetworkError`] when an address is none, a port is busy, or the identity or the network key is unusable.
+/// [`NetworkError`] if an address is invalid, a port is in use, or the identity or network key
+/// cannot be loaded.
 pub fn spawn(
     config: NetworkConfig,
     chain: ChainHandle,
@@ -59,37 +55,37 @@ pub fn spawn(
     let key = load_or_create_identity(&config.identity_file)?;
     let network_key = config.network_key_file.as_deref();
     let network_key = network_key.map(NetworkKey::load).transpose()?;
-    let book = AddressBook::load(&config.peers_file);
-    let known = book.reached();
+    let book = PeerStore::load(&config.peers_file);
+    let known = book.tried();
     let id = chain.reader().spec().chain_id();
-    let mesh = MeshSize::for_known_peers(book.table().len());
-    let traffic = Traffic::default();
+    let mesh = MeshSize::for_known_peers(book.address_book().len());
+    let bandwidth = Bandwidth::default();
     let mut swarm = behaviour::build(
         &config,
         &id,
         key,
         network_key.as_ref(),
         mesh,
-        traffic.clone(),
+        bandwidth.clone(),
     )?;
     for ban in book.bans(unix_now()) {
         let left = ban.1.until.saturating_sub(unix_now());
         let gate = &mut swarm.behaviour_mut().gate;
-        gate.refuse(ban.0, Duration::from_secs(left));
+        gate.block(ban.0, Duration::from_secs(left));
     }
     let mut dialer = Dialer::default();
     for (source, list) in [
-        (Source::Reserved, &config.peers),
+        (Source::Manual, &config.peers),
         (Source::Bootnode, &config.bootnodes),
     ] {
         for address in list {
             let route = Route::parse(address)?;
-            if source == Source::Reserved
+            if source == Source::Manual
                 && let Some(peer) = route.peer()
             {
-                swarm.behaviour_mut().gate.keep(&peer);
+                swarm.behaviour_mut().gate.add_manual(&peer);
             }
-            dialer.add(source, route, 0);
+            dialer.add(source, route, Duration::ZERO);
         }
     }
     for (peer, addresses) in known {
@@ -97,9 +93,9 @@ pub fn spawn(
             addresses,
             peer: Some(peer),
         };
-        dialer.add(Source::Known, route, 0);
+        dialer.add(Source::Known, route, Duration::ZERO);
     }
-    // All before the first is bound: to this check, 0.0.0.0 and [::] are one address.
+    // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
     for address in &config.listen {
         check_free(*address, config.quic)?;
     }
@@ -121,7 +117,7 @@ pub fn spawn(
 
     let mut salt = [0; 32];
     getrandom::fill(&mut salt).map_err(|error| NetworkError::Setup {
-        part: "the system's randomness",
+        part: "the random number generator",
         reason: error.to_string(),
     })?;
     let address_salt = salt
@@ -142,46 +138,30 @@ pub fn spawn(
         commands,
         status: watched,
         local_peer_id: local_peer_id.to_string(),
-        traffic: traffic.clone(),
+        bandwidth: bandwidth.clone(),
     };
     let reader = chain.reader().clone();
     let task = async move {
-        let source = Arc::new(FactsSource::new(config.minimum_work, salt));
+        let source = Arc::new(SnapshotSource::new(config.minimum_work, salt));
         let first = Arc::clone(&source);
-        let facts = tokio::task::spawn_blocking(move || first.read(&reader))
+        let snapshot = tokio::task::spawn_blocking(move || first.read(&reader))
             .await
             .map_err(|error| NetworkError::Task(error.to_string()))?;
         let service = Service {
-            network: NetworkId {
-                chain_id: id,
-                genesis: chain.reader().spec().genesis_block().hash(),
-            },
-            clock: Clock::start(),
-            tasks: JoinSet::new(),
-            status,
-            peers: PeerTable::default(),
-            book,
-            own_addresses: OwnAddresses::new(external),
-            dialer,
-            dials: HashMap::new(),
-            scores: Scores::default(),
-            chance: Chance {
-                addresses: address_salt,
-                peers: RandomState::new(),
-            },
-            traffic,
-            log_budget: LogBudget::about("misbehaving and foreign peers", STRANGER_LINES),
-            own_log_budget: LogBudget::about("peers given by hand that cannot be used", OWN_LINES),
-            outgoing: HashMap::new(),
-            answering: Answering::default(),
-            syncing: Syncing::new(facts, source),
-            gossip: Gossip::new(&id),
-            compact: Compact::default(),
-            missed: Missed::default(),
-            config,
-            swarm,
-            chain,
-            mempool,
+            ctx: Context::new(config, swarm, chain, mempool),
+            discovery: Discovery::new(book, external, address_salt),
+            dialing: DialManager::new(dialer),
+            connections: ConnectionManager::new(),
+            bans: BanManager::new(),
+            status: StatusExchange::new(),
+            sync: SyncDriver::new(snapshot, Arc::clone(&source)),
+            mempool_sync: MempoolSyncDriver::default(),
+            gossip: GossipRelay::new(&id, source),
+            compact: CompactDriver::default(),
+            server: RequestServer::default(),
+            reporter: Reporter::new(status, bandwidth),
+            maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
+            save_timer: Timer::new(SAVE_INTERVAL),
         };
         service.run(received, cancel).await
     };
@@ -189,7 +169,8 @@ pub fn spawn(
     Ok((handle, tokio::spawn(task.instrument(span))))
 }
 
-/// Reads the addresses that were set by hand: names would have to be looked up by others.
+/// Parses the configured external addresses. DNS names are rejected, since peers would have to
+/// resolve them.
 fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
     let mut all = Vec::new();
     for text in texts {
@@ -203,37 +184,37 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
             peer: None,
         } = route
         else {
-            return Err(refused("it has a name or an id".into()));
+            return Err(refused("DNS names and peer IDs are not allowed".into()));
         };
         if !addresses.iter().all(is_dialable) {
-            return Err(refused("nobody can connect to that".into()));
+            return Err(refused("the address is not dialable".into()));
         }
         all.extend(addresses);
     }
     Ok(all)
 }
 
-/// Refuses a text that is no address of a peer, before anything is started.
+/// Validates a peer address without starting the network.
 ///
 /// # Errors
-/// [`AddressError`] names the text and what is wrong with it.
+/// [`AddressError`] with the input and the reason.
 pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
     Route::parse(text).map(drop)
 }
 
-/// Refuses a text that is no address of our own for others.
+/// Validates an external address without starting the network.
 ///
 /// # Errors
-/// [`NetworkError::External`] names the text and what is wrong with it.
+/// [`NetworkError::External`] with the input and the reason.
 pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
     external_addresses(&[text.to_owned()]).map(drop)
 }
 
-/// Refuses an address on which somebody listens, by TCP or, where `quic` says so, by UDP. libp2p would share the port with a
-/// program that allows it, such as another node, and connections would then reach either of the two.
+/// Checks that the TCP port, and the UDP port if `quic` is set, is free. libp2p enables port reuse,
+/// so it would otherwise share the port with another node and split the connections.
 ///
 /// # Errors
-/// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] when nobody can listen there.
+/// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] if binding fails for another reason.
 pub fn check_free(address: SocketAddr, quic: bool) -> Result<(), NetworkError> {
     let by_udp = || {
         if quic {
@@ -259,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_set_by_hand_is_one_that_others_can_connect_to() {
+    fn external_address_must_be_dialable() {
         let read = |text: &str| external_addresses(&[text.to_owned()]);
         for good in [
             "203.0.113.5:7667",

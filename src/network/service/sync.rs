@@ -1,44 +1,46 @@
-//! Carrying out what the sync machine decides.
+//! Drives the chain sync state machine: performs its requests and validations.
 
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
 use super::{
-    Outgoing, Service,
-    calls::{self, Turn},
-    facts::FactsSource,
+    chain_snapshot::SnapshotSource,
+    context::{Context, Effect, Outgoing},
+    validation::{self, SubmitOrder},
 };
 use crate::{
     network::{
-        peers::Fault,
-        sync::{Action, Event, Facts, PeerKey, RequestFailure, RequestId, Sync},
+        peers::Misbehavior,
+        sync::{
+            Action, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId, Sync,
+        },
     },
-    primitives::{Block, BlockHash},
+    primitives::BlockHash,
+    util::millis,
     wire::{HeadersRequest, Request},
 };
 
-/// The machine that decides what is asked for, and what the task needs to follow it.
-pub(super) struct Syncing {
+/// Owns the sync state machine and keeps it supplied with chain snapshots.
+pub(super) struct SyncDriver {
     pub(super) machine: Sync,
-    /// Reads the chain for it.
-    facts: Arc<FactsSource>,
-    /// A reading is under way.
+    source: Arc<SnapshotSource>,
+    /// Whether a snapshot is being taken.
     is_reading: bool,
-    /// The chain has changed since it began.
+    /// Whether the chain has changed since that snapshot was started.
     is_stale: bool,
-    /// Told when the chain has got the last blocks that the machine handed to it: those of the next call come behind them.
+    /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
-    /// Our tip when it was found that we are more than a block behind; none once we are there.
+    /// Our tip when we fell more than one block behind; `None` once we are synced.
     behind_since: Option<BlockHash>,
 }
 
-impl Syncing {
-    /// `first` is what `facts` has read.
-    pub(super) fn new(first: Facts, facts: Arc<FactsSource>) -> Self {
+impl SyncDriver {
+    /// `first` must be a snapshot taken from `source`.
+    pub(super) fn new(first: ChainSnapshot, source: Arc<SnapshotSource>) -> Self {
         Self {
             machine: Sync::new(first),
-            facts,
+            source,
             is_reading: false,
             is_stale: false,
             blocks_sent: None,
@@ -46,72 +48,66 @@ impl Syncing {
         }
     }
 
-    /// For a helper task that reads the chain.
-    pub(super) fn facts(&self) -> Arc<FactsSource> {
-        Arc::clone(&self.facts)
-    }
-
-    pub(super) fn is_catching_up(&self) -> bool {
+    /// Whether we fell more than one block behind and have not caught up yet.
+    pub(super) fn is_behind(&self) -> bool {
         self.behind_since.is_some()
     }
 
-    /// Whether we have caught up since the last call, or come some way and given up. Where peers merely claimed to be ahead we have
-    /// missed nothing.
-    fn has_caught_up(&mut self, tip: impl Fn() -> BlockHash) -> bool {
-        match self.machine.blocks_behind() {
-            0 => self.behind_since.take().is_some_and(|old| old != tip()),
-            1 => false,
-            _ => {
-                self.behind_since.get_or_insert_with(tip);
-                false
-            }
+    /// Feeds an event to the state machine and performs its actions.
+    pub(super) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
+        let actions = self.machine.handle(millis(ctx.now()), event);
+        self.apply(ctx, actions);
+    }
+
+    /// Runs the state machine's timers.
+    pub(super) fn tick(&mut self, ctx: &mut Context) {
+        let actions = self.machine.tick(millis(ctx.now()));
+        self.apply(ctx, actions);
+    }
+
+    /// Reports a failed request to the state machine.
+    pub(super) fn on_request_failed(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        failure: RequestFailure,
+    ) {
+        self.handle(ctx, SyncEvent::RequestFailed { request, failure });
+    }
+
+    /// Takes a new chain snapshot in the background, at most one at a time.
+    pub(super) fn refresh_snapshot(&mut self, ctx: &mut Context) {
+        if !self.begin_reading() {
+            return;
+        }
+        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        ctx.tasks.spawn(validation::refresh(chain, snapshots));
+    }
+
+    /// Handles a snapshot requested by [`Self::refresh_snapshot`].
+    pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
+        self.is_reading = false;
+        self.handle(ctx, SyncEvent::Facts(snapshot));
+        if self.is_stale {
+            self.refresh_snapshot(ctx);
+        }
+        ctx.emit(Effect::PublishStatus);
+    }
+
+    fn apply(&mut self, ctx: &mut Context, actions: Vec<Action>) {
+        self.perform(ctx, actions);
+        // The sync target depends on which tips peers have.
+        let tips = self.machine.candidate_tips();
+        if self.source.set_tips(tips) {
+            self.refresh_snapshot(ctx);
+        }
+        let reader = ctx.chain.reader();
+        if self.has_caught_up(|| reader.tip().hash) {
+            ctx.emit(Effect::IbdFinished);
         }
     }
 
-    /// The turn of the next blocks that the chain is given.
-    fn next_turn(&mut self) -> Turn {
-        let (sent, all_sent) = oneshot::channel();
-        let before = self.blocks_sent.replace(all_sent);
-        Turn { before, sent }
-    }
-
-    /// Whether the chain is to be read now. If it is being read, it is read again afterwards.
-    fn begin_reading(&mut self) -> bool {
-        self.is_stale = self.is_reading;
-        self.is_reading = true;
-        !self.is_stale
-    }
-}
-
-impl Service {
-    /// Gives an event to sync and does what it wants.
-    pub(super) fn sync_event(&mut self, event: Event) {
-        let actions = self.syncing.machine.handle(self.now(), event);
-        self.follow_sync(actions);
-    }
-
-    /// Lets sync look at the clock.
-    pub(super) fn sync_tick(&mut self) {
-        let actions = self.syncing.machine.tick(self.now());
-        self.follow_sync(actions);
-    }
-
-    fn follow_sync(&mut self, actions: Vec<Action>) {
-        self.sync_actions(actions);
-        // Which bodies are wanted depends on who has them.
-        let ends = self.syncing.machine.ends();
-        if self.syncing.facts.set_ends(ends) {
-            self.refresh_facts();
-        }
-        let reader = self.chain.reader();
-        if self.syncing.has_caught_up(|| reader.tip().hash) {
-            self.missed.begin();
-            // Our new tip was not announced block by block.
-            self.tell_status();
-        }
-    }
-
-    fn sync_actions(&mut self, actions: Vec<Action>) {
+    fn perform(&mut self, ctx: &mut Context, actions: Vec<Action>) {
         for action in actions {
             match action {
                 Action::RequestHeaders {
@@ -123,82 +119,75 @@ impl Service {
                         locator,
                         stop: BlockHash::default(),
                     });
-                    self.sync_request(peer, request, message);
+                    send_request(ctx, peer, request, message);
                 }
                 Action::RequestBlocks {
                     peer,
                     request,
                     hashes,
-                } => self.sync_request(peer, request, Request::Blocks(hashes)),
+                } => send_request(ctx, peer, request, Request::Blocks(hashes)),
                 Action::JudgeHeaders {
                     peer,
                     headers,
-                    least,
-                    weighing,
+                    least: min_work,
+                    weighing: presync,
                 } => {
-                    let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-                    let call = calls::judge_headers(chain, facts, peer, headers, least, weighing);
-                    self.tasks.spawn(call);
+                    let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+                    let call = validation::validate_headers(
+                        chain, snapshots, peer, headers, min_work, presync,
+                    );
+                    ctx.tasks.spawn(call);
                 }
                 Action::JudgeBlocks { blocks, more } => {
-                    let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-                    let turn = self.syncing.next_turn();
-                    let call = calls::judge_blocks(chain, facts, blocks, more, turn);
-                    self.tasks.spawn(call);
+                    let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+                    let order = self.next_order();
+                    let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
+                    ctx.tasks.spawn(call);
                 }
-                Action::Misbehaved { peer, fault } => {
-                    if let Some(peer) = self.peers.blamed(peer) {
-                        self.punish(peer, Fault::Sync(fault));
+                Action::Misbehaved {
+                    peer,
+                    fault: misbehavior,
+                } => {
+                    if let Some(peer) = ctx.peers.by_key_or_recent(peer) {
+                        ctx.penalize(peer, Misbehavior::Sync(misbehavior));
                     }
                 }
             }
         }
     }
 
-    fn sync_request(&mut self, peer: PeerKey, request: RequestId, message: Request) {
-        match self.peers.by_key(peer) {
-            Some(peer) => self.send_request(peer, message, Outgoing::Sync(request)),
-            // It is gone, and sync will hear of that; nothing is owed for its requests.
-            None => tracing::debug!(?peer, "a request for a peer that is gone"),
+    /// Whether IBD has ended since the last call, after advancing the tip. If the tip is unchanged,
+    /// peers only claimed to be ahead and we missed nothing.
+    fn has_caught_up(&mut self, tip: impl Fn() -> BlockHash) -> bool {
+        match self.machine.blocks_behind() {
+            0 => self.behind_since.take().is_some_and(|old| old != tip()),
+            1 => false,
+            _ => {
+                self.behind_since.get_or_insert_with(tip);
+                false
+            }
         }
     }
 
-    /// The chain has changed: read it again, one reading at a time.
-    pub(super) fn refresh_facts(&mut self) {
-        if !self.syncing.begin_reading() {
-            return;
-        }
-        let (chain, facts) = (self.chain.clone(), self.syncing.facts());
-        self.tasks.spawn(calls::refresh(chain, facts));
+    /// Returns the ordering token for the next batch of blocks.
+    fn next_order(&mut self) -> SubmitOrder {
+        let (sent, all_sent) = oneshot::channel();
+        let before = self.blocks_sent.replace(all_sent);
+        SubmitOrder { before, sent }
     }
 
-    /// A reading asked for by [`Self::refresh_facts`] is done.
-    pub(super) fn on_facts(&mut self, facts: Facts) {
-        self.syncing.is_reading = false;
-        self.sync_event(Event::Facts(facts));
-        if self.syncing.is_stale {
-            self.refresh_facts();
-        }
-        self.publish_status();
+    /// Returns whether to start a snapshot now. If one is in progress, another follows it.
+    fn begin_reading(&mut self) -> bool {
+        self.is_stale = self.is_reading;
+        self.is_reading = true;
+        !self.is_stale
     }
+}
 
-    /// A request of sync has failed.
-    pub(super) fn sync_failed(&mut self, request: RequestId, failure: RequestFailure) {
-        self.sync_event(Event::RequestFailed { request, failure });
-    }
-
-    /// A block is at our tip: tell everybody, unless it came by gossip or more blocks are on their way to us.
-    ///
-    /// How far we are is read from the chain at this moment, since sync's own facts are older: the last block of a burst must
-    /// not stay untold. What peers merely claim, and headers whose blocks do not come, must not silence us.
-    pub(super) fn announce(&mut self, hash: BlockHash, block: &Arc<Block>) {
-        let reader = self.chain.reader();
-        let (best, tip) = (reader.best_header().height, reader.tip());
-        let behind = best.saturating_sub(tip.height) > 1 && self.syncing.machine.is_downloading();
-        if behind || self.gossip.recent_blocks.contains(&hash) || tip.hash != hash {
-            tracing::debug!(height = tip.height, best, "a block is not announced");
-            return;
-        }
-        self.publish_block(hash, Arc::clone(block));
+fn send_request(ctx: &mut Context, peer: PeerKey, request: RequestId, message: Request) {
+    match ctx.peers.by_key(peer) {
+        Some(peer) => ctx.send_request(peer, message, Outgoing::Sync(request)),
+        // The peer has disconnected. Sync drops its requests on `PeerGone`.
+        None => tracing::debug!(?peer, "dropping request to a disconnected peer"),
     }
 }

@@ -1,13 +1,13 @@
-//! Who is asked for which blocks, and what becomes of the answers.
+//! Block download: assigns missing blocks to peers and handles responses and validation results.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use super::{
-    downloads::Able,
+    constants::{STALL_TIMEOUT, retry_after},
+    downloads::BlockSource,
     machine::Sync,
-    patience::{STALL, retry_after},
     peer::{NextHeaders, Peer},
-    types::{Action, BlockVerdict, PeerKey, SyncFault},
+    types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior},
 };
 use crate::{
     network::limits::blocks_request_cost,
@@ -15,77 +15,80 @@ use crate::{
     wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS},
 };
 
-/// Block requests in flight to one peer: one being served, one on its way.
+/// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;
-/// Bytes a millisecond of a line that is slow, and not silent: 4 Mbit/s.
-const SLOW_LINE: usize = 500;
-/// An answer that came within so many milliseconds could have been twice as large.
-const QUICK: u64 = 1_000;
-/// A peer is never asked for less than this at once, however long it takes: it is not the size then.
-const LEAST_PORTION: usize = 64 << 10;
+/// Throughput of the slowest link that does not count as stalled, in bytes per ms (4 Mbit/s).
+const MIN_THROUGHPUT: usize = 500;
+/// A response faster than this doubles the peer's request size.
+const FAST_RESPONSE: Duration = Duration::from_secs(1);
+/// Minimum request size in bytes. Below it, size is not what makes a response slow.
+const MIN_REQUEST_BYTES: usize = 64 << 10;
 
-/// How long a request for so many bytes may take until others are asked, too.
-pub(super) fn patience_for(bytes: usize) -> u64 {
-    STALL + (bytes.min(BLOCKS_SOFT_LIMIT) / SLOW_LINE) as u64
+/// Time after which a request for `bytes` counts as stalled and other peers are tried too.
+pub(super) fn stall_timeout_for(bytes: usize) -> Duration {
+    STALL_TIMEOUT + Duration::from_millis((bytes.min(BLOCKS_SOFT_LIMIT) / MIN_THROUGHPUT) as u64)
 }
 
 impl Peer {
-    /// Whether it can be asked for blocks now. One that takes long for a single block is asked for one at a time.
-    fn is_free(&self, now: u64, block: usize) -> bool {
-        let most = match self.portion < block {
-            true => 1,
-            false => MAX_REQUESTS_PER_PEER,
+    /// Whether a block request can be sent now. A peer whose request size is below the average
+    /// `block` size gets only one request at a time.
+    fn is_free(&self, now: Duration, block: usize) -> bool {
+        let max = if self.request_bytes < block {
+            1
+        } else {
+            MAX_REQUESTS_PER_PEER
         };
-        self.paused_until <= now && self.block_requests < most
+        self.paused_until <= now && self.block_requests < max
     }
 
-    /// Follows the speed of its line: what is asked for at once is to come within some seconds, or it would be taken for silent.
-    pub(super) fn learn_portion(&mut self, elapsed: u64) {
-        if elapsed <= QUICK {
-            self.portion = (self.portion * 2).min(BLOCKS_SOFT_LIMIT);
-        } else if elapsed > STALL {
-            self.portion = (self.portion / 2).max(LEAST_PORTION);
+    /// Adapts the request size to the peer's throughput, so that responses arrive before they count
+    /// as stalled.
+    pub(super) fn adapt_request_size(&mut self, elapsed: Duration) {
+        if elapsed <= FAST_RESPONSE {
+            self.request_bytes = (self.request_bytes * 2).min(BLOCKS_SOFT_LIMIT);
+        } else if elapsed > STALL_TIMEOUT {
+            self.request_bytes = (self.request_bytes / 2).max(MIN_REQUEST_BYTES);
         }
     }
 }
 
 impl Sync {
-    pub(super) fn drive_blocks(&mut self, now: u64, out: &mut Vec<Action>) {
+    pub(super) fn drive_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
         self.assign_blocks(now, out);
         let (blocks, more) = self.downloads.take_ready();
         if !blocks.is_empty() {
             out.push(Action::JudgeBlocks { blocks, more });
         }
-        let awaited = self.downloads.awaited(&self.able(now));
-        self.stuck.look(now, awaited);
+        let awaited = self.downloads.awaited(&self.sources(now));
+        self.unavailable.update(now, awaited);
     }
 
-    fn able(&self, now: u64) -> Vec<Able> {
+    fn sources(&self, now: Duration) -> Vec<BlockSource> {
         let block = self.downloads.average();
-        let able = self.peers.iter().map(|(key, peer)| Able {
+        let sources = self.peers.iter().map(|(key, peer)| BlockSource {
             key: *key,
             height: peer.best().best_height,
             is_free: peer.is_free(now, block),
-            is_sending: peer.is_sending(now),
+            is_responsive: peer.is_responsive(now),
         });
-        able.collect()
+        sources.collect()
     }
 
-    fn assign_blocks(&mut self, now: u64, out: &mut Vec<Action>) {
+    fn assign_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
         if self.downloads.is_empty() {
             return;
         }
-        let able = self.able(now);
-        self.downloads.forgive(now, &able);
-        let free = able.iter().filter(|able| able.is_free);
+        let sources = self.sources(now);
+        self.downloads.allow_retries(now, &sources);
+        let free = sources.iter().filter(|source| source.is_free);
         let mut usable: Vec<_> = free
-            .filter_map(|able| {
-                let peer = self.peers.get(&able.key)?;
-                let elsewhere = peer.best().best_hash != self.facts.goal;
-                Some((peer.block_requests, peer.stalls, elsewhere, able.key))
+            .filter_map(|source| {
+                let peer = self.peers.get(&source.key)?;
+                let elsewhere = peer.best().best_hash != self.snapshot.goal;
+                Some((peer.block_requests, peer.stalls, elsewhere, source.key))
             })
             .collect();
-        // Idle peers first, then reliable ones, then those on the very chain we want.
+        // Prefer idle peers, then peers with few stalls, then peers whose tip is the sync target.
         usable.sort();
         let open = self.downloads.open_count();
         let share = open.div_ceil(usable.len().max(1)).clamp(1, MAX_BLOCKS);
@@ -94,7 +97,7 @@ impl Sync {
         }
     }
 
-    fn request_blocks(&mut self, now: u64, key: PeerKey, share: usize, out: &mut Vec<Action>) {
+    fn request_blocks(&mut self, now: Duration, key: PeerKey, share: usize, out: &mut Vec<Action>) {
         if !self.may_request() {
             return;
         }
@@ -102,18 +105,22 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        let share = share.min(peer.portion / block).max(1);
+        let share = share.min(peer.request_bytes / block).max(1);
         let height = peer.best().best_height;
         let hashes = self.downloads.choose(now, key, height, share);
-        if hashes.is_empty() || !peer.quota.take(now, blocks_request_cost(hashes.len())) {
+        if hashes.is_empty()
+            || !peer
+                .quota
+                .try_acquire(now, blocks_request_cost(hashes.len()))
+        {
             return;
         }
         for hash in &hashes {
-            self.downloads.ask(hash, key);
+            self.downloads.mark_requested(hash, key);
         }
         let request = self.request_id();
-        let patience = patience_for(hashes.len() * block);
-        self.record_blocks_request(now, request, key, hashes.clone(), patience);
+        let timeout = stall_timeout_for(hashes.len() * block);
+        self.record_blocks_request(now, request, key, hashes.clone(), timeout);
         out.push(Action::RequestBlocks {
             peer: key,
             request,
@@ -123,16 +130,16 @@ impl Sync {
 
     pub(super) fn on_blocks(
         &mut self,
-        now: u64,
+        now: Duration,
         key: PeerKey,
-        asked: &[BlockHash],
-        elapsed: u64,
+        requested: &[BlockHash],
+        elapsed: Duration,
         blocks: Vec<Arc<Block>>,
         out: &mut Vec<Action>,
     ) {
         let mut cost = 0;
         let mut unsolicited = false;
-        let expected: HashSet<_> = asked.iter().copied().collect();
+        let expected: HashSet<_> = requested.iter().copied().collect();
         let mut sent = HashSet::new();
         for block in blocks {
             let hash = block.header.hash();
@@ -141,13 +148,14 @@ impl Sync {
                 continue;
             }
             sent.insert(hash);
-            self.stuck.forget(&hash);
+            self.unavailable.forget(&hash);
             cost += self.downloads.arrived(&hash, key, block) as u64;
         }
-        // Answers have the order of the question and may be cut short by their size: only what was passed over is not there.
-        let last = asked.iter().rposition(|hash| sent.contains(hash));
-        for (place, hash) in asked.iter().enumerate() {
-            let is_passed = last.is_none_or(|last| place < last) && !sent.contains(hash);
+        // Responses keep the request's order and may be truncated by size, so only skipped blocks
+        // count as unavailable.
+        let last = requested.iter().rposition(|hash| sent.contains(hash));
+        for (index, hash) in requested.iter().enumerate() {
+            let is_passed = last.is_none_or(|last| index < last) && !sent.contains(hash);
             self.downloads.end(hash, key, is_passed);
         }
         let Some(peer) = self.peers.get_mut(&key) else {
@@ -155,13 +163,13 @@ impl Sync {
         };
         peer.quota.charge(cost);
         if sent.is_empty() {
-            // It may simply not have them yet: it relays announcements before it validates.
+            // Not misbehavior: peers relay announcements before they have the block.
             peer.paused_until = peer.paused_until.max(now + retry_after(peer.empty));
             peer.empty = peer.empty.saturating_add(1);
-            peer.failed_to_send(now, &self.facts.goal);
+            peer.failed_to_send(now, &self.snapshot.goal);
         } else {
             peer.has_delivered(now);
-            peer.learn_portion(elapsed);
+            peer.adapt_request_size(elapsed);
             peer.empty = 0;
             peer.stalls = 0;
         }
@@ -169,59 +177,64 @@ impl Sync {
             peer.back_off(now);
             out.push(Action::Misbehaved {
                 peer: key,
-                fault: SyncFault::UnsolicitedBlock,
+                fault: SyncMisbehavior::UnsolicitedBlock,
             });
         }
     }
 
-    pub(super) fn on_blocks_judged(
+    pub(super) fn on_blocks_validated(
         &mut self,
-        now: u64,
-        verdicts: &[(BlockHash, BlockVerdict)],
+        now: Duration,
+        results: &[(BlockHash, BlockValidationResult)],
         out: &mut Vec<Action>,
     ) {
         let mut failed = false;
-        for (hash, verdict) in verdicts {
-            failed |= *verdict != BlockVerdict::Accepted;
-            self.on_block_judged(now, hash, *verdict, out);
+        for (hash, result) in results {
+            failed |= *result != BlockValidationResult::Accepted;
+            self.on_block_validated(now, hash, *result, out);
         }
         if failed {
-            self.downloads.give_up_judged(now);
+            self.downloads.reset_validating(now);
         }
     }
 
-    fn on_block_judged(
+    fn on_block_validated(
         &mut self,
-        now: u64,
+        now: Duration,
         hash: &BlockHash,
-        verdict: BlockVerdict,
+        result: BlockValidationResult,
         out: &mut Vec<Action>,
     ) {
-        let retry_at = match verdict {
-            BlockVerdict::Accepted => None,
-            BlockVerdict::Mutated => Some(now),
-            BlockVerdict::OurFault => Some(now + STALL),
-            BlockVerdict::Invalid | BlockVerdict::UnknownParent | BlockVerdict::Future => {
-                Some(now + 2 * STALL)
-            }
+        let retry_at = match result {
+            BlockValidationResult::Accepted => None,
+            BlockValidationResult::Mutated => Some(now),
+            BlockValidationResult::OurFault => Some(now + STALL_TIMEOUT),
+            BlockValidationResult::Invalid
+            | BlockValidationResult::UnknownParent
+            | BlockValidationResult::Future => Some(now + 2 * STALL_TIMEOUT),
         };
-        let from = self.downloads.judged(hash, retry_at);
-        if verdict == BlockVerdict::Accepted {
+        let from = self.downloads.validated(hash, retry_at);
+        if result == BlockValidationResult::Accepted {
             self.progress_at = Some(now);
         }
         let Some(peer) = from else { return };
-        let fault = match verdict {
-            BlockVerdict::Mutated => SyncFault::MutatedBlock,
-            BlockVerdict::Invalid => SyncFault::InvalidBlock,
-            BlockVerdict::UnknownParent => {
+        let misbehavior = match result {
+            BlockValidationResult::Mutated => SyncMisbehavior::MutatedBlock,
+            BlockValidationResult::Invalid => SyncMisbehavior::InvalidBlock,
+            BlockValidationResult::UnknownParent => {
                 if let Some(peer) = self.peers.get_mut(&peer) {
                     peer.next = NextHeaders::Restart;
                 }
                 return;
             }
-            BlockVerdict::Accepted | BlockVerdict::Future | BlockVerdict::OurFault => return,
+            BlockValidationResult::Accepted
+            | BlockValidationResult::Future
+            | BlockValidationResult::OurFault => return,
         };
         self.downloads.end(hash, peer, true);
-        out.push(Action::Misbehaved { peer, fault });
+        out.push(Action::Misbehaved {
+            peer,
+            fault: misbehavior,
+        });
     }
 }

@@ -1,63 +1,65 @@
-//! The moving window of wanted blocks: where each of them is, and who was asked for it.
+//! The block download window: the state of each missing block and the peers tried for it.
 
 use std::{
     collections::{BTreeMap, HashMap},
     sync::Arc,
+    time::Duration,
 };
 
-use super::{patience::retry_after, types::PeerKey};
+use super::{constants::retry_after, types::PeerKey};
 use crate::primitives::{Block, BlockHash, Encode};
 
-/// Bytes of blocks held or expected at once. The next block in order is always fetched.
+/// Maximum bytes of blocks buffered or in flight. The next block in order is always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
-/// Blocks that the chain has at once: enough to keep its threads busy while answers are on their way, few enough to react.
-const MAX_JUDGED: usize = 512;
-/// Bytes of blocks that the chain has at once; a block beyond is given to it when it has nothing else.
-const MAX_JUDGED_BYTES: usize = 16 << 20;
-/// What a block is expected to weigh until some have been seen.
-const FIRST_GUESS: usize = 64 << 10;
+/// Maximum blocks under validation: enough to keep the chain's threads busy during downloads, and
+/// few enough to react quickly to a failure.
+const MAX_VALIDATING: usize = 512;
+/// Maximum bytes under validation. A larger block is submitted once nothing else is pending.
+const MAX_VALIDATING_BYTES: usize = 16 << 20;
+/// Initial estimate of the average block size, in bytes.
+const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 
-/// Where a wanted block is.
+/// The download state of a block.
 #[derive(Debug)]
 enum Stage {
-    /// It is awaited from nobody, and nobody is to be asked before this time.
-    Open { not_before: u64 },
-    /// This peer is asked and not yet given up on.
-    Asked(PeerKey),
-    /// Here, waiting for its turn.
+    /// Not assigned to a peer, and not to be requested before this time.
+    Open { not_before: Duration },
+    /// Requested from this peer, which has not stalled.
+    Requested(PeerKey),
+    /// Downloaded, and waiting to be submitted in order.
     Ready { block: Arc<Block>, bytes: usize },
-    /// With the chain.
-    Judging { bytes: usize },
+    /// Submitted to the chain.
+    Validating { bytes: usize },
 }
 
 #[derive(Debug)]
 struct Wanted {
     hash: BlockHash,
     stage: Stage,
-    /// Peers with a request for it in flight, those that were given up on among them: they may only be slow.
-    asked: Vec<PeerKey>,
-    /// Connected peers that did not send it and are not to be asked before others.
+    /// Peers with a request in flight for this block, including stalled peers.
+    requested: Vec<PeerKey>,
+    /// Connected peers that failed to deliver this block, skipped while other peers are available.
     failed: Vec<PeerKey>,
-    /// Connected peers that have had their chance.
+    /// Connected peers that have ever failed to deliver this block.
     tried: Vec<PeerKey>,
-    /// Who sent it, once it is here.
+    /// The peer that delivered the block.
     from: Option<PeerKey>,
     attempts: u32,
 }
 
-/// A connected peer, as far as it matters to whom it may be asked for a block.
+/// A connected peer as a source of blocks.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Able {
+pub(super) struct BlockSource {
     pub(super) key: PeerKey,
-    /// It is believed to have blocks up to this one.
+    /// The height up to which the peer is believed to have blocks.
     pub(super) height: u32,
-    /// It can be asked now.
+    /// Whether a request can be sent to the peer now.
     pub(super) is_free: bool,
-    /// It is not silent.
-    pub(super) is_sending: bool,
+    /// Whether the peer is responsive.
+    pub(super) is_responsive: bool,
 }
 
-/// The wanted blocks, by height. One chain only, so heights are unique.
+/// The missing blocks by height. They belong to one chain, so heights are unique.
 #[derive(Debug)]
 pub(super) struct Downloads {
     wanted: BTreeMap<u32, Wanted>,
@@ -71,7 +73,7 @@ impl Default for Downloads {
         Self {
             wanted: BTreeMap::new(),
             heights: HashMap::new(),
-            average: FIRST_GUESS,
+            average: INITIAL_BLOCK_SIZE,
         }
     }
 }
@@ -85,35 +87,35 @@ impl Downloads {
         self.wanted.len()
     }
 
-    /// Bytes of blocks that wait for their turn.
+    /// Bytes of downloaded blocks that have not been submitted yet.
     pub(super) fn held_bytes(&self) -> usize {
         self.wanted
             .values()
             .map(|wanted| match &wanted.stage {
                 Stage::Ready { bytes, .. } => *bytes,
-                Stage::Open { .. } | Stage::Asked(_) | Stage::Judging { .. } => 0,
+                Stage::Open { .. } | Stage::Requested(_) | Stage::Validating { .. } => 0,
             })
             .sum()
     }
 
-    /// The first block that is wanted, unless it is here already; and whether one of the `able` peers has yet to show that it does
-    /// not send it.
-    pub(super) fn awaited(&self, able: &[Able]) -> Option<(BlockHash, bool)> {
+    /// The first missing block, unless it is already downloaded, and whether a responsive peer in
+    /// `sources` has not yet failed to deliver it.
+    pub(super) fn awaited(&self, sources: &[BlockSource]) -> Option<(BlockHash, bool)> {
         let (height, first) = self.wanted.first_key_value()?;
-        let may_come = |peer: &Able| {
-            peer.is_sending && peer.height >= *height && !first.tried.contains(&peer.key)
+        let may_come = |peer: &BlockSource| {
+            peer.is_responsive && peer.height >= *height && !first.tried.contains(&peer.key)
         };
         first
             .is_absent()
-            .then(|| (first.hash, able.iter().any(may_come)))
+            .then(|| (first.hash, sources.iter().any(may_come)))
     }
 
-    /// Height of the first block that is wanted.
+    /// Height of the first missing block.
     pub(super) fn first_height(&self) -> Option<u32> {
         self.wanted.keys().next().copied()
     }
 
-    /// Follows the goal: forgets what is no longer wanted, keeps what is.
+    /// Replaces the set of missing blocks, keeping the state of those that remain.
     pub(super) fn set_missing(&mut self, missing: &[(u32, BlockHash)]) {
         let keep: HashMap<BlockHash, u32> = missing
             .iter()
@@ -124,8 +126,10 @@ impl Downloads {
         for (height, hash) in missing {
             self.wanted.entry(*height).or_insert_with(|| Wanted {
                 hash: *hash,
-                stage: Stage::Open { not_before: 0 },
-                asked: Vec::new(),
+                stage: Stage::Open {
+                    not_before: Duration::ZERO,
+                },
+                requested: Vec::new(),
                 failed: Vec::new(),
                 tried: Vec::new(),
                 from: None,
@@ -138,34 +142,35 @@ impl Downloads {
     pub(super) fn forget_peer(&mut self, peer: PeerKey) {
         for wanted in self.wanted.values_mut() {
             wanted.give_up_on(peer);
-            for list in [&mut wanted.asked, &mut wanted.failed, &mut wanted.tried] {
+            for list in [&mut wanted.requested, &mut wanted.failed, &mut wanted.tried] {
                 list.retain(|key| *key != peer);
             }
         }
     }
 
-    /// `peer` is asked for `hash`.
-    pub(super) fn ask(&mut self, hash: &BlockHash, peer: PeerKey) {
+    /// Records that `hash` was requested from `peer`.
+    pub(super) fn mark_requested(&mut self, hash: &BlockHash, peer: PeerKey) {
         if let Some(wanted) = self.get_mut(hash) {
-            wanted.stage = Stage::Asked(peer);
-            wanted.asked.push(peer);
+            wanted.stage = Stage::Requested(peer);
+            wanted.requested.push(peer);
         }
     }
 
-    /// A request to `peer` takes long: others may be asked for `hash`, and a late answer is welcome. Returns whether the block was
-    /// still awaited from it.
+    /// Makes `hash` available to other peers because the request to `peer` has stalled. A late
+    /// response is still accepted. Returns whether the block was still assigned to `peer`.
     pub(super) fn reopen(&mut self, hash: &BlockHash, peer: PeerKey) -> bool {
         self.get_mut(hash)
             .is_some_and(|wanted| wanted.give_up_on(peer))
     }
 
-    /// A request to `peer` for `hash` has ended. If it `failed`, others are asked first.
+    /// Records the end of a request to `peer` for `hash`. If it `failed`, other peers are
+    /// preferred.
     pub(super) fn end(&mut self, hash: &BlockHash, peer: PeerKey, failed: bool) {
         let Some(wanted) = self.get_mut(hash) else {
             return;
         };
         wanted.give_up_on(peer);
-        wanted.asked.retain(|key| *key != peer);
+        wanted.requested.retain(|key| *key != peer);
         if failed && !wanted.failed.contains(&peer) {
             wanted.failed.push(peer);
         }
@@ -174,16 +179,16 @@ impl Downloads {
         }
     }
 
-    /// `peer` has sent a block, which is taken if it is still absent and there is room for it: it may weigh more than was expected,
-    /// and nobody has judged it yet. Returns its size.
+    /// Buffers a block from `peer` if it is still needed and fits the window. The check is needed
+    /// because unvalidated blocks can be far larger than estimated. Returns the block's size.
     pub(super) fn arrived(&mut self, hash: &BlockHash, peer: PeerKey, block: Arc<Block>) -> usize {
         let bytes = block.encoded_len();
         self.average = (self.average * 15 + bytes) / 16;
         let is_next = self.heights.get(hash).copied() == self.first_height();
-        let has_room = is_next || self.held_bytes() + bytes <= WINDOW_BYTES;
+        let fits = is_next || self.held_bytes() + bytes <= WINDOW_BYTES;
         if let Some(wanted) = self.get_mut(hash)
             && wanted.is_absent()
-            && has_room
+            && fits
         {
             wanted.stage = Stage::Ready { block, bytes };
             wanted.from = Some(peer);
@@ -191,32 +196,38 @@ impl Downloads {
         bytes
     }
 
-    /// The chain has judged `hash`, and has it now or not. Returns who sent it, unless the block was given up with one before it.
-    pub(super) fn judged(&mut self, hash: &BlockHash, retry_at: Option<u64>) -> Option<PeerKey> {
+    /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
+    /// delivered the block, unless the block was already reset because an earlier one failed.
+    pub(super) fn validated(
+        &mut self,
+        hash: &BlockHash,
+        retry_at: Option<Duration>,
+    ) -> Option<PeerKey> {
         let height = *self.heights.get(hash)?;
         let wanted = self.wanted.get_mut(&height)?;
         let Some(not_before) = retry_at else {
             self.heights.remove(hash);
             return self.wanted.remove(&height)?.from;
         };
-        // What came behind a block that had failed was given up with it: only that it is stored is news.
-        if !matches!(wanted.stage, Stage::Judging { .. }) {
+        // The block was reset when an earlier one failed, so only a success would matter.
+        if !matches!(wanted.stage, Stage::Validating { .. }) {
             return None;
         }
         wanted.stage = Stage::Open { not_before };
         wanted.from.take()
     }
 
-    /// Blocks behind one that failed were not judged, or fail with it: they wait for their turn again.
-    pub(super) fn give_up_judged(&mut self, now: u64) {
+    /// Resets all submitted blocks after a failure: they were skipped or failed with their
+    /// ancestor.
+    pub(super) fn reset_validating(&mut self, now: Duration) {
         for wanted in self.wanted.values_mut() {
-            if matches!(wanted.stage, Stage::Judging { .. }) {
+            if matches!(wanted.stage, Stage::Validating { .. }) {
                 wanted.stage = Stage::Open { not_before: now };
             }
         }
     }
 
-    /// Blocks that are awaited from nobody.
+    /// Number of blocks that are not assigned to a peer.
     pub(super) fn open_count(&self) -> usize {
         let wanted = self.wanted.values();
         wanted
@@ -224,7 +235,7 @@ impl Downloads {
             .count()
     }
 
-    /// What a block is expected to weigh.
+    /// Estimated block size, in bytes.
     pub(super) fn average(&self) -> usize {
         self.average.max(1)
     }
@@ -234,35 +245,35 @@ impl Downloads {
         self.wanted.get_mut(height)
     }
 
-    /// Bytes held or expected.
+    /// Bytes buffered or expected from requests in flight.
     fn load(&self) -> usize {
         self.wanted
             .values()
             .map(|wanted| match &wanted.stage {
-                Stage::Open { .. } | Stage::Judging { .. } => 0,
-                Stage::Asked(_) => self.average,
+                Stage::Open { .. } | Stage::Validating { .. } => 0,
+                Stage::Requested(_) => self.average,
                 Stage::Ready { bytes, .. } => *bytes,
             })
             .sum()
     }
 
-    /// Blocks that `peer` may be asked for now, in order.
+    /// Selects the blocks to request from `peer` now, in chain order.
     pub(super) fn choose(
         &self,
-        now: u64,
+        now: Duration,
         peer: PeerKey,
         best_height: u32,
-        most: usize,
+        max: usize,
     ) -> Vec<BlockHash> {
         let first = self.first_height();
         let mut load = self.load();
         let mut chosen = Vec::new();
         for (height, wanted) in &self.wanted {
-            if chosen.len() >= most || *height > best_height {
+            if chosen.len() >= max || *height > best_height {
                 break;
             }
             let open = matches!(wanted.stage, Stage::Open { not_before } if not_before <= now);
-            if !open || wanted.asked.contains(&peer) || wanted.failed.contains(&peer) {
+            if !open || wanted.requested.contains(&peer) || wanted.failed.contains(&peer) {
                 continue;
             }
             if load + self.average > WINDOW_BYTES && Some(*height) != first {
@@ -274,19 +285,19 @@ impl Downloads {
         chosen
     }
 
-    /// Those that failed to send an open block are asked again, ever later, where nobody else can be asked now: a peer that is
-    /// silent or busy must not keep the others from it.
-    pub(super) fn forgive(&mut self, now: u64, able: &[Able]) {
+    /// Allows retries, with exponential backoff, from peers that failed to deliver a block when no
+    /// other peer is available. A stalled or busy peer must not block those retries.
+    pub(super) fn allow_retries(&mut self, now: Duration, sources: &[BlockSource]) {
         for (height, wanted) in &mut self.wanted {
-            let can_be_asked = |peer: &Able| {
-                let lists = [&wanted.failed, &wanted.asked];
+            let is_usable = |peer: &BlockSource| {
+                let lists = [&wanted.failed, &wanted.requested];
                 peer.is_free
                     && peer.height >= *height
                     && !lists.iter().any(|list| list.contains(&peer.key))
             };
             if matches!(wanted.stage, Stage::Open { not_before } if not_before <= now)
                 && !wanted.failed.is_empty()
-                && !able.iter().any(can_be_asked)
+                && !sources.iter().any(is_usable)
             {
                 wanted.failed.clear();
                 wanted.stage = Stage::Open {
@@ -297,28 +308,30 @@ impl Downloads {
         }
     }
 
-    /// The next blocks in order that are here, as far as the chain has room for them; and whether others follow them.
+    /// Takes the next consecutive downloaded blocks, within the validation limits. Also returns
+    /// whether more blocks follow.
     pub(super) fn take_ready(&mut self) -> (Vec<Arc<Block>>, bool) {
-        let (mut judged, mut judged_bytes) = (0, 0);
+        let (mut validated, mut validated_bytes) = (0, 0);
         let mut blocks = Vec::new();
         for wanted in self.wanted.values_mut() {
             match &wanted.stage {
-                Stage::Judging { bytes } => {
-                    judged += 1;
-                    judged_bytes += bytes;
+                Stage::Validating { bytes } => {
+                    validated += 1;
+                    validated_bytes += bytes;
                 }
                 Stage::Ready { block, bytes } => {
                     let bytes = *bytes;
-                    let full = judged >= MAX_JUDGED || judged_bytes + bytes > MAX_JUDGED_BYTES;
-                    if full && judged > 0 {
+                    let full = validated >= MAX_VALIDATING
+                        || validated_bytes + bytes > MAX_VALIDATING_BYTES;
+                    if full && validated > 0 {
                         return (blocks, true);
                     }
                     blocks.push(Arc::clone(block));
-                    wanted.stage = Stage::Judging { bytes };
-                    judged += 1;
-                    judged_bytes += bytes;
+                    wanted.stage = Stage::Validating { bytes };
+                    validated += 1;
+                    validated_bytes += bytes;
                 }
-                Stage::Open { .. } | Stage::Asked(_) => return (blocks, true),
+                Stage::Open { .. } | Stage::Requested(_) => return (blocks, true),
             }
         }
         (blocks, false)
@@ -327,14 +340,16 @@ impl Downloads {
 
 impl Wanted {
     fn is_absent(&self) -> bool {
-        matches!(self.stage, Stage::Open { .. } | Stage::Asked(_))
+        matches!(self.stage, Stage::Open { .. } | Stage::Requested(_))
     }
 
     /// See [`Downloads::reopen`].
     fn give_up_on(&mut self, peer: PeerKey) -> bool {
-        let was_awaited = matches!(self.stage, Stage::Asked(asked) if asked == peer);
+        let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
         if was_awaited {
-            self.stage = Stage::Open { not_before: 0 };
+            self.stage = Stage::Open {
+                not_before: Duration::ZERO,
+            };
         }
         was_awaited
     }
@@ -345,9 +360,9 @@ mod tests {
     use super::*;
     use crate::consensus::ChainSpec;
 
-    /// P13: bodies that were made up, and are far larger than those before them, once filled the memory until their turn came.
+    /// P13: forged blocks far larger than the estimate must not exhaust memory while buffered.
     #[test]
-    fn p13_blocks_that_wait_for_their_turn_have_limited_room() {
+    fn p13_buffered_blocks_are_bounded() {
         let mut downloads = Downloads::default();
         let mut block = ChainSpec::regtest().genesis_block();
         block.transactions[0].inputs[0].script_sig = vec![0; 5 << 20].into();
@@ -361,12 +376,12 @@ mod tests {
         downloads.set_missing(&missing);
         let peer = PeerKey(1);
         for block in blocks.iter().rev() {
-            downloads.ask(&block.hash(), peer);
+            downloads.mark_requested(&block.hash(), peer);
             downloads.arrived(&block.hash(), peer, Arc::clone(block));
             downloads.end(&block.hash(), peer, false);
         }
         assert!(downloads.held_bytes() <= WINDOW_BYTES + (6 << 20));
-        // The next one has room in any case, and the others are asked for again.
+        // The next block in order is always kept. Those that did not fit are requested again.
         assert_eq!(downloads.take_ready().0.len(), 1);
         assert_eq!(downloads.open_count(), 3);
     }

@@ -1,95 +1,97 @@
-//! The machine itself: peers, requests in flight, and which part handles which event.
+//! The sync state machine: peers, requests in flight and event dispatch.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     downloads::Downloads,
-    peer::{HeaderTalk, NextHeaders, Peer},
-    stuck::Stuck,
+    peer::{HeaderState, NextHeaders, Peer},
     types::{
-        Action, Ends, Event, Facts, PeerKey, PeerStatus, RequestFailure, RequestId, SyncFault,
-        SyncState,
+        Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure,
+        RequestId, SyncMisbehavior, SyncState,
     },
+    unavailable_blocks::UnavailableBlocks,
 };
 use crate::primitives::{BlockHash, Work};
 
-/// Requests that may be in flight in all; far above what the windows allow, so a bound only.
+/// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
-/// Downloads from which nothing comes for so many milliseconds do not count as under way.
-const PROGRESS: u64 = 15_000;
+/// Block download counts as inactive after this long without progress.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What a request in flight is for.
+/// A request in flight.
 #[derive(Debug)]
 enum Pending {
     Headers(PeerKey),
     Blocks {
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        asked_at: u64,
-        stall_at: u64,
+        requested_at: Duration,
+        stall_at: Duration,
         stalled: bool,
     },
 }
 
-/// How much a [`Sync`] holds: what peers can make grow.
+/// Sizes of the collections in a [`Sync`] that peers can cause to grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
     /// Connected peers.
     pub peers: usize,
     /// Requests in flight.
     pub requests: usize,
-    /// Blocks that are wanted.
+    /// Missing blocks in the download window.
     pub wanted: usize,
-    /// Bytes of blocks that wait for their turn.
+    /// Bytes of downloaded blocks that have not been submitted yet.
     pub held_bytes: usize,
-    /// Bytes of all chains that are being weighed, but those that helpers have.
+    /// Bytes of presync state, excluding state currently held by validation tasks.
     pub weighing_bytes: usize,
 }
 
-/// Headers-first sync. See the module's documentation.
+/// The headers-first sync state machine. See the [module documentation](super) for its contract.
 #[derive(Debug)]
 pub struct Sync {
-    pub(super) facts: Facts,
+    pub(super) snapshot: ChainSnapshot,
     pub(super) peers: BTreeMap<PeerKey, Peer>,
     pub(super) downloads: Downloads,
-    pub(super) stuck: Stuck,
+    pub(super) unavailable: UnavailableBlocks,
     pending: BTreeMap<RequestId, Pending>,
     next_request: u64,
-    /// The last time that was given.
-    now: u64,
-    /// When downloads last got on: a block arrived, or we began with more work than ever before.
-    pub(super) progress_at: Option<u64>,
-    /// The most work of a goal that was begun with.
+    /// The latest time passed in by the caller.
+    now: Duration,
+    /// When block download last progressed: a block was accepted, or it started for a target with
+    /// more work than any before.
+    pub(super) progress_at: Option<Duration>,
+    /// The most work of any sync target for which block download has started.
     begun: Work,
 }
 
 impl Sync {
-    /// A machine that knows our chain and no peers.
-    pub fn new(facts: Facts) -> Self {
+    /// Creates a state machine for the given chain state, with no peers.
+    pub fn new(snapshot: ChainSnapshot) -> Self {
         let mut downloads = Downloads::default();
-        downloads.set_missing(&facts.missing);
+        downloads.set_missing(&snapshot.missing);
         Self {
-            facts,
+            snapshot,
             peers: BTreeMap::new(),
             downloads,
-            stuck: Stuck::default(),
+            unavailable: UnavailableBlocks::default(),
             pending: BTreeMap::new(),
             next_request: 0,
-            now: 0,
+            now: Duration::ZERO,
             progress_at: None,
             begun: Work::ZERO,
         }
     }
 
-    /// Handles one event at time `now` (milliseconds).
+    /// Handles one event at time `now`, in milliseconds, and returns the actions to perform.
     pub fn handle(&mut self, now: u64, event: Event) -> Vec<Action> {
+        let now = Duration::from_millis(now);
         let mut out = Vec::new();
         self.now = now;
         match event {
             Event::PeerStatus { peer, status } => self.on_status(peer, status),
             Event::PeerHas { peer, status } => self.on_has(peer, status),
             Event::PeerGone { peer } => self.on_gone(peer),
-            Event::Facts(facts) => self.on_facts(facts),
+            Event::Facts(snapshot) => self.on_snapshot(snapshot),
             Event::UnknownParent { peer } => self.on_unknown_parent(peer),
             Event::HeadersAnswered { request, headers } => {
                 if let Some(Pending::Headers(peer)) = self.pending.remove(&request) {
@@ -100,7 +102,7 @@ impl Sync {
                 if let Some(Pending::Blocks {
                     peer,
                     hashes,
-                    asked_at,
+                    requested_at,
                     stalled,
                     ..
                 }) = self.pending.remove(&request)
@@ -110,10 +112,10 @@ impl Sync {
                         && stalled
                         && !blocks.is_empty()
                     {
-                        // It was slow, and not silent.
+                        // The peer was only slow, so lift its backoff.
                         peer.paused_until = now;
                     }
-                    let elapsed = now.saturating_sub(asked_at);
+                    let elapsed = now.saturating_sub(requested_at);
                     self.on_blocks(now, peer, &hashes, elapsed, blocks, &mut out);
                 }
             }
@@ -122,29 +124,33 @@ impl Sync {
             }
             Event::HeadersJudged {
                 peer,
-                verdict,
-                weighing,
+                verdict: result,
+                weighing: presync,
                 has,
-                facts,
+                facts: snapshot,
             } => {
                 if let (Some(status), Some(peer)) = (has, self.peers.get_mut(&peer)) {
                     peer.has_sent(status);
                 }
-                self.on_facts(facts);
-                self.on_headers_judged(now, peer, verdict, weighing, &mut out);
+                self.on_snapshot(snapshot);
+                self.on_headers_validated(now, peer, result, presync, &mut out);
             }
-            Event::BlocksJudged { verdicts, facts } => {
-                // Verdicts first: facts of the same moment then decide what is still missing.
-                self.on_blocks_judged(now, &verdicts, &mut out);
-                self.on_facts(facts);
+            Event::BlocksJudged {
+                verdicts: results,
+                facts: snapshot,
+            } => {
+                // Apply the results first, so that the snapshot decides what is still missing.
+                self.on_blocks_validated(now, &results, &mut out);
+                self.on_snapshot(snapshot);
             }
         }
         self.drive(now, &mut out);
         out
     }
 
-    /// Looks at the clock: stalls, ends of pauses.
+    /// Handles stalls and expired backoffs at time `now`, in milliseconds.
     pub fn tick(&mut self, now: u64) -> Vec<Action> {
+        let now = Duration::from_millis(now);
         let mut out = Vec::new();
         self.now = now;
         self.check_header_stalls(now);
@@ -153,9 +159,9 @@ impl Sync {
         out
     }
 
-    /// How far sync is.
+    /// Returns the progress of sync.
     pub fn state(&self) -> SyncState {
-        let height = self.facts.tip_height;
+        let height = self.snapshot.tip_height;
         let better = self
             .peers
             .values()
@@ -165,21 +171,22 @@ impl Sync {
         match better {
             _ if self.peers.is_empty() => SyncState::Alone,
             Some(target) => SyncState::Headers {
-                height: self.facts.goal_height,
+                height: self.snapshot.goal_height,
                 target,
             },
             None if self.is_downloading() => SyncState::Blocks {
                 height,
-                target: self.facts.goal_height,
+                target: self.snapshot.goal_height,
             },
             None => SyncState::Synced { height },
         }
     }
 
-    /// Blocks between our tip and the best chain that we are getting, or were credibly told of.
+    /// Number of blocks between our tip and the best chain that is being downloaded or credibly
+    /// claimed.
     pub fn blocks_behind(&self) -> u32 {
         let goal = if self.is_downloading() {
-            self.facts.goal_height
+            self.snapshot.goal_height
         } else {
             0
         };
@@ -187,32 +194,30 @@ impl Sync {
             SyncState::Headers { target, .. } => target.max(goal),
             SyncState::Blocks { .. } | SyncState::Alone | SyncState::Synced { .. } => goal,
         };
-        target.saturating_sub(self.facts.tip_height)
+        target.saturating_sub(self.snapshot.tip_height)
     }
 
-    /// How much it holds.
+    /// Returns the sizes of the internal collections.
     pub fn sizes(&self) -> Sizes {
-        let weighings = self
-            .peers
-            .values()
-            .filter_map(|peer| peer.weighing.as_ref());
+        let presyncs = self.peers.values().filter_map(|peer| peer.presync.as_ref());
         Sizes {
             peers: self.peers.len(),
             requests: self.pending.len(),
             wanted: self.downloads.len(),
             held_bytes: self.downloads.held_bytes(),
-            weighing_bytes: weighings.map(|weighing| weighing.bytes()).sum(),
+            weighing_bytes: presyncs.map(|presync| presync.bytes()).sum(),
         }
     }
 
-    /// Whether missing blocks are on their way: a connected peer can send them, and they come.
+    /// Whether block download is active: a connected peer has the missing blocks, and there has
+    /// been recent progress.
     pub fn is_downloading(&self) -> bool {
         let Some(first) = self.downloads.first_height() else {
             return false;
         };
         let comes = self
             .progress_at
-            .is_some_and(|at| self.now < at.saturating_add(PROGRESS));
+            .is_some_and(|at| self.now < at.saturating_add(PROGRESS_TIMEOUT));
         comes
             && self
                 .peers
@@ -220,8 +225,9 @@ impl Sync {
                 .any(|peer| peer.best().best_height >= first)
     }
 
-    /// Which chains could be fetched. When these change, [`Facts`] are to be read again.
-    pub fn ends(&self) -> Ends {
+    /// Returns the chains that could be downloaded. When they change, the caller must supply a new
+    /// [`ChainSnapshot`].
+    pub fn candidate_tips(&self) -> CandidateTips {
         let peers = self.peers.values();
         let mut ends: Vec<_> = peers
             .filter(|peer| !peer.is_withholding(self.now))
@@ -231,17 +237,17 @@ impl Sync {
             .collect();
         ends.sort_unstable();
         ends.dedup();
-        Ends {
+        CandidateTips {
             had: ends,
-            stuck: self.stuck.blocks(self.now),
+            stuck: self.unavailable.blocks(self.now),
         }
     }
 
-    /// Whether the peer claims a chain that is better than all that we have or are fetching.
+    /// Whether the peer claims more work than the sync target.
     pub(super) fn claims_more(&self, peer: &Peer) -> bool {
-        peer.claims_above(self.facts.goal_work)
-            // What we know needs no headers.
-            && ![self.facts.best_header, self.facts.goal].contains(&peer.claimed.best_hash)
+        peer.claims_above(self.snapshot.goal_work)
+            // A known tip needs no headers.
+            && ![self.snapshot.best_header, self.snapshot.goal].contains(&peer.claimed.best_hash)
     }
 
     pub(super) fn request_id(&mut self) -> RequestId {
@@ -249,7 +255,7 @@ impl Sync {
         RequestId(self.next_request)
     }
 
-    /// Room for another request?
+    /// Whether another request fits within [`MAX_REQUESTS`].
     pub(super) fn may_request(&self) -> bool {
         self.pending.len() < MAX_REQUESTS
     }
@@ -260,11 +266,11 @@ impl Sync {
 
     pub(super) fn record_blocks_request(
         &mut self,
-        now: u64,
+        now: Duration,
         request: RequestId,
         peer: PeerKey,
         hashes: Vec<BlockHash>,
-        patience: u64,
+        timeout: Duration,
     ) {
         if let Some(state) = self.peers.get_mut(&peer) {
             state.block_requests += 1;
@@ -274,8 +280,8 @@ impl Sync {
             Pending::Blocks {
                 peer,
                 hashes,
-                asked_at: now,
-                stall_at: now + patience,
+                requested_at: now,
+                stall_at: now + timeout,
                 stalled: false,
             },
         );
@@ -300,26 +306,27 @@ impl Sync {
         self.downloads.forget_peer(key);
     }
 
-    fn on_facts(&mut self, facts: Facts) {
-        if facts.stamp < self.facts.stamp {
+    fn on_snapshot(&mut self, snapshot: ChainSnapshot) {
+        if snapshot.stamp < self.snapshot.stamp {
             return;
         }
-        self.downloads.set_missing(&facts.missing);
-        if facts.best_header_work > self.facts.best_header_work {
-            // It may have grown because a block is no longer held invalid.
+        self.downloads.set_missing(&snapshot.missing);
+        if snapshot.best_header_work > self.snapshot.best_header_work {
+            // The cause may be `reconsiderblock`.
             for peer in self.peers.values_mut() {
                 peer.reconsider(self.now);
             }
         }
-        if facts.best_header_work < self.facts.best_header_work {
-            // A block is held invalid now. What peers have sent beyond it is no measure for their next chain.
+        if snapshot.best_header_work < self.snapshot.best_header_work {
+            // A block was invalidated. Headers that peers sent on top of it must not set the work
+            // threshold for their next chain.
             for peer in self.peers.values_mut() {
                 peer.sent = None;
             }
         }
-        self.facts = facts;
-        if !self.downloads.is_empty() && self.facts.goal_work > self.begun {
-            self.begun = self.facts.goal_work;
+        self.snapshot = snapshot;
+        if !self.downloads.is_empty() && self.snapshot.goal_work > self.begun {
+            self.begun = self.snapshot.goal_work;
             if !self.is_downloading() {
                 self.progress_at = Some(self.now);
             }
@@ -327,10 +334,10 @@ impl Sync {
     }
 
     fn on_unknown_parent(&mut self, key: PeerKey) {
-        // A chain that is being weighed would begin anew with every block that is found meanwhile.
+        // Do not restart a presync, or every newly mined block would reset it.
         if let Some(peer) = self.peers.get_mut(&key)
             && matches!(peer.next, NextHeaders::IfBetter)
-            && peer.weighing.is_none()
+            && peer.presync.is_none()
         {
             peer.next = NextHeaders::Restart;
         }
@@ -338,7 +345,7 @@ impl Sync {
 
     fn on_failed(
         &mut self,
-        now: u64,
+        now: Duration,
         request: RequestId,
         failure: RequestFailure,
         out: &mut Vec<Action>,
@@ -349,7 +356,7 @@ impl Sync {
         let key = match pending {
             Pending::Headers(peer) => {
                 if let Some(state) = self.peers.get_mut(&peer) {
-                    state.talk = HeaderTalk::Idle;
+                    state.header_state = HeaderState::Idle;
                     if failure != RequestFailure::RateLimited {
                         state.end_credit(now);
                     }
@@ -359,11 +366,11 @@ impl Sync {
             Pending::Blocks {
                 peer,
                 hashes,
-                asked_at,
+                requested_at,
                 ..
             } => {
                 self.end_block_request(peer);
-                // "Not now" does not say that it lacks them.
+                // A rate-limited request does not mean that the peer lacks the blocks.
                 let failed = failure != RequestFailure::RateLimited;
                 for hash in &hashes {
                     self.downloads.end(hash, peer, failed);
@@ -372,9 +379,9 @@ impl Sync {
                     && failed
                 {
                     if failure == RequestFailure::Timeout {
-                        peer.learn_portion(now.saturating_sub(asked_at));
+                        peer.adapt_request_size(now.saturating_sub(requested_at));
                     }
-                    peer.failed_to_send(now, &self.facts.goal);
+                    peer.failed_to_send(now, &self.snapshot.goal);
                 }
                 peer
             }
@@ -382,12 +389,15 @@ impl Sync {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.back_off(now);
         }
-        let fault = match failure {
-            RequestFailure::Timeout => SyncFault::Silent,
-            RequestFailure::Malformed => SyncFault::Malformed,
+        let misbehavior = match failure {
+            RequestFailure::Timeout => SyncMisbehavior::Silent,
+            RequestFailure::Malformed => SyncMisbehavior::Malformed,
             RequestFailure::RateLimited | RequestFailure::Broken => return,
         };
-        out.push(Action::Misbehaved { peer: key, fault });
+        out.push(Action::Misbehaved {
+            peer: key,
+            fault: misbehavior,
+        });
     }
 
     fn end_block_request(&mut self, key: PeerKey) {
@@ -396,9 +406,9 @@ impl Sync {
         }
     }
 
-    /// Takes blocks away from peers that stay silent. Their requests go on: a late answer is
-    /// welcome, and only its failure is held against them.
-    fn check_block_stalls(&mut self, now: u64) {
+    /// Reassigns the blocks of stalled requests. The requests stay open: a late response is
+    /// accepted, and only a failure is penalized.
+    fn check_block_stalls(&mut self, now: Duration) {
         for pending in self.pending.values_mut() {
             let Pending::Blocks {
                 peer,
@@ -420,21 +430,21 @@ impl Sync {
             }
             if open && let Some(peer) = self.peers.get_mut(peer) {
                 peer.back_off(now);
-                peer.failed_to_send(now, &self.facts.goal);
+                peer.failed_to_send(now, &self.snapshot.goal);
             }
         }
     }
 
-    /// Starts the clocks of new claims, and forgets what was held against peers long ago.
-    fn check_claims(&mut self, now: u64) {
+    /// Starts the grace period of new work claims, and expires old penalties.
+    fn check_claims(&mut self, now: Duration) {
         for peer in self.peers.values_mut() {
             peer.give_another_chance(now);
-            peer.check_claim(now, self.facts.goal_work);
+            peer.check_claim(now, self.snapshot.goal_work);
         }
     }
 
-    /// Starts whatever can be started.
-    fn drive(&mut self, now: u64, out: &mut Vec<Action>) {
+    /// Issues all requests and validations that are possible now.
+    fn drive(&mut self, now: Duration, out: &mut Vec<Action>) {
         self.check_claims(now);
         self.drive_headers(now, out);
         self.drive_blocks(now, out);

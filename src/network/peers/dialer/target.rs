@@ -1,135 +1,140 @@
-//! One target of the dialler: why we know it, and how soon it is dialled again.
+//! One dial target: its source and its retry state.
+
+use std::time::Duration;
 
 use libp2p::PeerId;
 
-use super::{Group, Route};
+use crate::network::discovery::{NetGroup, Route};
 
-/// First delay and limit for targets that matter at once, milliseconds.
-pub(super) const FAST: (u64, u64) = (1_000, 10_000);
-/// First delay and limit for the others.
-const SLOW: (u64, u64) = (5_000, 300_000);
-/// A lost peer matters at once for this long.
-pub(super) const LOST: u64 = 600_000;
-/// Failures after which a peer found by mDNS is no longer urgent (some ten minutes).
-const LOCAL_PATIENCE: u32 = 64;
-/// Failures after which a known peer counts as gone (some five minutes).
-const KNOWN_PATIENCE: u32 = 6;
+/// Initial and maximum retry delay for urgent targets.
+pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// Initial and maximum retry delay for other targets.
+const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+/// How long a lost peer stays urgent.
+pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
+/// Failures after which an mDNS peer is no longer urgent (about ten minutes).
+const MDNS_MAX_FAILURES: u32 = 64;
+/// Failures after which a known peer is presumed offline (about five minutes).
+const KNOWN_MAX_FAILURES: u32 = 6;
 
-/// Why we know a target. The first ones win.
+/// How we learned of a target, in descending order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::network) enum Source {
-    /// `--peer`: always connected.
-    Reserved,
-    /// By hand: dialled once, whether or not there is a place.
-    Once,
-    /// `--bootnode`.
+pub(crate) enum Source {
+    /// A manual peer (`--peer`), always kept connected.
+    Manual,
+    /// Dialed once on request, even if no slot is free.
+    OneShot,
+    /// A `--bootnode`.
     Bootnode,
-    /// mDNS.
-    Local,
-    /// Reached before, or told by itself.
+    /// Discovered on the LAN.
+    Mdns,
+    /// Dialed successfully before, or learned from the peer's own identify message.
     Known,
-    /// Another peer told of it: dialled once, and then known or forgotten.
-    Heard,
+    /// Advertised by another peer. Dialed once, then promoted to `Known` or removed.
+    Advertised,
 }
 
-/// How the last connection to a peer ended.
+/// Why the last connection to a peer closed, which determines when it is redialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::network) enum End {
-    /// We had chosen it, and the link broke or it went: to be mended quickly.
+pub(crate) enum DisconnectReason {
+    /// An outbound connection broke or the peer shut down. Redial quickly.
     Lost,
-    /// It had chosen us, and can do so again. To hang up must not make us dial.
-    Left,
-    /// We dialled it, and it hung up before a greeting or soon after, as who has no place does.
-    Refused,
-    /// We hung up, having enough others.
-    Spared,
+    /// An inbound peer disconnected. This must not raise its dial priority.
+    InboundClosed,
+    /// The peer closed our outbound connection before or soon after the handshake, as a full node
+    /// without free slots does.
+    Rejected,
+    /// We closed the connection to free a slot.
+    Evicted,
 }
 
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) source: Source,
     pub(super) route: Route,
-    /// The route as it was added: whoever gave it by hand names it so, whatever was learnt since.
+    /// The route as originally added, by which the operator refers to a manual peer.
     pub(super) given: Route,
-    /// Peers that were reached through it.
+    /// Peer IDs that were reached through this target.
     pub(super) peers: Vec<PeerId>,
     pub(super) failures: u32,
-    pub(super) next: u64,
-    /// Attempts under way.
-    pub(super) busy: usize,
-    /// Until then a loss is to be mended quickly.
-    pub(super) lost_until: u64,
-    /// It is ourselves, or on another network: left alone until then.
-    pub(super) barred_until: u64,
-    /// That it cannot be reached is not told again until then.
-    pub(super) quiet_until: u64,
+    pub(super) next: Duration,
+    /// Attempts in flight.
+    pub(super) in_flight: usize,
+    /// Until this time, the target is urgent because its connection was lost.
+    pub(super) lost_until: Duration,
+    /// Until this time, the target is not dialed because it is banned or incompatible.
+    pub(super) suspended_until: Duration,
+    /// Until this time, dial failures are not logged.
+    pub(super) quiet_until: Duration,
 }
 
 impl Target {
-    pub(super) fn delay(&self, now: u64) -> u64 {
-        let urgent = self.source == Source::Reserved
+    pub(super) fn delay(&self, now: Duration) -> Duration {
+        let urgent = self.source == Source::Manual
             || self.lost_until > now
-            || self.source == Source::Local && self.failures < LOCAL_PATIENCE;
+            || self.source == Source::Mdns && self.failures < MDNS_MAX_FAILURES;
         let (first, limit) = if urgent { FAST } else { SLOW };
-        let doubled = first.saturating_mul(1_u64 << self.failures.min(16));
+        let doubled = first.saturating_mul(1 << self.failures.min(16));
         doubled.min(limit)
     }
 
-    /// Whether nobody asked for it, and it has not answered for long. It is dialled on, since the fault may be with our line; but
-    /// such targets become more as long as the node runs, so they must not be in the way of others.
-    fn is_gone(&self, now: u64) -> bool {
-        let patience = match self.source {
-            Source::Local => LOCAL_PATIENCE,
-            Source::Known => KNOWN_PATIENCE,
-            Source::Reserved | Source::Once | Source::Bootnode | Source::Heard => return false,
+    /// Whether this discovered target has been unreachable for a long time. It is still dialed,
+    /// because our own link may be down, but such targets accumulate and must not starve others.
+    fn is_offline(&self, now: Duration) -> bool {
+        let max_failures = match self.source {
+            Source::Mdns => MDNS_MAX_FAILURES,
+            Source::Known => KNOWN_MAX_FAILURES,
+            Source::Manual | Source::OneShot | Source::Bootnode | Source::Advertised => {
+                return false;
+            }
         };
-        self.failures >= patience && self.lost_until <= now
+        self.failures >= max_failures && self.lost_until <= now
     }
 
-    /// Its place in line. A neighbour that does not answer lets others go first: whoever is on the local network can make up any
-    /// number of them. Those that are gone take turns with those that were heard of.
-    pub(super) fn rank(&self, now: u64) -> Source {
+    /// Dial priority. An mDNS peer that has failed is demoted, because a LAN attacker can invent
+    /// any number of them. Offline targets rank with advertised ones.
+    pub(super) fn rank(&self, now: Duration) -> Source {
         match self.source {
-            _ if self.is_gone(now) => Source::Heard,
-            Source::Local if self.failures > 0 => Source::Known,
+            _ if self.is_offline(now) => Source::Advertised,
+            Source::Mdns if self.failures > 0 => Source::Known,
             source => source,
         }
     }
 
-    /// Whether it has to fit among the groups of the others: nobody asked for it.
-    pub(super) fn is_found(&self) -> bool {
-        matches!(self.source, Source::Known | Source::Heard)
+    /// Whether the per-netgroup share of outbound slots applies to this target.
+    pub(super) fn is_discovered(&self) -> bool {
+        matches!(self.source, Source::Known | Source::Advertised)
     }
 
-    /// The group of its first address, unless it is local or a name.
-    pub(super) fn group(&self) -> Option<Group> {
+    /// The public netgroup of the first address; `None` for local addresses and DNS names.
+    pub(super) fn group(&self) -> Option<NetGroup> {
         let Route::Addresses { addresses, .. } = &self.route else {
             return None;
         };
-        let group = addresses.first().and_then(Group::of_address);
-        group.filter(|group| *group != Group::Local)
+        let group = addresses.first().and_then(NetGroup::of_address);
+        group.filter(|group| *group != NetGroup::Local)
     }
 
     pub(super) fn leads_to(&self, peer: &PeerId) -> bool {
         self.route.peer().as_ref() == Some(peer) || self.peers.contains(peer)
     }
 
-    /// All connections to a peer that it leads to are gone.
-    pub(super) fn ended(&mut self, now: u64, end: End) {
-        let pause = match end {
-            End::Lost => {
-                self.lost_until = now + LOST;
+    /// Schedules the next dial after the last connection to this target's peer has closed.
+    pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
+        let pause = match reason {
+            DisconnectReason::Lost => {
+                self.lost_until = now + LOST_URGENCY;
                 self.failures = 0;
                 FAST.0
             }
-            End::Left => FAST.0,
-            End::Refused => {
+            DisconnectReason::InboundClosed => FAST.0,
+            DisconnectReason::Rejected => {
                 let delay = self.delay(now);
                 self.failures = self.failures.saturating_add(1);
                 delay
             }
-            End::Spared => {
-                self.lost_until = 0;
+            DisconnectReason::Evicted => {
+                self.lost_until = Duration::ZERO;
                 self.failures = 0;
                 SLOW.1
             }

@@ -1,6 +1,7 @@
-//! When targets are dialled, and which of them.
+//! Tests of the dial schedule.
 
 use super::*;
+use crate::network::testing::ms;
 
 fn address(last: u8) -> Multiaddr {
     format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()
@@ -13,30 +14,30 @@ fn route(last: u8) -> Route {
     }
 }
 
-/// The times at which a target that never answers is dialled.
+/// The times, in milliseconds, at which an unreachable target is dialed.
 fn attempts(source: Source, until: u64) -> Vec<u64> {
     let mut dialer = Dialer::default();
-    let id = dialer.add(source, route(1), 0).unwrap();
+    let id = dialer.add(source, route(1), ms(0)).unwrap();
     let mut times = Vec::new();
     for now in (0..until).step_by(100) {
-        if !dialer.due(now, 0, &[], |_| false).is_empty() {
+        if !dialer.due(ms(now), 0, &[], |_| false).is_empty() {
             times.push(now);
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
         }
     }
     times
 }
 
 #[test]
-fn reserved_peers_are_dialled_every_few_seconds() {
-    let times = attempts(Source::Reserved, 600_000);
+fn manual_peers_are_redialed_every_few_seconds() {
+    let times = attempts(Source::Manual, 600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(gaps[0] <= 1_300);
     assert!(gaps.iter().all(|gap| *gap <= 12_600), "{gaps:?}");
 }
 
 #[test]
-fn bootnodes_are_dialled_ever_less_often() {
+fn bootnode_dials_back_off() {
     let times = attempts(Source::Bootnode, 3_600_000);
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!((5_000..=6_400).contains(&gaps[0]));
@@ -45,62 +46,71 @@ fn bootnodes_are_dialled_ever_less_often() {
 }
 
 #[test]
-fn a_lost_peer_is_dialled_within_seconds_even_when_the_places_are_taken() {
+fn lost_peer_is_redialed_quickly_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     for i in 0..20 {
-        dialer.learn(Source::Known, PeerId::random(), address(100 + i), u64::MAX);
+        dialer.learn(
+            Source::Known,
+            PeerId::random(),
+            address(100 + i),
+            ms(u64::MAX),
+        );
     }
-    dialer.learn(Source::Known, peer, address(1), 0);
-    assert!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).is_empty());
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    dialer.connected(0, id, peer);
-    dialer.ended(50_000, &peer, End::Lost);
+    dialer.learn(Source::Known, peer, address(1), ms(0));
+    assert!(
+        dialer
+            .due(ms(0), OUTBOUND_TARGET, &[], |_| false)
+            .is_empty()
+    );
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    dialer.connected(ms(0), id, peer);
+    dialer.ended(ms(50_000), &peer, DisconnectReason::Lost);
     let mut dials = 0;
     for now in (50_000..110_000).step_by(100) {
-        for (id, _) in dialer.due(now, OUTBOUND_TARGET, &[], |_| false) {
+        for (id, _) in dialer.due(ms(now), OUTBOUND_TARGET, &[], |_| false) {
             dials += 1;
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
         }
     }
     assert!(dials >= 6, "{dials} attempts in a minute");
 }
 
-/// P18: halves of a network that were apart for more than ten minutes had filled their places, and dialled nobody of the other.
+/// P18: after a partition of over ten minutes, both sides have full slots but must reconnect.
 #[test]
-fn p18_one_more_is_dialled_now_and_then_where_all_places_are_taken() {
+fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peers: Vec<_> = (0..30).map(|_| PeerId::random()).collect();
     for (number, peer) in (1..).zip(&peers) {
-        dialer.learn(Source::Known, *peer, address(number), 0);
+        dialer.learn(Source::Known, *peer, address(number), ms(0));
     }
     let is_near = |peer: &PeerId| peers[..10].contains(peer);
-    let mut dialled = Vec::new();
+    let mut dialed = Vec::new();
     for now in (0..3_600_000).step_by(100) {
-        for (id, route) in dialer.due(now, OUTBOUND_TARGET, &[], is_near) {
-            dialer.failed(now, id);
-            dialled.push((now, route.peer().expect("its id")));
+        for (id, route) in dialer.due(ms(now), OUTBOUND_TARGET, &[], is_near) {
+            dialer.failed(ms(now), id);
+            dialed.push((now, route.peer().expect("the route has a peer ID")));
         }
     }
-    assert_eq!(dialled.len(), 29, "one in two minutes");
-    assert_eq!(dialled[0].0, BEYOND);
-    // Each has its turn before another one is tried again.
-    let first: HashSet<PeerId> = dialled.iter().take(20).map(|(_, peer)| *peer).collect();
+    assert_eq!(dialed.len(), 29, "one in two minutes");
+    assert_eq!(dialed[0].0, millis(EXTRA_DIAL_INTERVAL));
+    // Every target is dialed once before any is retried.
+    let first: HashSet<PeerId> = dialed.iter().take(20).map(|(_, peer)| *peer).collect();
     assert_eq!(first.len(), 20);
 }
 
-/// Whoever is on the local network can tell of any number of neighbours that are not there. They filled the list for ever, and each
-/// was dialled before all that were known.
+/// A LAN attacker can announce any number of fake peers. They must not fill the target list or
+/// starve known peers.
 #[test]
-fn neighbours_that_are_not_there_leave_room_for_others() {
+fn fake_mdns_peers_do_not_starve_other_targets() {
     let mut dialer = Dialer::default();
     for _ in 0..2 * MAX_TARGETS {
-        dialer.learn(Source::Local, PeerId::random(), address(1), 0);
+        dialer.learn(Source::Mdns, PeerId::random(), address(1), ms(0));
     }
     let dial = |dialer: &mut Dialer, now| -> Vec<Route> {
-        let due = dialer.due(now, 0, &[], |_| false).into_iter();
+        let due = dialer.due(ms(now), 0, &[], |_| false).into_iter();
         due.map(|(id, route)| {
-            dialer.failed(now, id);
+            dialer.failed(ms(now), id);
             route
         })
         .collect()
@@ -109,96 +119,111 @@ fn neighbours_that_are_not_there_leave_room_for_others() {
         dial(&mut dialer, now);
     }
     let known = PeerId::random();
-    dialer.learn(Source::Known, known, address(2), 60_000);
-    assert!(dialer.add(Source::Reserved, route(3), 60_000).is_some());
+    dialer.learn(Source::Known, known, address(2), ms(60_000));
+    assert!(dialer.add(Source::Manual, route(3), ms(60_000)).is_some());
     let mut times = (60_000..600_000).step_by(1_000);
     let is_known = |route: &Route| route.peer() == Some(known);
     assert!(times.any(|now| dial(&mut dialer, now).iter().any(is_known)));
 }
 
 #[test]
-fn what_was_given_by_hand_and_cannot_be_reached_is_told_at_first_and_then_now_and_then() {
+fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
-    let given = Route::parse("127.0.0.1:1").expect("an address");
-    let id = dialer.add(Source::Reserved, given, 0).expect("room");
-    let mut told = Vec::new();
+    let given = Route::parse("127.0.0.1:1").expect("a valid address");
+    let id = dialer
+        .add(Source::Manual, given, ms(0))
+        .expect("the target list is not full");
+    let mut logged = Vec::new();
     for now in (0..1_500_000).step_by(100) {
-        for (id, _) in dialer.due(now, 0, &[], |_| false) {
-            assert_eq!(dialer.failure_to_tell(now, id), None, "it is under way");
-            dialer.failed(now, id);
-            told.extend(dialer.failure_to_tell(now, id).map(|name| (now, name)));
+        for (id, _) in dialer.due(ms(now), 0, &[], |_| false) {
+            assert_eq!(
+                dialer.failure_to_log(ms(now), id),
+                None,
+                "the dial is in flight"
+            );
+            dialer.failed(ms(now), id);
+            logged.extend(dialer.failure_to_log(ms(now), id).map(|name| (now, name)));
         }
     }
-    assert_eq!(told.len(), 3, "{told:?}");
-    assert_eq!(told[0], (0, "127.0.0.1:1".to_owned()));
-    dialer.connected(2_000_000, id, PeerId::random());
-    assert_eq!(dialer.failure_to_tell(2_000_001, id), None);
+    assert_eq!(logged.len(), 3, "{logged:?}");
+    assert_eq!(logged[0], (0, "127.0.0.1:1".to_owned()));
+    dialer.connected(ms(2_000_000), id, PeerId::random());
+    assert_eq!(dialer.failure_to_log(ms(2_000_001), id), None);
 
-    let found = Route::parse("127.0.0.1:2").expect("an address");
-    let id = dialer.add(Source::Known, found, 0).expect("room");
-    dialer.failed(0, id);
-    assert_eq!(dialer.failure_to_tell(0, id), None, "nobody asked for it");
+    let found = Route::parse("127.0.0.1:2").expect("a valid address");
+    let id = dialer
+        .add(Source::Known, found, ms(0))
+        .expect("the target list is not full");
+    dialer.failed(ms(0), id);
+    assert_eq!(
+        dialer.failure_to_log(ms(0), id),
+        None,
+        "discovered peers are not logged"
+    );
 }
 
 #[test]
-fn connected_peers_are_not_dialled() {
+fn connected_peers_are_not_dialed() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
+    let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
     assert!(
-        dialer.due(0, 0, &[], |_| false).is_empty(),
+        dialer.due(ms(0), 0, &[], |_| false).is_empty(),
         "one attempt at a time"
     );
-    dialer.connected(0, id, peer);
+    dialer.connected(ms(0), id, peer);
     assert!(
         dialer
-            .due(99_999, 0, &[], |other| *other == peer)
+            .due(ms(99_999), 0, &[], |other| *other == peer)
             .is_empty()
     );
-    assert!(dialer.is_reserved(&peer));
-    dialer.ended(100_000, &peer, End::Lost);
-    assert!(dialer.due(100_999, 0, &[], |_| false).is_empty());
-    assert_eq!(dialer.due(101_000, 0, &[], |_| false).len(), 1);
+    assert!(dialer.is_manual(&peer));
+    dialer.ended(ms(100_000), &peer, DisconnectReason::Lost);
+    assert!(dialer.due(ms(100_999), 0, &[], |_| false).is_empty());
+    assert_eq!(dialer.due(ms(101_000), 0, &[], |_| false).len(), 1);
 }
 
 #[test]
-fn a_target_can_be_removed_before_anybody_was_reached() {
+fn manual_target_can_be_removed_before_connecting() {
     let mut dialer = Dialer::default();
     assert_eq!(dialer.remove(&route(1)), None);
-    dialer.add(Source::Known, route(1), 0).unwrap();
-    assert!(!dialer.has_reserved(&route(1)));
-    dialer.add(Source::Reserved, route(1), 0).unwrap();
-    assert!(dialer.has_reserved(&route(1)) && !dialer.has_reserved(&route(2)));
+    dialer.add(Source::Known, route(1), ms(0)).unwrap();
+    assert!(!dialer.has_manual(&route(1)));
+    dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    assert!(dialer.has_manual(&route(1)) && !dialer.has_manual(&route(2)));
     assert_eq!(dialer.remove(&route(1)), Some(Vec::new()));
     assert_eq!(dialer.remove(&route(1)), None);
 }
 
 #[test]
-fn what_is_tried_by_hand_is_tried_once_and_waits_for_no_place() {
+fn one_shot_target_is_dialed_once_without_a_slot() {
     let mut dialer = Dialer::default();
     for _ in 0..20 {
-        dialer.learn(Source::Known, PeerId::random(), address(9), u64::MAX);
+        dialer.learn(Source::Known, PeerId::random(), address(9), ms(u64::MAX));
     }
-    let id = dialer.add(Source::Once, route(1), 0).unwrap();
-    assert_eq!(dialer.due(0, OUTBOUND_TARGET, &[], |_| false).len(), 1);
-    dialer.failed(0, id);
+    let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
+    assert_eq!(dialer.due(ms(0), OUTBOUND_TARGET, &[], |_| false).len(), 1);
+    dialer.failed(ms(0), id);
     assert!(
         dialer
-            .due(999_999, OUTBOUND_TARGET, &[], |_| false)
+            .due(ms(999_999), OUTBOUND_TARGET, &[], |_| false)
             .is_empty()
     );
-    assert!(dialer.route(id).is_none(), "it is forgotten");
-    let id = dialer.add(Source::Once, route(1), 0).unwrap();
-    dialer.connected(0, id, PeerId::random());
-    dialer.failed(0, id);
-    assert!(dialer.route(id).is_some(), "it is known now");
+    assert!(dialer.route(id).is_none(), "the target is removed");
+    let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
+    dialer.connected(ms(0), id, PeerId::random());
+    dialer.failed(ms(0), id);
+    assert!(
+        dialer.route(id).is_some(),
+        "the target is kept after connecting"
+    );
 }
 
-/// P15: a hundred attackers in two networks, all lost lately, and seven honest peers.
+/// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.
 #[test]
-fn p15_each_group_gets_its_share_of_the_places() {
-    let place = |text: String| -> Multiaddr { text.parse().unwrap() };
+fn p15_outbound_slots_are_shared_by_netgroup() {
+    let address_of = |text: String| -> Multiaddr { text.parse().unwrap() };
     let mut dialer = Dialer::default();
     let mut peers = Vec::new();
     for i in 0..107_u8 {
@@ -208,51 +233,51 @@ fn p15_each_group_gets_its_share_of_the_places() {
         } else {
             format!("/ip4/{i}.1.1.1/tcp/7667")
         };
-        dialer.learn(Source::Known, peer, place(text), 0);
+        dialer.learn(Source::Known, peer, address_of(text), ms(0));
         peers.push(peer);
     }
     peers[..100]
         .iter()
-        .for_each(|peer| dialer.ended(0, peer, End::Lost));
-    let due = dialer.due(5_000, 0, &[], |_| false);
+        .for_each(|peer| dialer.ended(ms(0), peer, DisconnectReason::Lost));
+    let due = dialer.due(ms(5_000), 0, &[], |_| false);
     let attackers = due
         .iter()
         .filter(|(_, route)| peers[..100].contains(&route.peer().unwrap()));
     assert_eq!((due.len(), attackers.count()), (9, 2));
-    assert!(dialer.due(5_001, 0, &[], |_| false).is_empty());
+    assert!(dialer.due(ms(5_001), 0, &[], |_| false).is_empty());
     for (id, route) in due {
-        dialer.connected(6_000, id, route.peer().unwrap());
+        dialer.connected(ms(6_000), id, route.peer().unwrap());
     }
-    // With connections in both networks of the attacker nobody else of them is dialled.
-    let groups = [Group::V4(0x0900), Group::V4(0x0901)];
+    // With a connection in each attacker netgroup, no further attacker is dialed.
+    let groups = [NetGroup::V4(0x0900), NetGroup::V4(0x0901)];
     let connected = |peer: &PeerId| peers[100..].contains(peer);
-    assert!(dialer.due(7_000, 0, &groups, connected).is_empty());
+    assert!(dialer.due(ms(7_000), 0, &groups, connected).is_empty());
 }
 
-/// P15: strangers from sixteen networks called, told where they listen, and hung up: each was then dialled at once, place or no
-/// place, before the honest peers.
+/// P15: attackers in 16 netgroups connect, advertise a listen address and disconnect. They must not
+/// be dialed ahead of honest peers.
 #[test]
-fn p15_who_calls_and_hangs_up_is_not_dialled_for_it() {
-    let place =
+fn p15_disconnected_inbound_peer_is_not_dialed() {
+    let address_of =
         |first: u8| -> Multiaddr { format!("/ip4/{first}.1.1.1/tcp/7667").parse().unwrap() };
     let mut dialer = Dialer::default();
     let honest: Vec<_> = (100..112)
         .map(|first| {
             let peer = PeerId::random();
-            dialer.learn(Source::Known, peer, place(first), 0);
+            dialer.learn(Source::Known, peer, address_of(first), ms(0));
             peer
         })
         .collect();
     for first in 1..=16 {
         let peer = PeerId::random();
-        dialer.identified(peer, place(first), 0, true);
-        dialer.ended(0, &peer, End::Left);
+        dialer.identified(peer, address_of(first), ms(0), true);
+        dialer.ended(ms(0), &peer, DisconnectReason::InboundClosed);
         assert!(!dialer.knows(&peer));
     }
-    // One that was reached before moves, and is no more urgent for having called.
-    dialer.identified(honest[0], place(99), 0, true);
-    dialer.ended(0, &honest[0], End::Left);
-    let due = dialer.due(5_000, 0, &[], |_| false);
+    // A known peer that connects from a new address gains no priority either.
+    dialer.identified(honest[0], address_of(99), ms(0), true);
+    dialer.ended(ms(0), &honest[0], DisconnectReason::InboundClosed);
+    let due = dialer.due(ms(5_000), 0, &[], |_| false);
     assert_eq!(due.len(), OUTBOUND_TARGET);
     assert!(
         due.iter()
@@ -260,162 +285,162 @@ fn p15_who_calls_and_hangs_up_is_not_dialled_for_it() {
     );
     assert!(
         dialer
-            .due(5_000, OUTBOUND_TARGET, &[], |_| false)
+            .due(ms(5_000), OUTBOUND_TARGET, &[], |_| false)
             .is_empty()
     );
 }
 
-/// A node without a place for us was dialled every second, since a connection that it closes at once counted as one that was lost.
+/// A peer without free slots closes at once. That must not count as a lost connection, which would
+/// be redialed every second.
 #[test]
-fn who_hangs_up_without_a_greeting_is_dialled_ever_less_often() {
+fn dials_back_off_when_the_peer_closes_before_the_handshake() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Known, peer, address(1), 0);
+    dialer.learn(Source::Known, peer, address(1), ms(0));
     let mut dials = 0;
     for now in (0..600_000).step_by(100) {
-        for (id, _) in dialer.due(now, 0, &[], |_| false) {
+        for (id, _) in dialer.due(ms(now), 0, &[], |_| false) {
             dials += 1;
-            dialer.connected(now, id, peer);
-            dialer.ended(now, &peer, End::Refused);
+            dialer.connected(ms(now), id, peer);
+            dialer.ended(ms(now), &peer, DisconnectReason::Rejected);
         }
     }
     assert!((5..10).contains(&dials), "{dials} in ten minutes");
-    dialer.ended(600_000, &peer, End::Spared);
-    assert!(dialer.due(899_999, 0, &[], |_| false).is_empty());
+    dialer.ended(ms(600_000), &peer, DisconnectReason::Evicted);
+    assert!(dialer.due(ms(899_999), 0, &[], |_| false).is_empty());
 }
 
 #[test]
-fn in_one_place_the_share_is_all() {
+fn single_netgroup_gets_all_slots() {
     let mut dialer = Dialer::default();
     for i in 0..50_u8 {
-        let place = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
-        dialer.learn(Source::Known, PeerId::random(), place, 0);
+        let address_of = format!("/ip4/9.9.1.{i}/tcp/7667").parse().unwrap();
+        dialer.learn(Source::Known, PeerId::random(), address_of, ms(0));
     }
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), OUTBOUND_TARGET);
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), OUTBOUND_TARGET);
 }
 
-/// Peers that were reached once and had left for good were dialled before all that were heard of. Each took the free place until
-/// its dial timed out, and when the last had failed the first was due again.
+/// Many offline known peers could occupy a free slot forever, each until its dial times out.
 #[test]
-fn peers_that_are_gone_leave_a_turn_to_those_heard_of() {
+fn offline_peers_do_not_starve_advertised_peers() {
     let mut dialer = Dialer::default();
     for last in 1..=100 {
-        dialer.learn(Source::Known, PeerId::random(), address(last), 0);
+        dialer.learn(Source::Known, PeerId::random(), address(last), ms(0));
     }
     let dial = |dialer: &mut Dialer, now: u64| -> Vec<Option<PeerId>> {
-        let due = dialer.due(now, OUTBOUND_TARGET - 1, &[], |_| false);
+        let due = dialer.due(ms(now), OUTBOUND_TARGET - 1, &[], |_| false);
         for (id, _) in &due {
-            dialer.failed(now + 5_000, *id);
+            dialer.failed(ms(now + 5_000), *id);
         }
         due.iter().map(|(_, route)| route.peer()).collect()
     };
     for now in (0..4_000_000).step_by(5_000) {
         dial(&mut dialer, now);
     }
-    let heard = PeerId::random();
-    dialer.learn(Source::Heard, heard, address(200), 4_000_000);
+    let advertised = PeerId::random();
+    dialer.learn(Source::Advertised, advertised, address(200), ms(4_000_000));
     let mut times = (4_000_000..4_600_000).step_by(5_000);
-    assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(heard))));
+    assert!(times.any(|now| dial(&mut dialer, now).contains(&Some(advertised))));
 }
 
 #[test]
-fn what_was_heard_is_dialled_once() {
+fn advertised_peer_is_dialed_once() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    assert_eq!(dialer.wants(0, 0), CONNECT_TO_ALL);
-    dialer.learn(Source::Heard, peer, address(1), 0);
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    assert!(dialer.knows(&peer) && dialer.wants(0, 0) == CONNECT_TO_ALL - 1);
-    dialer.failed(0, id);
+    assert_eq!(dialer.wants(ms(0), 0), CONNECT_TO_ALL);
+    dialer.learn(Source::Advertised, peer, address(1), ms(0));
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    assert!(dialer.knows(&peer) && dialer.wants(ms(0), 0) == CONNECT_TO_ALL - 1);
+    dialer.failed(ms(0), id);
     assert!(!dialer.knows(&peer));
 }
 
 #[test]
-fn strangers_are_left_alone() {
+fn suspended_peer_is_not_dialed_until_expiry() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Local, peer, address(1), 0);
-    let (id, _) = dialer.due(0, 0, &[], |_| false)[0];
-    dialer.connected(0, id, peer);
-    dialer.bar(0, &peer, 3_600_000);
-    dialer.ended(1, &peer, End::Lost);
-    assert!(dialer.due(3_599_999, 0, &[], |_| false).is_empty());
-    assert_eq!(dialer.due(3_600_000, 0, &[], |_| false).len(), 1);
+    dialer.learn(Source::Mdns, peer, address(1), ms(0));
+    let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
+    dialer.connected(ms(0), id, peer);
+    dialer.suspend(ms(0), &peer, ms(3_600_000));
+    dialer.ended(ms(1), &peer, DisconnectReason::Lost);
+    assert!(dialer.due(ms(3_599_999), 0, &[], |_| false).is_empty());
+    assert_eq!(dialer.due(ms(3_600_000), 0, &[], |_| false).len(), 1);
 }
 
-/// A bootnode that had once been on another chain was not dialled for an hour after it was mended.
+/// A bootnode that was on the wrong chain must be redialed soon after it is fixed.
 #[test]
-fn an_address_without_id_is_dialled_again_whoever_answered() {
+fn target_without_peer_id_is_not_suspended() {
     let mut dialer = Dialer::default();
-    let id = dialer.add(Source::Bootnode, route(1), 0).unwrap();
-    let stranger = PeerId::random();
-    assert_eq!(dialer.due(0, 0, &[], |_| false).len(), 1);
-    dialer.connected(0, id, stranger);
-    dialer.bar(0, &stranger, 3_600_000);
-    dialer.ended(0, &stranger, End::Refused);
-    assert_eq!(dialer.due(60_000, 0, &[], |_| false).len(), 1);
+    let id = dialer.add(Source::Bootnode, route(1), ms(0)).unwrap();
+    let incompatible = PeerId::random();
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
+    dialer.connected(ms(0), id, incompatible);
+    dialer.suspend(ms(0), &incompatible, ms(3_600_000));
+    dialer.ended(ms(0), &incompatible, DisconnectReason::Rejected);
+    assert_eq!(dialer.due(ms(60_000), 0, &[], |_| false).len(), 1);
 }
 
-/// A ban by hand may have no end: the sum overflowed, and the node stopped.
+/// A manual ban can have any duration, so computing its expiry must not overflow.
 #[test]
-fn who_is_barred_for_ever_is_never_dialled() {
-    let mut dialer = Dialer::default();
-    let peer = PeerId::random();
-    dialer.learn(Source::Known, peer, address(1), 0);
-    dialer.bar(1_000, &peer, u64::MAX);
-    assert!(dialer.due(u64::MAX - 1, 0, &[], |_| false).is_empty());
-    dialer.unbar(&peer);
-    assert_eq!(dialer.due(2_000, 0, &[], |_| false).len(), 1);
-}
-
-/// A node was away for a night; its address is the old one, and it waited up to 5 min to be dialled.
-#[test]
-fn a_peer_that_mdns_sees_again_is_dialled_at_once() {
+fn unlimited_suspension_does_not_overflow() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
-    dialer.learn(Source::Local, peer, address(1), 0);
+    dialer.learn(Source::Known, peer, address(1), ms(0));
+    dialer.suspend(ms(1_000), &peer, ms(u64::MAX));
+    assert!(dialer.due(ms(u64::MAX - 1), 0, &[], |_| false).is_empty());
+    dialer.resume(&peer);
+    assert_eq!(dialer.due(ms(2_000), 0, &[], |_| false).len(), 1);
+}
+
+/// A node that returns at its old address must not wait out the 5-minute backoff.
+#[test]
+fn peer_rediscovered_by_mdns_is_dialed_immediately() {
+    let mut dialer = Dialer::default();
+    let peer = PeerId::random();
+    dialer.learn(Source::Mdns, peer, address(1), ms(0));
     let mut now = 0;
     for _ in 0..200 {
-        while dialer.due(now, 0, &[], |_| false).is_empty() {
+        while dialer.due(ms(now), 0, &[], |_| false).is_empty() {
             now += 1_000;
         }
         let id = *dialer.targets.keys().next().unwrap();
-        dialer.failed(now, id);
+        dialer.failed(ms(now), id);
     }
-    assert!(dialer.due(now + 200_000, 0, &[], |_| false).is_empty());
-    dialer.learn(Source::Known, peer, address(1), now);
-    assert!(dialer.due(now, 0, &[], |_| false).is_empty());
-    dialer.learn(Source::Local, peer, address(1), now);
-    let (id, _) = dialer.due(now, 0, &[], |_| false)[0];
-    dialer.failed(now, id);
-    assert_eq!(dialer.due(now + 2_000, 0, &[], |_| false).len(), 1);
+    assert!(dialer.due(ms(now + 200_000), 0, &[], |_| false).is_empty());
+    dialer.learn(Source::Known, peer, address(1), ms(now));
+    assert!(dialer.due(ms(now), 0, &[], |_| false).is_empty());
+    dialer.learn(Source::Mdns, peer, address(1), ms(now));
+    let (id, _) = dialer.due(ms(now), 0, &[], |_| false)[0];
+    dialer.failed(ms(now), id);
+    assert_eq!(dialer.due(ms(now + 2_000), 0, &[], |_| false).len(), 1);
 }
 
 #[test]
-fn a_reserved_target_that_is_ourselves_is_dropped() {
+fn manual_target_with_our_own_id_is_dropped() {
     let mut dialer = Dialer::default();
-    let id = dialer.add(Source::Reserved, route(1), 0).unwrap();
-    dialer.due(0, 0, &[], |_| false);
-    dialer.failed(0, id);
-    dialer.forget_ourselves(id, &address(1));
-    assert!(dialer.due(99_999, 0, &[], |_| false).is_empty());
+    let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    dialer.due(ms(0), 0, &[], |_| false);
+    dialer.failed(ms(0), id);
+    dialer.remove_own_address(id, &address(1));
+    assert!(dialer.due(ms(99_999), 0, &[], |_| false).is_empty());
 }
 
-/// `addnode … remove` did not find a peer that had told of another address, and one of another network that had answered once at
-/// its address left nothing to dial.
+/// `addnode … remove` must find a peer that has advertised another address, and a wrong peer ID at
+/// the configured address must not remove that address.
 #[test]
-fn what_was_given_by_hand_keeps_its_name_and_its_address() {
+fn manual_target_keeps_its_configured_route() {
     let (mut dialer, peer) = (Dialer::default(), PeerId::random());
     let given = Route::Addresses {
         addresses: vec![address(1)],
         peer: Some(peer),
     };
-    dialer.add(Source::Reserved, given.clone(), 0);
-    dialer.learn(Source::Known, peer, address(2), 0);
+    dialer.add(Source::Manual, given.clone(), ms(0));
+    dialer.learn(Source::Known, peer, address(2), ms(0));
     dialer.forget(&peer, &address(1));
-    assert!(dialer.has_reserved(&given));
-    assert_eq!(dialer.reserved(), [(given.clone(), vec![peer])]);
-    let due = dialer.due(0, 0, &[], |_| false);
+    assert!(dialer.has_manual(&given));
+    assert_eq!(dialer.manual(), [(given.clone(), vec![peer])]);
+    let due = dialer.due(ms(0), 0, &[], |_| false);
     assert!(
         matches!(&due[..], [(_, Route::Addresses { addresses, .. })] if addresses.contains(&address(1)))
     );

@@ -1,0 +1,170 @@
+//! A gossipsub wrapper that hides peers' IP addresses.
+//!
+//! With scoring enabled, gossipsub keeps about 400 bytes for every IP that ever connected
+//! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
+//! IPs are used only for the colocation penalty (gossipsub's P6), which is disabled.
+
+use std::{
+    ops::{Deref, DerefMut},
+    task::{Context, Poll},
+};
+
+use libp2p::{
+    Multiaddr, PeerId,
+    core::{ConnectedPoint, Endpoint, transport::PortUse},
+    gossipsub,
+    swarm::{
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+        THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
+    },
+};
+
+use super::GossipBehaviour;
+
+/// Forwards everything to gossipsub, with remote addresses removed from connection events.
+pub(crate) struct NoIpTracking(pub(crate) GossipBehaviour);
+
+impl Deref for NoIpTracking {
+    type Target = GossipBehaviour;
+
+    fn deref(&self) -> &GossipBehaviour {
+        &self.0
+    }
+}
+
+impl DerefMut for NoIpTracking {
+    fn deref_mut(&mut self) -> &mut GossipBehaviour {
+        &mut self.0
+    }
+}
+
+impl NetworkBehaviour for NoIpTracking {
+    type ConnectionHandler = <GossipBehaviour as NetworkBehaviour>::ConnectionHandler;
+    type ToSwarm = gossipsub::Event;
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.0
+            .handle_established_inbound_connection(connection, peer, local, remote)
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port_use: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.0
+            .handle_established_outbound_connection(connection, peer, address, role, port_use)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        match event {
+            FromSwarm::ConnectionEstablished(new) => {
+                let mut endpoint = new.endpoint.clone();
+                match &mut endpoint {
+                    ConnectedPoint::Dialer { address, .. } => *address = Multiaddr::empty(),
+                    ConnectedPoint::Listener { send_back_addr, .. } => {
+                        *send_back_addr = Multiaddr::empty();
+                    }
+                }
+                let new = ConnectionEstablished {
+                    endpoint: &endpoint,
+                    ..new
+                };
+                self.0.on_swarm_event(FromSwarm::ConnectionEstablished(new));
+            }
+            // This event carries only a new remote address.
+            FromSwarm::AddressChange(_) => {}
+            other => self.0.on_swarm_event(other),
+        }
+    }
+
+    fn on_connection_handler_event(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        event: THandlerOutEvent<Self>,
+    ) {
+        self.0.on_connection_handler_event(peer, connection, event);
+    }
+
+    fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        self.0.poll(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use libp2p::gossipsub::{
+        ConfigBuilder, MaxCountSubscriptionFilter, MessageAuthenticity, PeerScoreParams,
+        PeerScoreThresholds, ValidationMode, WhitelistSubscriptionFilter,
+    };
+
+    use super::*;
+
+    /// Gossipsub with default scoring, which penalizes more than ten peers on one IP.
+    fn with_ip_scoring() -> GossipBehaviour {
+        let config = ConfigBuilder::default()
+            .validation_mode(ValidationMode::Anonymous)
+            .build()
+            .unwrap();
+        let filter = MaxCountSubscriptionFilter {
+            filter: WhitelistSubscriptionFilter(HashSet::new()),
+            max_subscribed_topics: 4,
+            max_subscriptions_per_request: 16,
+        };
+        let privacy = MessageAuthenticity::Anonymous;
+        let mut gossip =
+            GossipBehaviour::new_with_subscription_filter(privacy, config, filter).unwrap();
+        gossip
+            .with_peer_score(PeerScoreParams::default(), PeerScoreThresholds::default())
+            .unwrap();
+        gossip
+    }
+
+    /// Connects twelve peers from one IP and returns the first.
+    fn connect_from_one_ip(gossip: &mut impl NetworkBehaviour) -> PeerId {
+        let endpoint = ConnectedPoint::Listener {
+            local_addr: Multiaddr::empty(),
+            send_back_addr: "/ip6/2001:db8::1/tcp/1".parse().unwrap(),
+        };
+        let peers: Vec<_> = (0..12).map(|_| PeerId::random()).collect();
+        for (number, peer) in peers.iter().enumerate() {
+            gossip.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                peer_id: *peer,
+                connection_id: ConnectionId::new_unchecked(number),
+                endpoint: &endpoint,
+                failed_addresses: &[],
+                other_established: 0,
+            }));
+        }
+        peers[0]
+    }
+
+    /// The colocation penalty is the only visible sign that gossipsub has recorded an IP.
+    #[tokio::test]
+    async fn trap14_gossipsub_records_no_ip_addresses() {
+        let mut bare = with_ip_scoring();
+        let peer = connect_from_one_ip(&mut bare);
+        assert!(
+            bare.peer_score(&peer).unwrap() < 0.0,
+            "the colocation penalty applies without the wrapper"
+        );
+        let mut wrapped = NoIpTracking(with_ip_scoring());
+        let peer = connect_from_one_ip(&mut wrapped);
+        assert_eq!(wrapped.peer_score(&peer), Some(0.0));
+    }
+}

@@ -1,0 +1,549 @@
+//! Outbound connections: dials due targets, resolves DNS names, and handles mDNS and dial errors.
+
+use std::{
+    collections::HashMap, error::Error, hash::RandomState, io, net::SocketAddr, time::Duration,
+};
+
+use libp2p::{
+    Multiaddr, PeerId,
+    core::ConnectedPoint,
+    mdns,
+    swarm::{ConnectionId, DialError, behaviour::toggle::Toggle, dial_opts::DialOpts},
+};
+
+use super::{context::Context, discovery::Discovery, task_result::TaskResult};
+use crate::{
+    network::{
+        AddedPeer,
+        discovery::{NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id},
+        handle::RemoveTarget,
+        limits::MAX_MDNS_PEERS,
+        peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus},
+    },
+    primitives::unix_now,
+};
+
+/// Maximum addresses dialed per DNS name.
+const MAX_RESOLVED: usize = 16;
+/// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
+/// partition has time to share its chain.
+const MIN_SURPLUS_AGE: Duration = Duration::from_secs(60);
+
+/// A dial in flight.
+#[derive(Debug)]
+struct Dial {
+    target: TargetId,
+    /// The TCP fallback to dial if this attempt fails at the transport level.
+    then: Option<DialOpts>,
+}
+
+/// Owns the dial schedule and the dials in flight.
+pub(super) struct DialManager {
+    pub(super) dialer: Dialer,
+    dials: HashMap<ConnectionId, Dial>,
+    /// Random per process, so that an attacker cannot predict which surplus peer we disconnect.
+    salt: RandomState,
+}
+
+impl DialManager {
+    pub(super) fn new(dialer: Dialer) -> Self {
+        Self {
+            dialer,
+            dials: HashMap::new(),
+            salt: RandomState::new(),
+        }
+    }
+
+    /// Dials all due targets. Does nothing while networking is disabled, so that no peer
+    /// accumulates failures.
+    pub(super) fn dial_due(&mut self, ctx: &mut Context, discovery: &mut Discovery) {
+        if ctx.swarm.behaviour().gate.is_closed() {
+            return;
+        }
+        // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
+        for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix_now()) {
+            self.dialer.resume(&peer);
+        }
+        let now = ctx.now();
+        let slots = Slots::new(ctx.peers.inbound(), ctx.peers.outbound());
+        ctx.swarm.behaviour_mut().gate.set_slots(slots);
+        discovery.find_candidates(ctx, &mut self.dialer, now, slots);
+        self.evict_surplus(ctx, now);
+        let outbound = ctx.peers.outbound();
+        let groups = ctx.peers.outbound_groups();
+        let peers = &ctx.peers;
+        let connected = |peer: &PeerId| peers.contains(peer);
+        let due = self.dialer.due(now, outbound, &groups, connected);
+        for (target, route) in due {
+            match route {
+                Route::Addresses { addresses, peer } => {
+                    self.dial(ctx, discovery, target, addresses, peer)
+                }
+                Route::Name { host, port, .. } => {
+                    ctx.tasks.spawn(async move {
+                        let addresses = tokio::net::lookup_host((host.as_str(), port)).await;
+                        TaskResult::Resolved {
+                            target,
+                            addresses: addresses.map(Iterator::collect),
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    /// Closes one surplus outbound connection, sparing manual peers and young connections.
+    fn evict_surplus(&mut self, ctx: &mut Context, now: Duration) {
+        let Some(enough) = self.dialer.enough(now) else {
+            return;
+        };
+        let may_evict = |peer: &Peer| {
+            let since = peer.connections.first().map_or(now, |first| first.since);
+            !peer.inbound() && !peer.manual && now >= since + MIN_SURPLUS_AGE
+        };
+        let outbound: Vec<_> = ctx
+            .peers
+            .iter()
+            .filter(|(_, peer)| may_evict(peer))
+            .filter_map(|(id, peer)| Some((*id, NetGroup::of_address(peer.address()?)?)))
+            .collect();
+        if let Some(id) = select_surplus(enough, &self.salt, &outbound) {
+            ctx.evict(id);
+        }
+    }
+
+    /// Dials a target. With a known peer ID, tries its QUIC addresses and then its TCP addresses;
+    /// otherwise dials each address separately.
+    fn dial(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        mut addresses: Vec<Multiaddr>,
+        peer: Option<PeerId>,
+    ) {
+        if !self.dialer.is_manual_target(target) {
+            let gate = &ctx.swarm.behaviour().gate;
+            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
+        }
+        addresses.retain(|address| ctx.config.quic || !is_quic(address));
+        if addresses.is_empty() {
+            self.dial_failed(ctx, discovery, target, peer);
+            return;
+        }
+        match peer {
+            Some(peer) => {
+                self.dialer.set_attempts(target, 1);
+                let (by_quic, by_tcp): (Vec<_>, Vec<_>) = addresses.into_iter().partition(is_quic);
+                let ways = [by_quic, by_tcp].into_iter().filter(|way| !way.is_empty());
+                let mut ways = ways.map(|way| DialOpts::peer_id(peer).addresses(way).build());
+                if let Some(first) = ways.next() {
+                    self.start_dial(ctx, discovery, target, first, ways.next());
+                }
+            }
+            None => {
+                self.dialer.set_attempts(target, addresses.len());
+                for address in addresses {
+                    self.start_dial(ctx, discovery, target, address.into(), None);
+                }
+            }
+        }
+    }
+
+    fn start_dial(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        options: DialOpts,
+        then: Option<DialOpts>,
+    ) {
+        let (id, peer) = (options.connection_id(), options.get_peer_id());
+        self.dials.insert(id, Dial { target, then });
+        if let Err(error) = ctx.swarm.dial(options) {
+            tracing::debug!(%error, "cannot dial");
+            self.dials.remove(&id);
+            self.dial_failed(
+                ctx,
+                discovery,
+                target,
+                peer.filter(|_| is_remote_failure(&error)),
+            );
+        }
+    }
+
+    /// Records a failed dial. If `peer` is given, the address book records it too, so that the same
+    /// peer is not proposed again immediately.
+    fn dial_failed(
+        &mut self,
+        ctx: &Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        peer: Option<PeerId>,
+    ) {
+        let now = ctx.now();
+        self.dialer.failed(now, target);
+        if let Some(peer) = peer {
+            discovery.store.address_book_mut().failed(&peer, unix_now());
+        }
+    }
+
+    /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
+    fn log_failure(&mut self, ctx: &Context, target: TargetId, reason: &str) {
+        let now = ctx.now();
+        if let Some(name) = self.dialer.failure_to_log(now, target) {
+            tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
+        }
+    }
+
+    /// Records an established connection. Returns whether the peer is a manual peer.
+    pub(super) fn on_connected(
+        &mut self,
+        discovery: &mut Discovery,
+        now: Duration,
+        id: PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+    ) -> bool {
+        let mut manual = self.dialer.is_manual(&id);
+        if let Some(dial) = self.dials.remove(&connection) {
+            self.dialer.connected(now, dial.target, id);
+            manual |= self.dialer.is_manual_target(dial.target);
+        }
+        if !endpoint.is_listener() {
+            let address = strip_peer_id(endpoint.get_remote_address());
+            discovery
+                .store
+                .address_book_mut()
+                .mark_tried(id, &address, unix_now());
+            self.dialer.learn(Source::Known, id, address, now);
+        }
+        manual
+    }
+
+    pub(super) fn on_resolved(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        result: io::Result<Vec<SocketAddr>>,
+    ) {
+        // Skip a target removed during the lookup. An expected peer ID applies to all its
+        // addresses.
+        let Some(peer) = self.dialer.route(target).map(Route::peer) else {
+            return;
+        };
+        let mut addresses: Vec<Multiaddr> = match result {
+            Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
+            Err(error) => {
+                tracing::debug!(%error, "DNS lookup failed");
+                self.dial_failed(ctx, discovery, target, peer);
+                self.log_failure(ctx, target, &error.to_string());
+                return;
+            }
+        };
+        addresses.sort();
+        addresses.dedup();
+        // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
+        let is_own = |address: &Multiaddr| discovery.own_addresses.is_self(address);
+        if !addresses.iter().all(is_own) {
+            addresses.retain(|address| !is_own(address));
+        }
+        addresses.truncate(MAX_RESOLVED);
+        self.dial(ctx, discovery, target, addresses, peer);
+    }
+
+    pub(super) fn on_dial_error(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        error: DialError,
+    ) {
+        let now = ctx.now();
+        tracing::debug!(?peer, %error, "dial failed");
+        let is_unreachable = matches!(error, DialError::Transport(_));
+        let target = match self.dials.remove(&connection) {
+            Some(Dial {
+                target,
+                then: Some(then),
+            }) if is_unreachable => {
+                self.start_dial(ctx, discovery, target, then, None);
+                return;
+            }
+            dial => dial.map(|dial| dial.target),
+        };
+        if let Some(target) = target {
+            self.dial_failed(
+                ctx,
+                discovery,
+                target,
+                peer.filter(|_| is_remote_failure(&error)),
+            );
+            if let Some(reason) = why_unreachable(&error) {
+                self.log_failure(ctx, target, &reason);
+            }
+            // A manual target's peer ID may only be known now. Exempt it from bans for the next
+            // dial.
+            let is_kept = self.dialer.is_manual_target(target);
+            if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
+                ctx.swarm.behaviour_mut().gate.add_manual(&peer);
+            }
+        }
+        match error {
+            DialError::WrongPeerId { obtained, address } => {
+                let address = strip_peer_id(&address);
+                if let Some(expected) = peer {
+                    self.dialer.forget(&expected, &address);
+                    discovery
+                        .store
+                        .address_book_mut()
+                        .forget(&expected, &address);
+                }
+                self.dialer.learn(Source::Known, obtained, address, now);
+            }
+            DialError::LocalPeerId { address } => {
+                let address = strip_peer_id(&address);
+                if let Some(target) = target {
+                    self.dialer.remove_own_address(target, &address);
+                }
+                if let Some(expected) = peer {
+                    self.dialer.forget(&expected, &address);
+                }
+                let is_listener = ctx.swarm.listeners().any(|own| *own == address);
+                // Warn only once per address, since DNS names that resolve to it are redialed.
+                if discovery.own_addresses.record_self_dial(&address) && !is_listener {
+                    let key = ctx.config.identity_file.display();
+                    tracing::warn!(
+                        "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
+                    );
+                }
+            }
+            DialError::NoAddresses
+            | DialError::DialPeerConditionFalse(_)
+            | DialError::Aborted
+            | DialError::Denied { .. }
+            | DialError::Transport(_) => {}
+        }
+    }
+
+    /// Dials the foreign addresses at which mDNS saw our peer ID. If a node with our identity is
+    /// there, [`Self::on_dial_error`] logs a warning.
+    pub(super) fn on_own_id_announced(
+        &mut self,
+        ctx: &Context,
+        discovery: &Discovery,
+        addresses: &[Multiaddr],
+    ) {
+        let now = ctx.now();
+        for address in addresses.iter().map(strip_peer_id) {
+            // Every node listens on TCP, and one warning per address is enough.
+            let is_ours = ctx.swarm.listeners().any(|own| *own == address);
+            if is_ours || is_quic(&address) || discovery.own_addresses.is_self(&address) {
+                continue;
+            }
+            let route = Route::Addresses {
+                addresses: vec![address],
+                peer: None,
+            };
+            self.dialer.add(Source::OneShot, route, now);
+        }
+    }
+
+    pub(super) fn on_mdns(&mut self, ctx: &Context, event: mdns::Event) {
+        let now = ctx.now();
+        let local = *ctx.swarm.local_peer_id();
+        match event {
+            mdns::Event::Discovered(list) => {
+                for (peer, address) in list {
+                    if peer == local || ctx.swarm.behaviour().gate.is_blocked(&peer) {
+                        continue;
+                    }
+                    let address = strip_peer_id(&address);
+                    if !is_dialable(&address) {
+                        continue;
+                    }
+                    tracing::debug!(%peer, %address, "found by mDNS");
+                    let when = Dialer::mdns_dial_time(now, &local, &peer);
+                    self.dialer.learn(Source::Mdns, peer, address, when);
+                }
+            }
+            // Expiry affects neither connections nor targets; failing targets back off on their
+            // own.
+            mdns::Event::Expired(_) => {}
+        }
+    }
+
+    /// Adds a manual or one-shot target, overriding any ban on its peer ID.
+    pub(super) fn add_target(&mut self, ctx: &mut Context, source: Source, route: Route) {
+        let now = ctx.now();
+        if let Some(peer) = route.peer() {
+            let behaviour = ctx.swarm.behaviour_mut();
+            if source == Source::Manual {
+                behaviour.gate.add_manual(&peer);
+                // The peer may already be connected.
+                if let Some(peer) = ctx.peers.get_mut(&peer) {
+                    peer.manual = true;
+                }
+            } else {
+                behaviour.gate.unblock_peer(&peer);
+            }
+        }
+        if self.dialer.add(source, route, now).is_none() {
+            tracing::warn!("cannot add the peer: too many dial targets");
+        }
+    }
+
+    pub(super) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
+        let peers = match target {
+            RemoveTarget::Route(route) => self.dialer.remove(&route),
+            RemoveTarget::Peer(id) => id
+                .parse()
+                .ok()
+                .filter(|id| ctx.peers.contains(id))
+                .map(|id| vec![id]),
+        };
+        let found = peers.is_some();
+        for peer in peers.unwrap_or_default() {
+            ctx.swarm.behaviour_mut().gate.remove_manual(&peer);
+            ctx.disconnect(peer);
+        }
+        found
+    }
+
+    pub(super) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
+        let added = self.dialer.manual();
+        let infos = added.into_iter().map(|(route, peers)| {
+            let connected = peers.iter().filter_map(|peer| ctx.peers.get(peer));
+            let connections = connected.flat_map(|peer| &peer.connections);
+            AddedPeer {
+                address: route.to_string(),
+                connections: connections
+                    .map(|one| (one.address.to_string(), one.inbound))
+                    .collect(),
+            }
+        });
+        infos.collect()
+    }
+}
+
+/// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
+pub(super) fn check_mdns_flood(ctx: &mut Context) {
+    let mdns = &mut ctx.swarm.behaviour_mut().mdns;
+    let known = mdns
+        .as_ref()
+        .map_or(0, |mdns| mdns.discovered_nodes().len());
+    if known > MAX_MDNS_PEERS {
+        *mdns = Toggle::from(None);
+        tracing::warn!(
+            known,
+            "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
+        );
+    }
+}
+
+/// Whether a dial error is attributable to the remote peer.
+fn is_remote_failure(error: &DialError) -> bool {
+    match error {
+        DialError::Transport(_)
+        | DialError::NoAddresses
+        | DialError::WrongPeerId { .. }
+        | DialError::LocalPeerId { .. } => true,
+        // Local causes: already connected or dialing, denied by the gate, or aborted.
+        DialError::DialPeerConditionFalse(_) | DialError::Denied { .. } | DialError::Aborted => {
+            false
+        }
+    }
+}
+
+/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
+fn why_unreachable(error: &DialError) -> Option<String> {
+    match error {
+        DialError::Transport(ways) => {
+            let (_, error) = ways.first()?;
+            let (cause, kind) = innermost(error);
+            let text = cause.to_string();
+            let text = text.split(" (os error").next().unwrap_or_default();
+            let reason: String = text.chars().take(200).collect();
+            Some(match kind {
+                // If no TCP connection was made, the network key cannot be the cause.
+                Some(
+                    io::ErrorKind::ConnectionRefused
+                    | io::ErrorKind::HostUnreachable
+                    | io::ErrorKind::NetworkUnreachable
+                    | io::ErrorKind::TimedOut,
+                ) => reason,
+                Some(_) | None => {
+                    format!("{reason}, or the peer uses a different --network-key-file")
+                }
+            })
+        }
+        DialError::WrongPeerId { obtained, .. } => {
+            Some(format!("the node there has peer ID {obtained}"))
+        }
+        DialError::LocalPeerId { .. }
+        | DialError::NoAddresses
+        | DialError::DialPeerConditionFalse(_)
+        | DialError::Aborted
+        | DialError::Denied { .. } => None,
+    }
+}
+
+/// Returns an error's root cause, and the kind of the innermost I/O error in its chain.
+fn innermost<'a>(
+    error: &'a (dyn Error + 'static),
+) -> (&'a (dyn Error + 'static), Option<io::ErrorKind>) {
+    let mut last: &'a (dyn Error + 'static) = error;
+    let mut kind = None;
+    loop {
+        let system = last.downcast_ref::<io::Error>();
+        kind = system.map(io::Error::kind).or(kind);
+        let wrapped = system
+            .and_then(io::Error::get_ref)
+            .map(|inner| inner as &(dyn Error + 'static));
+        match wrapped.or_else(|| last.source()) {
+            Some(inner) => last = inner,
+            None => return (last, kind),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::{
+        core::transport::TransportError,
+        swarm::{ConnectionDenied, dial_opts::PeerCondition},
+    };
+
+    use super::*;
+
+    #[test]
+    fn dial_errors_are_summarized() {
+        let reason = |error: io::Error| {
+            // Transports wrap the underlying error.
+            let error = TransportError::Other(io::Error::other(error));
+            let address = socket_address(([127, 0, 0, 1], 1).into());
+            why_unreachable(&DialError::Transport(vec![(address, error)]))
+                .expect("transport errors have a reason")
+        };
+        let refused = reason(io::ErrorKind::ConnectionRefused.into());
+        assert_eq!(refused, "connection refused");
+        let broken = reason(io::ErrorKind::UnexpectedEof.into());
+        assert!(broken.contains("--network-key-file"), "{broken}");
+        assert_eq!(why_unreachable(&DialError::Aborted), None);
+    }
+
+    #[test]
+    fn local_dial_errors_are_not_attributed_to_the_peer() {
+        let cause = ConnectionDenied::new(io::Error::other("no free slot"));
+        let condition = PeerCondition::DisconnectedAndNotDialing;
+        assert!(!is_remote_failure(&DialError::Denied { cause }));
+        assert!(!is_remote_failure(&DialError::DialPeerConditionFalse(
+            condition
+        )));
+        assert!(!is_remote_failure(&DialError::Aborted));
+        assert!(is_remote_failure(&DialError::NoAddresses));
+        assert!(is_remote_failure(&DialError::Transport(Vec::new())));
+    }
+}
