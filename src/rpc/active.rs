@@ -1,4 +1,5 @@
-//! The calls that run, for `getrpcinfo`. Their number is bounded by the server's places and connections.
+//! Registry of in-flight RPC calls, for `getrpcinfo`. The server's request and connection limits
+//! bound its size.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,18 +11,18 @@ struct Calls {
     running: BTreeMap<u64, (&'static str, Instant)>,
 }
 
-/// The calls. Clones share them.
+/// The RPC calls in flight. Clones share the same registry.
 #[derive(Debug, Clone, Default)]
 pub struct ActiveCalls(Arc<Mutex<Calls>>);
 
-/// One call, until it is dropped.
+/// Guard that keeps a call registered until it is dropped.
 pub(super) struct ActiveCall {
     calls: ActiveCalls,
     number: u64,
 }
 
 impl ActiveCalls {
-    /// Notes that a call begins.
+    /// Registers the start of a call.
     pub(super) fn enter(&self, method: &'static str) -> ActiveCall {
         let mut calls = self.calls();
         let number = calls.next;
@@ -33,7 +34,7 @@ impl ActiveCalls {
         }
     }
 
-    /// The methods and for how long each runs, the longest first.
+    /// The method name and elapsed time of each call, oldest first.
     pub(super) fn list(&self) -> Vec<(&'static str, Duration)> {
         let calls = self.calls();
         let running = calls.running.values();
@@ -42,7 +43,7 @@ impl ActiveCalls {
             .collect()
     }
 
-    /// No code that can panic runs under the lock.
+    /// Poisoning is ignored because no code under the lock can panic.
     fn calls(&self) -> MutexGuard<'_, Calls> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,36 +1,38 @@
-//! Amounts in JSON: exact decimals both ways, never a floating-point number.
+//! Converts amounts to and from JSON as exact decimals, never through floating point.
 
 use serde_json::{Number, Value};
 
 use crate::primitives::{Amount, AmountError};
 
-/// An exponent beyond this is no amount: 21000000 has 8 digits, a base unit is at 1e-8, and nobody writes more zeros.
+/// Largest accepted exponent in scientific notation. Valid amounts span 1e-8 to 21e6, so this
+/// leaves ample margin for padding zeros.
 const MAX_EXPONENT: i32 = 40;
 
-/// Coins with eight decimals, as a JSON number.
+/// Formats an amount as a JSON number of coins with eight decimals.
 pub(super) fn amount(amount: Amount) -> Value {
     let text = amount.to_decimal_string8();
     let number: Number = text
         .parse()
-        .expect("digits around a point are a JSON number");
+        .expect("a decimal string is a valid JSON number");
     Value::Number(number)
 }
 
-/// Coins with eight decimals, of base units that may be less than nothing.
+/// Formats a signed satoshi count as a JSON number of coins with eight decimals.
 pub(super) fn signed_amount(units: i128) -> Value {
     let whole = u64::try_from(units.unsigned_abs()).unwrap_or(u64::MAX);
     let value = Amount::from_units(whole).unwrap_or(Amount::MAX);
     let sign = if units < 0 { "-" } else { "" };
     let number: Number = format!("{sign}{}", value.to_decimal_string8())
         .parse()
-        .expect("a sign before digits around a point is a JSON number");
+        .expect("a signed decimal string is a valid JSON number");
     Value::Number(number)
 }
 
-/// Reads coins: a plain decimal, or JSON's scientific notation (`1e-8`), which some clients write.
+/// Parses an amount in coins, as a plain decimal or in the scientific notation (`1e-8`) that some
+/// clients emit.
 ///
 /// # Errors
-/// As [`Amount`]'s `FromStr`.
+/// The same as parsing an [`Amount`].
 pub(super) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
         return text.parse();
@@ -43,7 +45,7 @@ pub(super) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     shift(mantissa, exponent).ok_or_else(not_a_number)?.parse()
 }
 
-/// Moves the decimal point by `places`, to the right if positive.
+/// Shifts the decimal point by `digits_right` positions (left if negative).
 fn shift(mantissa: &str, places: i32) -> Option<String> {
     let (sign, digits) = match mantissa.strip_prefix('-') {
         Some(digits) => ("-", digits),

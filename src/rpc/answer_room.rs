@@ -1,28 +1,29 @@
-//! Memory for the answers to batches, which are whole in memory until their clients have taken them: so much for one, and so much
-//! for all together. Slow readers would otherwise fill it.
+//! Memory budget for batch responses. A batch response stays in memory until the client has read
+//! it, so slow readers could exhaust memory without a per-batch and a server-wide limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use axum::body::Bytes;
 
-/// The room of one server.
+/// The response memory budget of one server.
 #[derive(Debug)]
 pub(super) struct AnswerRoom {
-    /// Bytes of one batch's answers after which no more of its requests are run.
+    /// Response size in bytes above which a batch's remaining requests are not executed.
     pub(super) one: usize,
-    /// The same for all batches together, for those that have more than `small`.
+    /// The same limit for all batches combined. It only stops batches larger than `guaranteed`.
     pub(super) all: usize,
-    /// Bytes that a batch may always have.
+    /// Bytes that a batch may use even when the server-wide limit is exceeded.
     pub(super) small: usize,
-    /// Bytes that are taken.
+    /// Bytes currently reserved by all batches.
     pub(super) taken: AtomicUsize,
 }
 
 impl Default for AnswerRoom {
     fn default() -> Self {
         Self {
-            // Esplora's electrs asks for 100 blocks at once (`bitcoind_fetcher`), which are 2 MB each in hexadecimal.
+            // Esplora's electrs requests 100 blocks per batch (`bitcoind_fetcher`), each up to 2 MB
+            // in hex.
             one: 200 << 20,
             all: 512 << 20,
             small: 1 << 20,
@@ -31,7 +32,7 @@ impl Default for AnswerRoom {
     }
 }
 
-/// What the answers to one batch take, until this is dropped.
+/// One batch's share of the budget, released on drop.
 #[derive(Debug)]
 pub(super) struct Share {
     room: Arc<AnswerRoom>,
@@ -39,7 +40,7 @@ pub(super) struct Share {
 }
 
 impl Share {
-    /// Of answers that are yet to be made.
+    /// Creates an empty reservation.
     pub(super) fn of(room: &Arc<AnswerRoom>) -> Self {
         Self {
             room: Arc::clone(room),
@@ -47,23 +48,23 @@ impl Share {
         }
     }
 
-    /// The answers have this length now.
+    /// Grows the reservation to `length` bytes.
     pub(super) fn grow_to(&mut self, length: usize) {
         let more = length.saturating_sub(self.bytes);
         self.room.taken.fetch_add(more, Relaxed);
         self.bytes += more;
     }
 
-    /// Why no more requests are run.
+    /// The error message for the batch's remaining requests, if a limit is exceeded.
     pub(super) fn refusal(&self) -> Option<&'static str> {
         if self.bytes > self.room.one {
             return Some(
-                "not run: the answers before are too long together; ask for fewer at a time",
+                "request not executed: batch response too large; send smaller batches",
             );
         }
         let is_full = self.room.taken.load(Relaxed) > self.room.all;
         (is_full && self.bytes > self.room.small)
-            .then_some("not run: too many long answers wait for their readers; ask again later")
+            .then_some("request not executed: too many large responses are pending; retry later")
     }
 }
 
@@ -73,7 +74,7 @@ impl Drop for Share {
     }
 }
 
-/// A body that keeps its share until it has been sent.
+/// Wraps a response body so that its reservation is held until the body has been sent.
 pub(super) fn body(text: String, share: Option<Share>) -> Bytes {
     Bytes::from_owner(Sending {
         text,

@@ -1,4 +1,5 @@
-//! Parameters: by position or by name, checked against the method's table row, read by name.
+//! Binds positional or named arguments to a method's declared parameters, checks their types, and
+//! provides typed accessors by name.
 
 use std::str::FromStr;
 
@@ -11,32 +12,33 @@ use super::amount::parse_amount;
 use super::error::{RpcError, code, shown};
 use super::param::Param;
 
-/// The key under which a call by name gives its first parameters by position (Bitcoin Core does the same).
+/// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
 const POSITIONAL: &str = "args";
 
-/// The parameters of one call, or the options within one of them.
+/// The arguments of one call, or the members of an options object.
 ///
 /// # Invariants
-/// One field a row of the table, each value of the row's [`Kind`](super::param::Kind), or `null`.
+/// There is one field per declared parameter, and each value is `null` or matches the parameter's
+/// [`Kind`](super::param::Kind).
 pub(super) struct Arguments<'a> {
     fields: Vec<Field<'a>>,
 }
 
-/// A parameter and what it is in this call.
+/// A declared parameter and its value in this call.
 struct Field<'a> {
     param: &'a Param,
-    /// `None` where it was not given.
+    /// `None` if the argument was omitted.
     value: Option<Value>,
-    /// The members of an object of options.
+    /// The members, if the parameter is an options object.
     options: Arguments<'a>,
 }
 
 impl<'a> Arguments<'a> {
-    /// Puts what is given (a list, an object or nothing) in the order of a method's `params`.
+    /// Binds a request's `params` (array, object or null) to the declared parameters.
     ///
     /// # Errors
-    /// -32600 for another form, -1 with the method's `help` for a wrong number, -8 for unknown names, -3 for wrong types, also of
-    /// options, and for unknown options.
+    /// -32600 for any other JSON type, -1 with the help text for a wrong argument count, -8 for an
+    /// unknown name, and -3 for an unknown option or a wrongly typed argument or option.
     pub(super) fn bind(
         params: &'a [Param],
         given: Value,
@@ -71,7 +73,8 @@ impl<'a> Arguments<'a> {
         })
     }
 
-    /// The members of an object of options. One that is not known is refused: mistyped, it would change what is done.
+    /// Binds the members of an options object. Unknown keys are rejected, because silently ignoring
+    /// a misspelled option would change what the call does.
     pub(super) fn of_object(param: &'a Param, value: Option<&Value>) -> Result<Self, RpcError> {
         let mut fields = Vec::new();
         if param.options.is_empty() {
@@ -111,43 +114,44 @@ impl<'a> Arguments<'a> {
         value.filter(|value| !value.is_null())
     }
 
-    /// The options of an object, none of them given where it is absent.
+    /// The members of an options object. All are unset if the object was omitted.
     pub(super) fn options(&self, name: &str) -> Result<&Self, RpcError> {
         let field = self.field(name).ok_or_else(|| absent(name))?;
         Ok(&field.options)
     }
 
-    /// All that were given, in order, with `null` for those that were passed over.
+    /// The supplied arguments in order, with `null` for skipped positions.
     pub(super) fn given(&self) -> impl Iterator<Item = &Value> {
         self.fields.iter().map_while(|field| field.value.as_ref())
     }
 
-    /// Whether an option is there, even as `null`: for those that a caller must not lose.
+    /// Whether the key is present, even as `null`. Used where treating `null` as omitted would be
+    /// dangerous.
     pub(super) fn names(&self, name: &str) -> bool {
         self.field(name).is_some_and(|field| field.value.is_some())
     }
 
-    /// A string, if given.
+    /// An optional string.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.value(name)?.as_str()
     }
 
-    /// A string that the table requires.
+    /// A required string.
     pub(super) fn required_text(&self, name: &str) -> Result<&str, RpcError> {
         self.text(name).ok_or_else(|| absent(name))
     }
 
-    /// A list, if given.
+    /// An optional array.
     pub(super) fn list(&self, name: &str) -> Option<&[Value]> {
         self.value(name)?.as_array().map(Vec::as_slice)
     }
 
-    /// A value of any of the types that the table allows.
+    /// An optional value of any type that the parameter allows.
     pub(super) fn any(&self, name: &str) -> Option<&Value> {
         self.value(name)
     }
 
-    /// A list of strings that the table requires.
+    /// A required array of strings.
     pub(super) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
         let not_a_text = |value: &Value| {
             let found = shown(&value.to_string());
@@ -160,12 +164,12 @@ impl<'a> Arguments<'a> {
             .collect()
     }
 
-    /// `true` or `false`, if given.
+    /// An optional boolean.
     pub(super) fn boolean(&self, name: &str) -> Option<bool> {
         self.value(name)?.as_bool()
     }
 
-    /// A whole number within `T`'s range, if given.
+    /// An optional integer that must fit in `T`.
     pub(super) fn integer<T: TryFrom<i128>>(&self, name: &str) -> Result<Option<T>, RpcError> {
         let Some(value) = self.value(name) else {
             return Ok(None);
@@ -174,7 +178,7 @@ impl<'a> Arguments<'a> {
         let number = i128::from_str(&text).map_err(|_| {
             RpcError::new(
                 code::TYPE_ERROR,
-                format!("{name}: {} is not a whole number", shown(&text)),
+                format!("{name}: {} is not an integer", shown(&text)),
             )
         })?;
         let in_range = T::try_from(number);
@@ -183,22 +187,22 @@ impl<'a> Arguments<'a> {
         })
     }
 
-    /// A whole number that the table requires.
+    /// A required integer.
     pub(super) fn required_integer<T: TryFrom<i128>>(&self, name: &str) -> Result<T, RpcError> {
         self.integer(name)?.ok_or_else(|| absent(name))
     }
 
-    /// An object without a table of its members, if given.
+    /// An optional object whose members are not declared in the method table.
     pub(super) fn object(&self, name: &str) -> Option<&Map<String, Value>> {
         self.value(name)?.as_object()
     }
 
-    /// A detail level: `false` and `true` are 0 and 1.
+    /// A verbosity level; `false` and `true` mean 0 and 1.
     pub(super) fn verbosity(&self, name: &str, default: u8) -> Result<u8, RpcError> {
         match self.boolean(name) {
             Some(flag) => Ok(u8::from(flag)),
             None => {
-                // Core answers levels above the highest with the highest, and those below 0 with 0.
+                // Bitcoin Core clamps out-of-range levels instead of rejecting them.
                 let level: Option<i64> = self.integer(name)?;
                 Ok(level.map_or(default, |level| {
                     u8::try_from(level.clamp(0, 255)).unwrap_or(u8::MAX)
@@ -207,68 +211,68 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// An amount, if given.
+    /// An optional amount.
     pub(super) fn amount(&self, name: &str) -> Result<Option<Amount>, RpcError> {
         self.value(name)
             .map(|value| amount_of(name, value))
             .transpose()
     }
 
-    /// An amount above 0 that the table requires.
+    /// A required amount greater than zero.
     pub(super) fn positive_amount(&self, name: &str) -> Result<Amount, RpcError> {
         match self.amount(name)? {
             Some(Amount::ZERO) => Err(RpcError::new(
                 code::TYPE_ERROR,
-                format!("Invalid {name}: it is 0; the least is 0.00000001"),
+                format!("Invalid {name}: must be at least 0.00000001"),
             )),
             Some(amount) => Ok(amount),
             None => Err(absent(name)),
         }
     }
 
-    /// A block hash, if given.
+    /// An optional block hash.
     pub(super) fn block_hash(&self, name: &str) -> Result<Option<BlockHash>, RpcError> {
         self.text(name).map(|text| hash(name, text)).transpose()
     }
 
-    /// A block hash that the table requires.
+    /// A required block hash.
     pub(super) fn required_block_hash(&self, name: &str) -> Result<BlockHash, RpcError> {
         hash(name, self.required_text(name)?)
     }
 
-    /// A transaction id that the table requires.
+    /// A required txid.
     pub(super) fn required_txid(&self, name: &str) -> Result<Txid, RpcError> {
         hash(name, self.required_text(name)?)
     }
 
-    /// A transaction id within a list or an object.
+    /// Parses a txid nested in an array or object.
     pub(super) fn txid_in(name: &str, value: &Value) -> Result<Txid, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
             None => Err(RpcError::new(
                 code::TYPE_ERROR,
-                format!("{name}: a transaction id is a string"),
+                format!("{name}: transaction id must be a string"),
             )),
         }
     }
 
-    /// A block hash within a list.
+    /// Parses a block hash nested in an array.
     pub(super) fn block_hash_in(name: &str, value: &Value) -> Result<BlockHash, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
             None => Err(RpcError::new(
                 code::TYPE_ERROR,
-                format!("{name}: a block hash is a string"),
+                format!("{name}: block hash must be a string"),
             )),
         }
     }
 
-    /// An address of the network with this version byte, that the table requires.
+    /// A required address with the given Base58 version byte.
     pub(super) fn required_address(&self, name: &str, version: u8) -> Result<PubkeyHash, RpcError> {
         Ok(Address::parse(self.required_text(name)?, version)?.pubkey_hash())
     }
 
-    /// Bytes in hexadecimal that the table requires.
+    /// A required hex string, decoded. `failure` prefixes the error message.
     pub(super) fn required_hex(&self, name: &str, failure: &str) -> Result<Vec<u8>, RpcError> {
         hex::decode(self.required_text(name)?.trim()).map_err(|error| {
             RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
@@ -287,7 +291,7 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Reads an amount: coins as a number or a text. `name` is what the message calls it.
+/// Parses an amount in coins from a JSON number or string. `name` appears in the error message.
 pub(super) fn amount_of(name: &str, value: &Value) -> Result<Amount, RpcError> {
     let text = match value {
         Value::String(text) => text.clone(),
@@ -296,18 +300,19 @@ pub(super) fn amount_of(name: &str, value: &Value) -> Result<Amount, RpcError> {
     parse_amount(&text).map_err(|error| amount_error(name, &error))
 }
 
-/// A method asked for a parameter that its table row does not require: a bug.
+/// Internal error for a handler that requires a parameter its table entry declares optional.
 fn absent(name: &str) -> RpcError {
     RpcError::internal(format_args!("parameter {name} is missing"))
 }
 
-/// Takes a parameter or option out of an object, under either name.
+/// Removes a parameter or option from `named`, by name or alias.
 fn take(named: &mut Map<String, Value>, param: &Param) -> Option<Value> {
     let named_also = param.alias.and_then(|alias| named.remove(alias));
     named.remove(param.name).or(named_also)
 }
 
-/// Takes options that stand beside the parameters, as if they were in the object that they belong to.
+/// Collects the options of `param` that a named call passed at the top level into an options
+/// object. Also returns the first option's name, for error messages.
 fn take_options(
     params: &[Param],
     named: &mut Map<String, Value>,
@@ -389,7 +394,7 @@ fn wrong_type(number: usize, Param { name, kind, .. }: &Param, value: &Value) ->
     )
 }
 
-/// Bitcoin Core's name of a value's type.
+/// Bitcoin Core's name for the JSON type of a value.
 pub(super) const fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",

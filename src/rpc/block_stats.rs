@@ -1,4 +1,4 @@
-//! The figures of a block: `getblockstats` (Bitcoin Core, `rpc/blockchain.cpp`).
+//! Per-block statistics for `getblockstats` (Bitcoin Core, `rpc/blockchain.cpp`).
 
 use serde_json::{Map, Value, json};
 
@@ -6,34 +6,34 @@ use crate::primitives::{Block, Coin, Encode, Script, TxOut};
 
 use super::describe::{self, WEIGHT};
 
-/// What a coin takes in Bitcoin Core's database beside its output: outpoint, height and a flag.
+/// Bitcoin Core's `PER_UTXO_OVERHEAD` in bytes: outpoint, height and coinbase flag.
 const COIN_OVERHEAD: i64 = 41;
 
-/// Of how many hundredths of a block's weight each percentile is the fee rate.
+/// The reported fee rate percentiles, weighted by transaction size.
 const PERCENTILES: [u64; 5] = [10, 25, 50, 75, 90];
 
-/// Bytes of a coin whose output is encoded in `output` bytes.
+/// Size of a UTXO set entry whose output serializes to `output` bytes.
 pub(super) fn coin_bytes(output: usize) -> i64 {
     COIN_OVERHEAD.saturating_add(i64::try_from(output).unwrap_or(i64::MAX))
 }
 
-/// The figures.
+/// Statistics of one block.
 pub(super) struct BlockFigures {
     fees: Vec<u64>,
-    /// Fee rate and size of each payment.
+    /// Fee rate (sat/vB) and size of each non-coinbase transaction.
     rates: Vec<(u64, u64)>,
     sizes: Vec<u64>,
     total_out: u64,
     inputs: usize,
     outputs: usize,
-    /// Coins made less coins spent.
+    /// Net change in the number of UTXOs.
     pub(super) coins_made: i64,
-    /// The same in bytes.
+    /// Net change in the size of the UTXO set, in bytes.
     pub(super) coin_bytes: i64,
 }
 
 impl BlockFigures {
-    /// Of a block and the coins it spends; `None` where these are not of one block.
+    /// Computes the statistics from a block and its undo data. `None` if the two do not match.
     pub(super) fn of(block: &Block, spent: &[Coin]) -> Option<Self> {
         let mut figures = Self {
             fees: Vec::new(),
@@ -120,7 +120,7 @@ impl BlockFigures {
         fields
     }
 
-    /// The fee rates below which the given parts of all bytes lie.
+    /// The fee rate at each of [`PERCENTILES`], where `total` is the size of all transactions.
     fn percentiles(&self, total: u64) -> [u64; PERCENTILES.len()] {
         PERCENTILES.map(|percent| {
             let mut below = 0;
@@ -133,7 +133,7 @@ impl BlockFigures {
     }
 }
 
-/// The middle of a sorted list, or the mean of the two that are.
+/// The median of a sorted slice; 0 if it is empty.
 fn median(sorted: &[u64]) -> u64 {
     let middle = sorted.len() / 2;
     match (

@@ -1,4 +1,5 @@
-//! The client: finds the node that runs on a data folder, or one elsewhere, and calls it. Blocking; for the command line.
+//! Blocking JSON-RPC client for the CLI. Connects to the node running on a data directory, or to a
+//! remote node.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -16,83 +17,84 @@ use super::cookie::Cookie;
 use super::error::{RpcError, code};
 use super::node_file::{NODE_FILE, NodeFile};
 
-/// How long connecting may take. The node is on this machine or near.
+/// TCP connect timeout. The node is expected on this host or the local network.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long `find` waits for the node's first answer.
+/// Timeout of the probe request that [`Client::find`] sends.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Largest answer that is read: a block of the largest allowed size with every transaction spelt out is well below it.
+/// Maximum response size. A maximum-size block with all transactions decoded is well below it.
 const MAX_ANSWER: u64 = 256 << 20;
 
-/// Why a call had no result.
+/// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No node has this folder open.
+    /// No node is running on this data directory.
     #[error("no node is running on {}; start one with `quarry up`", .0.display())]
     NotRunning(PathBuf),
-    /// A node was running and has gone without removing its files.
-    #[error("no node answers at {address}, which {} names; it was killed, or is just starting or stopping", .file.display())]
+    /// `node.json` exists, but nothing listens at the address it names.
+    #[error("cannot connect to {address} (from {}); the node was killed, or is starting or stopping", .file.display())]
     Stale {
-        /// The file.
+        /// Path of `node.json`.
         file: PathBuf,
-        /// Where nobody listens.
+        /// The unreachable RPC address.
         address: SocketAddr,
     },
-    /// A file of the node cannot be read.
+    /// `node.json` or the cookie file cannot be read.
     #[error("cannot read {}: {source}", .path.display())]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The node does not take the cookie.
-    #[error("the node at {0} refused the cookie; is another node listening there?")]
+    /// The node rejected the cookie.
+    #[error("the node at {0} rejected the RPC cookie; check whether another node is listening on that port")]
     Unauthorized(SocketAddr),
-    /// Not a host and port.
-    #[error("'{host}' is no address of a node ({reason}); use HOST:PORT, such as 192.0.2.7:7668")]
+    /// The node address is not a resolvable `HOST:PORT`.
+    #[error("invalid node address '{host}' ({reason}); use HOST:PORT, such as 192.0.2.7:7668")]
     NoAddress {
-        /// What was given.
+        /// The address as given.
         host: String,
-        /// What is wrong with it.
+        /// Why it could not be resolved.
         reason: String,
     },
-    /// Nobody listens where a node was said to be.
-    #[error("no node answers at {0}; there, `quarry up --rpc-listen` says who may reach it")]
+    /// The connection to a remote node was refused.
+    #[error("cannot connect to a node at {0}; check its `quarry up --rpc-listen` address")]
     Unreachable(SocketAddr),
-    /// The node elsewhere does not take the password.
+    /// The remote node rejected the user name and password.
     #[error(
-        "the node at {0} does not know this user and password; `quarry rpc-auth USER` makes them, for its --rpc-auth"
+        "the node at {0} rejected the user name or password; create credentials with `quarry rpc-auth USER` and pass them to its --rpc-auth"
     )]
     UnknownUser(SocketAddr),
-    /// The node answered with an error.
+    /// The node returned a JSON-RPC error.
     #[error(transparent)]
     Rpc(RpcError),
-    /// The answer took too long.
-    #[error("the node at {0} did not answer in time")]
+    /// The request timed out.
+    #[error("request to the node at {0} timed out")]
     Timeout(SocketAddr),
-    /// Something else answered, or the connection broke.
-    #[error("no usable answer from {address}: {reason}")]
+    /// The response is malformed, or the connection broke.
+    #[error("invalid response from {address}: {reason}")]
     BadAnswer {
-        /// Who was asked.
+        /// The RPC address.
         address: SocketAddr,
-        /// What came.
+        /// What was wrong with the response.
         reason: String,
     },
 }
 
 impl ClientError {
-    /// Whether there is no node to talk to, so that the database can be opened directly.
+    /// Whether the error means that no node is running, so the database can be opened directly.
     #[must_use]
     pub fn is_offline(&self) -> bool {
         match self {
             Self::NotRunning(_) | Self::Stale { .. } => true,
-            // What is damaged names no node. If one runs nevertheless, it has the database open.
+            // A corrupt `node.json` identifies no node. If a node is running anyway, it holds the
+            // database lock.
             Self::File { source, .. } => source.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
     }
 
-    /// The code of the node's error, if it is one.
+    /// The JSON-RPC error code, if the node returned one.
     #[must_use]
     pub fn code(&self) -> Option<i32> {
         match self {
@@ -102,22 +104,22 @@ impl ClientError {
     }
 }
 
-/// A node that can be called.
+/// A JSON-RPC client for one node.
 pub struct Client {
     agent: ureq::Agent,
-    /// What told of the node; none for one elsewhere.
+    /// The `node.json` that located the node; `None` for a remote node.
     file: Option<PathBuf>,
     node: NodeFile,
     authorization: Zeroizing<String>,
-    /// Where requests go: `/`, or the path of a wallet.
+    /// URL path of requests: `/` or `/wallet/NAME`.
     path: String,
 }
 
 impl Client {
-    /// Finds the node that runs on a network's folder, and makes sure that it answers.
+    /// Locates the node running on a network's data directory and checks that it responds.
     ///
     /// # Errors
-    /// [`ClientError`]; [`is_offline`](ClientError::is_offline) tells when there is just no node.
+    /// [`ClientError`]; [`is_offline`](ClientError::is_offline) is true if no node is running.
     pub fn find(folder: &Path) -> Result<Self, ClientError> {
         let file = folder.join(NODE_FILE);
         let node = match NodeFile::read(folder) {
@@ -143,7 +145,7 @@ impl Client {
         client.authorization = basic(&cookie);
         match client.post("uptime", json!([]), Some(PROBE_TIMEOUT)) {
             Ok(_) => Ok(client),
-            // A killed node's port was taken by another program, perhaps by another node.
+            // The node was killed and another process, possibly another node, now has its port.
             Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
                 if !may_be_alive(client.node.pid) =>
             {
@@ -153,13 +155,13 @@ impl Client {
         }
     }
 
-    /// A node elsewhere, which is not asked yet, as a user of its `--rpc-auth`.
+    /// Creates a client for a remote node, with `--rpc-auth` credentials. Sends no request.
     ///
     /// # Errors
     /// [`ClientError::NoAddress`].
     ///
     /// # Security
-    /// Password and answers travel as plain text: see [`Client::is_on_this_machine`].
+    /// The password and responses are not encrypted; see [`Client::is_loopback`].
     pub fn elsewhere(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
         let wrong = |reason: String| ClientError::NoAddress {
             host: host.to_owned(),
@@ -167,13 +169,13 @@ impl Client {
         };
         let found = host.to_socket_addrs();
         let found: Vec<SocketAddr> = found.map_err(|error| wrong(error.to_string()))?.collect();
-        // A name may stand for addresses of both kinds, while a node listens on one.
+        // A host name may resolve to both IPv4 and IPv6 while the node listens on only one.
         let answers = |at: &&SocketAddr| TcpStream::connect_timeout(at, CONNECT_TIMEOUT).is_ok();
         let address = match &found[..] {
             [one] => Some(one),
             several => several.iter().find(answers).or(several.first()),
         };
-        let rpc = *address.ok_or_else(|| wrong("the name has no address".to_owned()))?;
+        let rpc = *address.ok_or_else(|| wrong("the host name did not resolve to any address".to_owned()))?;
         Ok(Self {
             agent: agent(),
             authorization: basic(&Zeroizing::new(format!("{user}:{password}"))),
@@ -188,27 +190,27 @@ impl Client {
         })
     }
 
-    /// Whether what is said between the two stays on this machine.
+    /// Whether the node is reached over the loopback interface.
     #[must_use]
     pub fn is_on_this_machine(&self) -> bool {
         self.address().ip().is_loopback()
     }
 
-    /// What the node says about itself; of one elsewhere, its address alone.
+    /// The contents of the node's `node.json`. For a remote node only `rpc` is set.
     #[must_use]
     pub fn node(&self) -> &NodeFile {
         &self.node
     }
 
-    /// The same client, calling methods of one wallet; the default one's name is empty.
+    /// Directs calls to the named wallet. The default wallet's name is empty.
     #[must_use]
     pub fn for_wallet(self, name: &str) -> Self {
-        // A wallet's name has nothing else that a path may not have.
+        // The space is the only character allowed in wallet names that needs URL encoding.
         let path = format!("/wallet/{}", name.replace(' ', "%20"));
         Self { path, ..self }
     }
 
-    /// Calls a method; `params` is a list or an object. Waits as long as the node works on it.
+    /// Calls a method with an array or object of parameters. There is no response timeout.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -216,10 +218,10 @@ impl Client {
         self.post(method, params, None)
     }
 
-    /// [`call`](Self::call), with the result read into a type.
+    /// Like [`call`](Self::call), but deserializes the result into `T`.
     ///
     /// # Errors
-    /// [`ClientError`]; [`ClientError::BadAnswer`] where the result has another shape.
+    /// [`ClientError`]; [`ClientError::BadAnswer`] if the result does not match `T`.
     pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
         let result = self.call(method, params)?;
         serde_json::from_value(result).map_err(|error| self.bad(format!("{method}: {error}")))
@@ -262,12 +264,12 @@ impl Client {
         match answer.remove("error") {
             None | Some(Value::Null) => answer
                 .remove("result")
-                .ok_or_else(|| self.bad("neither result nor error".into())),
+                .ok_or_else(|| self.bad("response has neither result nor error".into())),
             Some(error) => Err(ClientError::Rpc(rpc_error(&error))),
         }
     }
 
-    /// A node that listens everywhere is reached here.
+    /// The address to connect to: loopback if the node listens on the wildcard address.
     fn address(&self) -> SocketAddr {
         let mut address = self.node.rpc;
         match address.ip() {
@@ -305,13 +307,13 @@ impl Client {
     }
 }
 
-/// The header's value that opens the door for whoever has `USER:PASSWORD`.
+/// The HTTP Basic `Authorization` header value for `USER:PASSWORD`.
 fn basic(credentials: &str) -> Zeroizing<String> {
     let encoded = Zeroizing::new(STANDARD.encode(credentials));
     Zeroizing::new(format!("Basic {}", *encoded))
 }
 
-/// No proxies, whatever the environment says: the cookie is for the node alone.
+/// Ignores proxy environment variables, so that credentials go only to the node.
 fn agent() -> ureq::Agent {
     ureq::Agent::config_builder()
         .proxy(None)
@@ -332,7 +334,7 @@ fn rpc_error(error: &Value) -> RpcError {
     )
 }
 
-/// Whether a process may exist; `true` where the system does not tell.
+/// Whether the process may still exist. Always `true` on systems without `/proc`.
 fn may_be_alive(pid: u32) -> bool {
     let table = Path::new("/proc");
     !table.join("self").exists() || table.join(pid.to_string()).exists()

@@ -1,4 +1,4 @@
-//! What methods work on.
+//! The node services that RPC methods use.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -18,10 +18,10 @@ use super::active::ActiveCalls;
 use super::error::{RpcError, stored};
 use super::wallet_service::WalletService;
 
-/// Long polls at a time: each holds a connection and a thread, of which others must be left.
+/// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
 pub(super) const MAX_LONG_POLLS: usize = 8;
 
-/// The places for long polls of one node.
+/// Limits the number of concurrent `getblocktemplate` long polls.
 #[derive(Debug)]
 pub struct LongPolls(Semaphore);
 
@@ -32,58 +32,58 @@ impl Default for LongPolls {
 }
 
 impl LongPolls {
-    /// Takes a place until it is dropped; `None` when none is free.
+    /// Acquires a long poll permit; `None` if all are in use.
     pub(super) fn take(&self) -> Option<SemaphorePermit<'_>> {
         self.0.try_acquire().ok()
     }
 }
 
-/// The running node, as the RPC server sees it.
+/// Handles to the running node's services, shared by all RPC calls.
 pub struct RpcContext {
-    /// The chain.
+    /// The chain state.
     pub chain: ChainHandle,
     /// The mempool.
     pub mempool: MempoolHandle,
-    /// The miner; methods that need it say so where there is none.
+    /// The CPU miner, if enabled.
     pub miner: Option<MinerHandle>,
-    /// The server for external miners, if there is one.
+    /// The Stratum server, if enabled.
     pub stratum: Option<StratumHandle>,
-    /// The network; methods that need it say so where there is none.
+    /// The P2P network. Methods that require it return -31 if it is `None`.
     pub network: Option<NetworkHandle>,
-    /// Whether a node without peers is of no use: it was told whom to connect to.
+    /// Whether peers are configured, so that having no connection means the node is isolated.
     pub expects_peers: bool,
-    /// The wallet.
+    /// The loaded wallets.
     pub wallet: WalletService,
-    /// Who waits for another block template.
+    /// Permits for `getblocktemplate` long polls.
     pub long_polls: LongPolls,
-    /// Stops the node.
+    /// Cancelling this token shuts the node down.
     pub stop: CancellationToken,
-    /// Seconds since 1970, for new blocks and for what wallets note.
+    /// Source of Unix time, for block timestamps and wallet records.
     pub clock: Clock,
     /// When the node started.
     pub started: Instant,
-    /// The clock, where it may be set by hand.
+    /// The clock that `setmocktime` overrides, if the network allows that.
     pub mock_time: Option<SettableClock>,
-    /// The calls that run.
+    /// The calls in flight.
     pub active: ActiveCalls,
-    /// The chain's database folder, for `size_on_disk`.
+    /// The chain database directory, for `size_on_disk`.
     pub database: PathBuf,
-    /// Lets a module of the node log at `debug`, or no longer.
+    /// Enables or disables `debug` logging for a top-level module.
     pub set_debug_log: fn(&'static str, bool),
 }
 
 impl RpcContext {
-    /// Questions to the chain.
+    /// Read access to the chain.
     pub(super) fn reader(&self) -> &ChainReader {
         self.chain.reader()
     }
 
-    /// The node's time, in seconds since 1970: the one that `setmocktime` sets.
+    /// The node's Unix time, which `setmocktime` can override.
     pub(super) fn now(&self) -> u64 {
         (self.clock)()
     }
 
-    /// The network's rules.
+    /// The chain spec.
     pub(super) fn spec(&self) -> &ChainSpec {
         self.chain.reader().spec()
     }
@@ -95,7 +95,7 @@ impl RpcContext {
         Ok(!waiting.txids.is_empty() || stored(self.reader().has_history(hash))?)
     }
 
-    /// The text of an address on this network.
+    /// Encodes a public key hash as an address of this network.
     pub(super) fn address(&self, hash: PubkeyHash) -> String {
         Address::new(hash, self.spec().address_version).to_string()
     }

@@ -1,7 +1,7 @@
-//! The cookie: a password made at each start, in a file that only this user can read.
+//! Cookie authentication: a random password generated at startup and stored in an owner-only file.
 //!
-//! Whoever may read the file may use the node, which is how the command line finds its way in (Bitcoin Core's scheme,
-//! `rpc/request.cpp`, with its user name).
+//! Any process that can read the file can use the RPC, which is how the CLI authenticates. The
+//! scheme and user name are Bitcoin Core's (`rpc/request.cpp`).
 
 use std::fs::{self, File};
 use std::io;
@@ -13,44 +13,44 @@ use zeroize::Zeroizing;
 
 use crate::os::files::{Readers, write_whole};
 
-/// The file's name in the network's folder.
+/// Name of the cookie file in the network's data directory.
 pub const COOKIE_FILE: &str = ".cookie";
-/// The user name in front of the secret.
+/// The user name that precedes the secret.
 const USER: &str = "__cookie__";
-/// A cookie file is not longer than this; the rest is not read.
+/// Maximum number of bytes read from a cookie file.
 const MAX_LEN: u64 = 1024;
 
-/// Why there is no cookie.
+/// Why the cookie file could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CookieError {
-    /// The path is a symbolic link, by which somebody could have the secret written elsewhere.
-    #[error("{} is a symbolic link; remove it, the node writes a plain file there", .0.display())]
+    /// The path is a symbolic link, which could redirect the secret to another location.
+    #[error("cookie file {} is a symbolic link; remove it", .0.display())]
     Symlink(PathBuf),
-    /// The path is a folder, a pipe or a device.
-    #[error("{} is not a plain file; remove it, the node writes its cookie there", .0.display())]
+    /// The path is a directory, pipe or device.
+    #[error("cookie file {} is not a regular file; remove it", .0.display())]
     NotAFile(PathBuf),
-    /// The disk.
+    /// A file operation failed.
     #[error("cannot {action} the cookie file {}: {source}", .path.display())]
     Io {
-        /// What was being done.
+        /// The operation, as a verb.
         action: &'static str,
-        /// The file.
+        /// Path of the cookie file.
         path: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The operating system gave no randomness.
-    #[error("the operating system gave no randomness for the cookie: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("cannot generate the RPC cookie: system random number generator failed: {0}")]
     Random(String),
 }
 
-/// The secret of a running server.
+/// The cookie credentials of a running server.
 ///
 /// # Security
-/// Wiped when dropped, and in no `Debug` form.
+/// The secret is zeroized on drop and omitted from `Debug` output.
 pub struct Cookie {
     path: PathBuf,
-    /// `user:secret`, as in the file.
+    /// `user:secret`, as stored in the file.
     text: Zeroizing<String>,
 }
 
@@ -63,10 +63,11 @@ impl std::fmt::Debug for Cookie {
 }
 
 impl Cookie {
-    /// Makes a new secret and writes it to `.cookie` in `folder` with mode 0600, in place of an older one.
+    /// Generates a secret and writes it to `.cookie` in `dir` with mode 0600, replacing any
+    /// existing cookie.
     ///
     /// # Errors
-    /// [`CookieError`]; nothing is written where a link or something else than a file is in the way.
+    /// [`CookieError`]. Nothing is written if the path exists and is not a regular file.
     pub fn create(folder: &Path) -> Result<Self, CookieError> {
         let path = folder.join(COOKIE_FILE);
         let failed = |action, source| CookieError::Io {
@@ -76,7 +77,7 @@ impl Cookie {
         };
         match fs::symlink_metadata(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(failed("look at", error)),
+            Err(error) => return Err(failed("inspect", error)),
             Ok(found) if found.is_symlink() => return Err(CookieError::Symlink(path)),
             Ok(found) if !found.is_file() => return Err(CookieError::NotAFile(path)),
             Ok(_) => {}
@@ -89,10 +90,10 @@ impl Cookie {
         Ok(Self { path, text })
     }
 
-    /// Reads the cookie of a running node as `user:secret`.
+    /// Reads a running node's cookie as `user:secret`.
     ///
     /// # Errors
-    /// The disk's.
+    /// The file cannot be read.
     pub fn read(folder: &Path) -> io::Result<Zeroizing<String>> {
         use std::io::Read;
         let mut text = Zeroizing::new(String::new());
@@ -104,19 +105,19 @@ impl Cookie {
         Ok(text)
     }
 
-    /// Whether `user:secret` are right. Takes the same time for every wrong one.
+    /// Compares `user:secret` credentials with the cookie in constant time.
     pub(super) fn admits(&self, given: &[u8]) -> bool {
-        // Hashes have one length, so that not even the secret's length shows.
+        // Comparing fixed-length hashes also hides the secret's length.
         let given = Sha256::digest(given);
         let right = Sha256::digest(self.text.as_bytes());
         given.as_slice().ct_eq(right.as_slice()).into()
     }
 
-    /// Removes the file, if it is still this cookie's: another node may have started since.
+    /// Removes the cookie file, unless another node has replaced it since.
     pub fn remove(&self) {
         let folder = self.path.parent().unwrap_or(Path::new("."));
         if Self::read(folder).is_ok_and(|text| text == self.text) {
-            // A cookie left behind opens nothing, so a failure does no harm.
+            // A leftover cookie grants no access, so failure is harmless.
             let _ = fs::remove_file(&self.path);
         }
     }
@@ -194,7 +195,7 @@ mod tests {
             Err(CookieError::NotAFile(_))
         ));
     }
-    /// Where the folder cannot be written, the error names the file. A file in the folder's place makes it so for root too.
+    /// A regular file in place of the directory makes the write fail even for root.
     #[test]
     fn r11_a_folder_that_cannot_be_written_is_named() {
         let folder = tempfile::tempdir().expect("a temporary folder");

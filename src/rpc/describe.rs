@@ -1,6 +1,8 @@
-//! Headers, blocks and transactions as JSON, in Bitcoin Core's shapes (`rpc/blockchain.cpp`, `core_io.cpp`).
+//! JSON representations of headers, blocks and transactions, matching Bitcoin Core
+//! (`rpc/blockchain.cpp`, `core_io.cpp`).
 //!
-//! There are no witnesses here, so `strippedsize` is `size`, `weight` four times that, and `hash` is `txid`.
+//! Quarry has no witnesses, so `strippedsize` equals `size`, `weight` is four times `size`, and
+//! `hash` equals `txid`.
 
 use serde_json::{Map, Value, json};
 
@@ -14,21 +16,21 @@ use crate::wallet::with_checksum;
 use super::amount::amount;
 use super::script_text::asm;
 
-/// Weight units of a byte that is no witness (BIP141).
+/// Weight units per non-witness byte (BIP141).
 pub(super) const WEIGHT: usize = 4;
 
-/// Difficulty of a header's bits; 0 for bits that are no target, which no accepted header has.
+/// The difficulty of a compact target; 0 if the encoding is invalid, which no accepted header's is.
 pub(super) fn difficulty(bits: CompactTarget) -> f64 {
     bits.to_target().map_or(0.0, |target| target.difficulty())
 }
 
-/// The full target of a header's bits.
+/// The expanded target in hex.
 pub(super) fn target(bits: CompactTarget) -> String {
     bits.to_target()
         .map_or_else(|_| String::new(), |target| target.to_string())
 }
 
-/// How many blocks confirm this one, itself included; -1 beside the active chain.
+/// A block's confirmation count, including the block itself; -1 if it is not on the active chain.
 pub(super) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
     match tip.height.checked_sub(info.height) {
         Some(above) if info.in_active_chain => i64::from(above) + 1,
@@ -36,7 +38,7 @@ pub(super) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
     }
 }
 
-/// `getblockheader`, and the first part of `getblock`.
+/// The `getblockheader` result, which is also the start of the `getblock` result.
 pub(super) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> Map<String, Value> {
     let HeaderInfo { header, height, .. } = *info;
     let mut fields = Map::new();
@@ -65,20 +67,20 @@ pub(super) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> Map<
     fields
 }
 
-/// How transactions of a block are shown.
+/// Level of detail for a block's transactions.
 pub(super) enum Detail<'a> {
-    /// Their ids.
+    /// Txids only.
     Ids,
-    /// In full.
+    /// Decoded transactions.
     Full {
-        /// The coins that they spent, in block order, where those are known.
+        /// The coins spent by the block, in block order, if undo data is available.
         spent: Option<&'a [Coin]>,
-        /// Whether inputs show those coins.
+        /// Whether each input includes its `prevout`.
         with_prevouts: bool,
     },
 }
 
-/// `getblock`.
+/// The `getblock` result.
 pub(super) fn block(
     reader: &ChainReader,
     info: &HeaderInfo,
@@ -129,19 +131,17 @@ pub(super) fn block(
     Value::Object(fields)
 }
 
-/// A transaction to be shown.
+/// A transaction and the data needed to render it as JSON.
 pub(super) struct Shown<'a> {
-    /// The transaction.
     pub(super) tx: &'a Transaction,
-    /// Its id.
     pub(super) txid: Txid,
-    /// The coins that it spends, in the order of its inputs, where they are known: for its fee.
+    /// The spent coins in input order, if known. Needed to compute the fee.
     pub(super) spent: Option<&'a [Coin]>,
-    /// Whether inputs show those coins.
+    /// Whether each input includes its `prevout`.
     pub(super) with_prevouts: bool,
 }
 
-/// A transaction without its place.
+/// The decoded transaction, without the fields that describe its block.
 pub(super) fn transaction(shown: &Shown<'_>, version: u8) -> Map<String, Value> {
     let Shown {
         tx,
@@ -180,7 +180,7 @@ pub(super) fn transaction(shown: &Shown<'_>, version: u8) -> Map<String, Value> 
     fields
 }
 
-/// Where a transaction of the active chain is.
+/// Adds the fields that describe the block containing a transaction.
 pub(super) fn put_place(
     fields: &mut Map<String, Value>,
     block: &BlockHash,
@@ -188,7 +188,7 @@ pub(super) fn put_place(
     tip: &Tip,
 ) {
     fields.insert("blockhash".into(), json!(block));
-    // Core says 0 for blocks beside the active chain here, and -1 elsewhere.
+    // For a stale block Bitcoin Core reports 0 here, but -1 in `getblock`.
     fields.insert(
         "confirmations".into(),
         json!(confirmations(info, tip).max(0)),
@@ -197,7 +197,7 @@ pub(super) fn put_place(
     fields.insert("blocktime".into(), json!(info.header.time));
 }
 
-/// What a transaction leaves to the miner; `None` if the coins are not all there.
+/// The fee of a transaction; `None` unless `spent` has one coin per input.
 pub(super) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
     if spent.len() != tx.inputs.len() {
         return None;
@@ -236,7 +236,7 @@ fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> Va
     shown
 }
 
-/// Values above the supply exist in blocks that are stored but were never connected.
+/// Values above `MAX_MONEY` can occur in blocks that were stored but never connected.
 fn output_value(output: &TxOut) -> Value {
     match output.value.check() {
         Ok(value) => amount(value),
@@ -244,13 +244,13 @@ fn output_value(output: &TxOut) -> Value {
     }
 }
 
-/// An output script.
+/// The `scriptPubKey` object.
 pub(super) fn script_pubkey(script: &Script, version: u8) -> Value {
     let bytes = script.as_bytes();
     let hex = hex::encode(bytes);
     let address = script.as_p2pkh().map(|hash| Address::new(hash, version));
     let address = address.map(|address| address.to_string());
-    // Bitcoin's first block pays to a bare key; nothing else comes into the chain.
+    // Bitcoin's genesis output is P2PK, the only non-P2PKH output that can be in the chain.
     let bare_key = match bytes {
         [65, key @ .., 0xac] | [33, key @ .., 0xac] => Some(hex::encode(key)),
         _ => None,

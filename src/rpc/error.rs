@@ -1,4 +1,5 @@
-//! What a method answers when it cannot do what was asked: Bitcoin Core's codes (`rpc/protocol.h`) and a sentence.
+//! RPC errors, with Bitcoin Core's error codes (`rpc/protocol.h`), and the mapping from other
+//! modules' errors.
 
 use std::fmt::Display;
 
@@ -8,100 +9,100 @@ use crate::chain::SubmitError;
 use crate::keys::AddressError;
 use crate::wallet::{DescriptorError, LedgerError, PaymentError, WalletError};
 
-/// Names every code, and lists them for the documentation.
+/// Defines the error code constants and a table of their descriptions for the reference.
 macro_rules! codes {
     ($($(#[doc = $about:literal])+ $name:ident = $code:literal;)+) => {
-        /// Error codes, with Core's names in lower case.
+        /// JSON-RPC error codes, named as in Bitcoin Core without the `RPC_` prefix.
         pub mod code {
             $($(#[doc = $about])+ pub const $name: i32 = $code;)+
         }
 
-        /// The codes and when they are answered.
+        /// Each error code with its description.
         pub(super) const CODES: &[(i32, &str)] = &[$(($code, concat!($($about),+))),+];
     };
 }
 
 codes! {
-    /// The body is not JSON.
+    /// The request body is not valid JSON.
     PARSE_ERROR = -32700;
-    /// Not a JSON-RPC request.
+    /// The request is not a valid JSON-RPC request.
     INVALID_REQUEST = -32600;
-    /// No such method.
+    /// The method does not exist.
     METHOD_NOT_FOUND = -32601;
-    /// Parameters that exclude one another.
+    /// Mutually exclusive parameters were given.
     INVALID_PARAMS = -32602;
-    /// Our own fault.
+    /// Internal error in the node.
     INTERNAL_ERROR = -32603;
-    /// Wrong number of parameters (the message is the help), and whatever has no code of its own.
+    /// Wrong number of arguments (the message is the method's help), or a miscellaneous error.
     MISC_ERROR = -1;
-    /// A parameter of the wrong type, or an amount that is none.
+    /// A parameter has the wrong type, or an amount is invalid.
     TYPE_ERROR = -3;
-    /// The wallet cannot do it.
+    /// Unspecified wallet error.
     WALLET_ERROR = -4;
-    /// No such address, transaction or block.
+    /// Invalid address or key, or unknown transaction or block.
     INVALID_ADDRESS_OR_KEY = -5;
-    /// Not enough coins.
+    /// Insufficient funds.
     WALLET_INSUFFICIENT_FUNDS = -6;
-    /// A parameter out of range.
+    /// Invalid, missing or duplicate parameter.
     INVALID_PARAMETER = -8;
-    /// The node has no peers, but was told whom to connect to.
+    /// Peers are configured, but none is connected.
     CLIENT_NOT_CONNECTED = -9;
-    /// The node catches up with the network.
+    /// The node is in initial block download.
     CLIENT_IN_INITIAL_DOWNLOAD = -10;
-    /// A label that no address has, or that none may have.
+    /// Invalid or unknown label.
     WALLET_INVALID_LABEL_NAME = -11;
-    /// The wallet must be unlocked first.
+    /// The wallet must be unlocked with `walletpassphrase` first.
     WALLET_UNLOCK_NEEDED = -13;
-    /// The passphrase is wrong.
+    /// Incorrect wallet passphrase.
     WALLET_PASSPHRASE_INCORRECT = -14;
-    /// The wallet has no passphrase.
+    /// The command does not apply to the wallet's encryption state.
     WALLET_WRONG_ENC_STATE = -15;
-    /// There is nothing to encrypt.
+    /// The wallet has no private keys to encrypt.
     WALLET_ENCRYPTION_FAILED = -16;
-    /// There is no wallet.
+    /// The wallet does not exist or is not loaded.
     WALLET_NOT_FOUND = -18;
-    /// There are several wallets, and the request does not say which.
+    /// Multiple wallets are loaded and the request does not select one.
     WALLET_NOT_SPECIFIED = -19;
-    /// The database failed.
+    /// Database error.
     DATABASE_ERROR = -20;
-    /// Bytes that do not decode.
+    /// Raw data could not be decoded.
     DESERIALIZATION_ERROR = -22;
-    /// The node to add is kept already.
+    /// The node has already been added, or the subnet is already banned.
     CLIENT_NODE_ALREADY_ADDED = -23;
-    /// The node to remove is unknown.
+    /// The node has not been added.
     CLIENT_NODE_NOT_ADDED = -24;
-    /// The node to disconnect from is not connected.
+    /// The node to disconnect is not connected.
     CLIENT_NODE_NOT_CONNECTED = -29;
-    /// No address and no range of addresses.
+    /// Invalid IP address or subnet.
     CLIENT_INVALID_IP_OR_SUBNET = -30;
-    /// A transaction or block that cannot be judged, such as one with unknown inputs.
+    /// A transaction or block could not be validated, for example because inputs are missing.
     VERIFY_ERROR = -25;
-    /// A transaction or block that breaks a rule.
+    /// A transaction or block was rejected by consensus rules or policy.
     VERIFY_REJECTED = -26;
-    /// The transaction is in a block already.
+    /// The transaction is already confirmed.
     VERIFY_ALREADY_IN_UTXO_SET = -27;
-    /// The node runs without a network.
+    /// Peer-to-peer networking is disabled.
     CLIENT_P2P_DISABLED = -31;
-    /// A parameter of former versions of Bitcoin Core.
+    /// A deprecated parameter was used.
     METHOD_DEPRECATED = -32;
-    /// The wallet is loaded.
+    /// The wallet is already loaded.
     WALLET_ALREADY_LOADED = -35;
-    /// There is a wallet of this name.
+    /// A wallet with this name already exists.
     WALLET_ALREADY_EXISTS = -36;
 }
 
-/// The error of a method call.
+/// A JSON-RPC error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message} (code {code})")]
 pub struct RpcError {
-    /// One of [`code`].
+    /// One of the constants in [`code`].
     pub code: i32,
-    /// For a person: what is wrong and what would be right.
+    /// Human-readable description.
     pub message: String,
 }
 
 impl RpcError {
-    /// An error of this code.
+    /// Creates an error with the given code.
     pub fn new(code: i32, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -109,28 +110,28 @@ impl RpcError {
         }
     }
 
-    /// Out of range, of the wrong length and the like.
+    /// Error -8: a parameter value is invalid.
     pub fn invalid_parameter(message: impl Into<String>) -> Self {
         Self::new(code::INVALID_PARAMETER, message)
     }
 
-    /// Something named does not exist.
+    /// Error -5: the requested address, transaction or block is invalid or unknown.
     pub fn not_found(message: impl Into<String>) -> Self {
         Self::new(code::INVALID_ADDRESS_OR_KEY, message)
     }
 
-    /// What should be paid or looked for is no address, in the words that clients know from Bitcoin Core.
+    /// An invalid address, in the Bitcoin Core wording that clients match on.
     pub(super) fn no_address(text: &str, error: &AddressError) -> Self {
         let text = shown(text);
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
 
-    /// Our own fault: the database or a bug.
+    /// Error -32603: a bug or other internal failure.
     pub fn internal(message: impl std::fmt::Display) -> Self {
         Self::new(code::INTERNAL_ERROR, format!("internal error: {message}"))
     }
 
-    /// The JSON form.
+    /// The JSON-RPC `error` object.
     pub(super) fn to_json(&self) -> Value {
         json!({ "code": self.code, "message": self.message })
     }
@@ -178,7 +179,7 @@ impl From<WalletError> for RpcError {
             WalletError::AlreadyExists { .. } => code::WALLET_ALREADY_EXISTS,
             _ => code::WALLET_ERROR,
         };
-        // Clients look for Bitcoin Core's sentences.
+        // Clients match on Bitcoin Core's wording, so it comes first.
         let message = match &error {
             WalletError::Locked => {
                 "Error: Please enter the wallet passphrase with walletpassphrase first.".to_owned()
@@ -243,12 +244,12 @@ impl From<DescriptorError> for RpcError {
     }
 }
 
-/// Passes on what was read from the disk; its failures are nobody's fault who asks.
+/// Maps a failed database read to error -20.
 pub(super) fn stored<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
     result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
 }
 
-/// A piece of the input short enough for a message.
+/// Truncates user input for quoting in an error message.
 pub(super) fn shown(text: &str) -> String {
     text.chars().take(80).collect()
 }

@@ -1,4 +1,4 @@
-//! What a method is: a row of the table in [`methods`](super::methods).
+//! The definition of an RPC method, and the per-call state passed to its handler.
 
 use std::cell::Cell;
 use std::fmt::Write;
@@ -18,45 +18,44 @@ use super::context::RpcContext;
 use super::error::{RpcError, code};
 use super::wallet_service::LoadedWallet;
 
-// Rows are written with these.
+// Re-exported for the method tables.
 pub(super) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required};
 
-/// What a method answers.
+/// The result of an RPC handler.
 pub(super) type Answer = Result<Value, RpcError>;
 
-/// One call, as a method sees it. Methods run on threads that may block, one call at a time each.
+/// One call as seen by its handler. Handlers run on blocking threads.
 pub(super) struct Call<'a> {
-    /// The node.
     pub(super) context: &'a Arc<RpcContext>,
-    /// The parameters, checked against the table.
+    /// The arguments, already checked against the declared parameters.
     pub(super) args: &'a Arguments<'a>,
-    /// Cancelled when the client is gone or the node stops: long work ends early.
+    /// Cancelled when the client disconnects or the node shuts down.
     pub(super) cancelled: &'a CancellationToken,
-    /// For the few questions that only tasks answer.
+    /// Runtime for calling async services from the blocking thread.
     pub(super) runtime: &'a Handle,
-    /// The wallet that the request's path names (`/wallet/NAME`).
+    /// The wallet name from the request path (`/wallet/NAME`).
     pub(super) wallet: Option<&'a str>,
-    /// What the call keeps others from, unless it lends it.
+    /// The request's concurrency permit, released temporarily by [`Call::wait`].
     pub(super) place: &'a Place,
-    /// See [`Call::answer_with_text`].
+    /// Pre-serialized result, set by [`Call::raw_result`].
     pub(super) written: Cell<Option<String>>,
 }
 
 impl Call<'_> {
-    /// Answers with a value whose JSON is ready. A list of a hundred thousand objects takes ten times as long as values, and a
-    /// gigabyte of memory.
+    /// Returns already serialized JSON as the result. For a list of 100,000 objects, building a
+    /// `Value` tree would take ten times as long and a gigabyte of memory.
     ///
     /// # Errors
-    /// Never.
+    /// Never fails.
     pub(super) fn answer_with_text(&self, json: String) -> Answer {
         self.written.set(Some(json));
         Ok(Value::Null)
     }
 
-    /// Whether the answer is still waited for. Long work looks now and then.
+    /// Checks for cancellation. Long-running handlers call this periodically.
     ///
     /// # Errors
-    /// -1: the client is gone, or the node stops.
+    /// -1 if the client disconnected or the node is shutting down.
     pub(super) fn check_running(&self) -> Result<(), RpcError> {
         match self.cancelled.is_cancelled() {
             true => Err(RpcError::new(code::MISC_ERROR, "Shutting down")),
@@ -64,16 +63,16 @@ impl Call<'_> {
         }
     }
 
-    /// The wallet that the request means.
+    /// The wallet that the request selects.
     ///
     /// # Errors
-    /// It is not loaded, or there are several.
+    /// The wallet is not loaded, or several are loaded and the request names none.
     pub(super) fn wallet(&self) -> Result<LoadedWallet, RpcError> {
         self.context.wallet.select(self.wallet)
     }
 
-    /// Waits for an event, at most for `limit`; other requests run meanwhile. `None` when the time is over, the client gone, or
-    /// the node stops.
+    /// Waits for `event`, releasing the request's permit so that other requests can run. Returns
+    /// `None` on timeout, client disconnect or shutdown.
     pub(super) fn wait<T>(
         &self,
         limit: Option<Duration>,
@@ -97,8 +96,8 @@ impl Call<'_> {
     }
 }
 
-/// The parts of a long list or object, with commas between them. Each is written as soon as it is made; see
-/// [`Call::answer_with_text`].
+/// Joins serialized array elements or object members with commas, one at a time; see
+/// [`Call::raw_result`].
 pub(super) fn with_commas(parts: impl IntoIterator<Item = String>) -> String {
     let mut text = String::new();
     for part in parts {
@@ -110,35 +109,36 @@ pub(super) fn with_commas(parts: impl IntoIterator<Item = String>) -> String {
     text
 }
 
-/// A text between two others, made in its own memory: a copy of a long answer would double what it takes.
+/// Surrounds `text` with `before` and `after` in place. Copying a large response would double its
+/// memory use.
 pub(super) fn enclosed(before: &str, mut text: String, after: &str) -> String {
     text.insert_str(0, before);
     text + after
 }
 
-/// One method: all there is to say about it. Dispatch, `help`, the OpenRPC document and `docs/rpc.md` are made from this row.
+/// An entry of the method table. Dispatch, `help`, the OpenRPC document and `docs/rpc.md` are all
+/// generated from it.
 pub(super) struct Method {
-    /// As it is called.
     pub(super) name: &'static str,
-    /// Parameters in order.
+    /// Parameters in positional order.
     pub(super) params: &'static [Param],
-    /// What it does. What Bitcoin Core does not have begins with "Quarry:".
+    /// Help text. It starts with "Quarry:" if Bitcoin Core has no such method.
     pub(super) about: &'static str,
-    /// What it answers, in the notation of [`shape`](super::shape).
+    /// Result description in the notation of [`result`](super::result).
     pub(super) result: &'static str,
-    /// Does it.
+    /// The handler.
     pub(super) run: fn(&Call<'_>) -> Answer,
 }
 
 impl Method {
-    /// The parameter, or option, that a call by name means.
+    /// Finds a parameter or option by name or alias.
     pub(super) fn named(&self, name: &str) -> Option<&'static Param> {
         let options = self.params.iter().flat_map(Param::all_options);
         let mut all = self.params.iter().chain(options);
         all.find(|param| param.is_named(name))
     }
 
-    /// The first line of its help: `getblock "blockhash" ( verbosity )`.
+    /// The usage line, such as `getblock "blockhash" ( verbosity )`.
     pub(super) fn usage(&self) -> String {
         let mut line = self.name.to_owned();
         for param in self.params {
@@ -153,13 +153,13 @@ impl Method {
         line
     }
 
-    /// Parameters for an example call, as JSON: those that must be given.
+    /// Example JSON values for the required parameters.
     pub(super) fn sample_params(&self) -> Vec<&'static str> {
         let needed = self.params.iter().filter(|param| param.required);
         needed.map(Param::sample).collect()
     }
 
-    /// Examples, as commands of a shell.
+    /// Example shell commands: one for `quarry rpc` and one for `curl`.
     pub(super) fn examples(&self) -> [String; 2] {
         let params = self.sample_params();
         let plain = |text: &&str| match text.trim_matches('"') {
@@ -184,7 +184,7 @@ impl Method {
         [command.trim_end().to_owned(), post]
     }
 
-    /// The whole help.
+    /// The full text of `help METHOD`.
     pub(super) fn help(&self) -> String {
         let mut text = format!("{}\n\n{}\n", self.usage(), self.about);
         if !self.params.is_empty() {

@@ -1,23 +1,19 @@
-//! JSON-RPC: Bitcoin Core's methods over HTTP, and a client for them.
+//! JSON-RPC server with Bitcoin Core's methods, and a client for it.
 //!
-//! [`serve`] answers on a listener that the caller has bound, until its token is cancelled. Every method runs on a thread
-//! that may block. A client needs the secret that [`Cookie::create`] wrote; [`Client::find`] is the command line's.
+//! [`serve`] handles requests on a listener bound by the caller until its token is cancelled.
+//! Handlers run on blocking threads: they parse arguments, call a service and format the result.
+//! Clients authenticate with the cookie written by [`Cookie::create`], or as an [`RpcUser`].
+//! [`Client::find`] locates a local node for the CLI.
 //!
-//! | where | what |
+//! | module | contents |
 //! |---|---|
-//! | `server` | HTTP: who may ask, how large, how long |
-//! | `protocol`, `error` | requests, batches, answers; error codes |
-//! | `answer_room` | memory for the answers to batches |
-//! | `method`, `param`, `arguments`, `text_params`, `repeated` | the form of the table, parameters from JSON and from a command line |
-//! | `methods` | the table, one file a category; what is left out |
-//! | `context` | the node, as methods see it |
-//! | `shape`, `openrpc`, `reference` | what the table says, as JSON Schema, as an OpenRPC document, as `docs/rpc.md` |
-//! | `active`, `one_state` | the calls that run; answers that are of one state of the chain |
-//! | `scan_objects` | descriptors in requests |
-//! | `describe`, `block_stats`, `raw_transaction`, `script_text`, `amount` | blocks, transactions and amounts as JSON |
-//! | `wallet_service`, `payments` | the wallet's owner, balances and payments |
-//! | `cookie`, `users` | who is let in |
-//! | `node_file`, `client` | how the command line finds the node |
+//! | `server` | HTTP, authentication, resource limits, JSON-RPC framing and batches |
+//! | `client` | the blocking client, `node.json`, command-line arguments |
+//! | `schema` | method and parameter definitions, argument binding, OpenRPC, `docs/rpc.md` |
+//! | `methods` | the method table and handlers, one module per help category |
+//! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
+//! | `context` | the node services available to handlers |
+//! | `error` | error codes, and the mapping from other modules' errors |
 
 mod active;
 mod amount;

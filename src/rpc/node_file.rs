@@ -1,4 +1,4 @@
-//! `node.json`: where a running node can be reached.
+//! `node.json`, which advertises a running node's PID and addresses to local clients.
 
 use std::fs;
 use std::io;
@@ -9,15 +9,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::os::files::{Readers, write_whole};
 
-/// The file's name in the network's folder.
+/// Name of the node file in the network's data directory.
 pub const NODE_FILE: &str = "node.json";
 
-/// The folder that a file was written in. A copy of it is another one, whose commands must not reach the node of the first.
+/// Identifies the directory in which `node.json` was written, so that commands run on a copy of the
+/// data directory do not reach the original's node.
 #[derive(Debug, Serialize, Deserialize)]
 struct Home {
-    /// Where it was then. Seen through another mount, or moved, it is elsewhere.
+    /// Canonical path. It differs if the directory was moved or is seen through another mount.
     path: String,
-    /// Its number on its disk, where the system has such. Some file systems give a folder another one from time to time.
+    /// Inode number, on Unix. It is not stable on every file system.
     inode: Option<u64>,
 }
 
@@ -29,7 +30,7 @@ impl Home {
         })
     }
 
-    /// Whether both are one folder: one sign is enough, since a copy has neither.
+    /// Whether both identify the same directory. Either match suffices, as a copy has neither.
     fn is(&self, other: &Self) -> bool {
         self.path == other.path || (self.inode.is_some() && self.inode == other.inode)
     }
@@ -45,35 +46,35 @@ fn inode(_: &fs::Metadata) -> Option<u64> {
     None
 }
 
-/// The file's content.
+/// The on-disk format.
 #[derive(Serialize, Deserialize)]
 struct Content<N> {
     #[serde(flatten)]
     node: N,
-    /// Earlier versions did not write it.
+    /// Absent in files written by older versions.
     folder: Option<Home>,
 }
 
-/// What a running node says about itself; written at its start, removed at its end.
+/// A running node's PID and addresses. Written at startup and removed at shutdown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
-    /// The process.
+    /// The node's process ID.
     pub pid: u32,
-    /// Where JSON-RPC is served.
+    /// The JSON-RPC listen address.
     pub rpc: SocketAddr,
-    /// Where the explorer is served, if it is.
+    /// The explorer's listen address, if enabled.
     #[serde(default)]
     pub explorer: Option<SocketAddr>,
-    /// Multiaddresses for other nodes.
+    /// The P2P listen multiaddresses.
     #[serde(default)]
     pub p2p: Vec<String>,
 }
 
 impl NodeFile {
-    /// Writes the file, whole or not at all: an empty one would be an error to every command.
+    /// Writes the file atomically, because a partial file would make every CLI command fail.
     ///
     /// # Errors
-    /// The disk's.
+    /// The file cannot be written.
     pub fn write(&self, folder: &Path) -> io::Result<()> {
         let content = serde_json::to_vec_pretty(&Content {
             node: self,
@@ -82,23 +83,23 @@ impl NodeFile {
         write_whole(&folder.join(NODE_FILE), &content, Readers::AsUsual)
     }
 
-    /// Reads the file; `None` where there is none, or one that was copied here with the folder of another node.
+    /// Reads the file. Returns `None` if it is missing or was copied from another data directory.
     ///
     /// # Errors
-    /// The disk's, and [`InvalidData`](io::ErrorKind::InvalidData) for a damaged file.
+    /// The file cannot be read, or is corrupt ([`InvalidData`](io::ErrorKind::InvalidData)).
     pub fn read(folder: &Path) -> io::Result<Option<Self>> {
         let bytes = match fs::read(folder.join(NODE_FILE)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
                 let file = folder.ancestors().find(|path| path.is_file());
-                let what = format!("{} is not a folder", file.unwrap_or(folder).display());
+                let what = format!("{} is not a directory", file.unwrap_or(folder).display());
                 return Err(io::Error::new(error.kind(), what));
             }
             Err(error) => return Err(error),
         };
         let content: Content<Self> = serde_json::from_slice(&bytes).map_err(|error| {
-            let what = format!("it is damaged ({error}); a node writes it anew when it starts");
+            let what = format!("the file is corrupt ({error}); the node recreates it at startup");
             io::Error::new(io::ErrorKind::InvalidData, what)
         })?;
         let is_here = match &content.folder {
@@ -108,10 +109,10 @@ impl NodeFile {
         Ok(is_here.then_some(content.node))
     }
 
-    /// Removes the file, if it is still this process's.
+    /// Removes the file if it still has this node's PID.
     pub fn remove(&self, folder: &Path) {
         if matches!(Self::read(folder), Ok(Some(found)) if found.pid == self.pid) {
-            // A file left behind is recognised as stale.
+            // Clients detect a leftover file as stale, so failure is harmless.
             let _ = fs::remove_file(folder.join(NODE_FILE));
         }
     }
@@ -130,7 +131,7 @@ mod tests {
         }
     }
 
-    /// `quarry --datadir COPY rpc stop` once stopped the node of the original.
+    /// `quarry --datadir COPY rpc stop` must not stop the node running on the original directory.
     #[test]
     fn a_copied_file_names_no_node_while_a_moved_or_an_old_one_does() {
         let dir = tempfile::tempdir().expect("a folder");
@@ -142,7 +143,7 @@ mod tests {
         fs::copy(first.join(NODE_FILE), copy.join(NODE_FILE)).expect("a writable folder");
         assert_eq!(NodeFile::read(&copy).expect("whole"), None);
         if cfg!(unix) {
-            // As a volume is at another place outside its container.
+            // Like a Docker volume, which has a different path outside its container.
             fs::rename(&first, &moved).expect("a writable folder");
             assert_eq!(NodeFile::read(&moved).expect("whole"), Some(node()));
         }
@@ -158,7 +159,7 @@ mod tests {
         fs::write(&file, "").expect("a writable folder");
         if cfg!(unix) {
             let error = NodeFile::read(&file.join("regtest")).expect_err("no folder");
-            let what = format!("{} is not a folder", file.display());
+            let what = format!("{} is not a directory", file.display());
             assert_eq!(error.to_string(), what);
         }
     }

@@ -1,4 +1,4 @@
-//! Answers that are of one state of the chain, although blocks come while they are put together.
+//! Consistent reads: retries a multi-step read until the chain tip did not change during it.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -7,18 +7,19 @@ use crate::chain::{ChainReader, Tip};
 
 use super::error::{RpcError, stored};
 
-/// How often something is read anew when blocks come in between. While a node catches up they come all the time, and what it
-/// answers is of the past anyway.
+/// Maximum read attempts. During IBD the tip changes constantly and any result is already outdated,
+/// so the last attempt is returned as is.
 const READS: u32 = 20;
 
-/// Reads between two looks at the state, again while these differ, at most [`READS`] times. With the last state seen.
+/// Runs `read` between two samples of `state`, retrying up to [`MAX_ATTEMPTS`] times while the
+/// samples differ. Returns the result and the last state.
 pub(super) fn at_one_state<S: PartialEq, T>(
     mut state: impl FnMut() -> Result<S, RpcError>,
     mut read: impl FnMut() -> Result<T, RpcError>,
 ) -> Result<(T, S), RpcError> {
     let mut before = state()?;
     for _ in 1..READS {
-        // What fails may fail because half of it is gone.
+        // Errors are retried too: a concurrent reorg may have removed part of the data.
         let found = read();
         let after = state()?;
         if before == after {
@@ -29,16 +30,16 @@ pub(super) fn at_one_state<S: PartialEq, T>(
     Ok((read()?, before))
 }
 
-/// Pause between two looks at a chain that is just changing.
+/// Polling interval while the database and the block index disagree about the tip.
 const PAUSE: Duration = Duration::from_micros(200);
 
-/// Reads while the chain has one tip, which `read` is given.
+/// Runs `read` with the current tip, retrying if the tip changes meanwhile.
 pub(super) fn at_one_tip<T>(
     reader: &ChainReader,
     mut read: impl FnMut(&Tip) -> Result<T, RpcError>,
 ) -> Result<T, RpcError> {
-    // The disk changes a moment before the tree of headers does; between the two, look again. And the chain may have gone to and
-    // fro, so that equal tips are not enough.
+    // The database is updated just before the in-memory block index, so wait until they agree. Also
+    // compare the tip change counter, because the chain may have reorged away and back.
     let state = || {
         for _ in 0..READS {
             let (moves, tip) = (reader.moves(), reader.tip());
@@ -57,7 +58,7 @@ pub(super) fn at_one_tip<T>(
 mod tests {
     use super::*;
 
-    /// Blocks that come while something is read, one a read, until `last`.
+    /// Simulates one new block per read until height `last`. Returns the read count and the height.
     fn reads_until(last: u32) -> (u32, u32) {
         let height = std::cell::Cell::new(0);
         let mut reads = 0;

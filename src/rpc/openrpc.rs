@@ -1,4 +1,4 @@
-//! The table of methods as an OpenRPC document: for programs that make clients, forms or documentation of it.
+//! Generates an OpenRPC document from the method table, for client and documentation generators.
 
 use serde_json::{Map, Value, json};
 
@@ -6,10 +6,10 @@ use super::method::{Method, Param};
 use super::methods::by_category;
 use super::shape;
 
-/// The version of the OpenRPC specification that the document follows.
+/// The OpenRPC specification version that the document follows.
 const OPENRPC_VERSION: &str = "1.3.2";
 
-/// The document. `rpc.discover` answers with it, and the server gives it to whoever asks for `/openrpc.json`.
+/// The OpenRPC document, returned by `rpc.discover` and served at `/openrpc.json`.
 #[must_use]
 pub fn openrpc() -> Value {
     let methods = by_category().into_iter().flat_map(|(category, methods)| {
@@ -21,7 +21,7 @@ pub fn openrpc() -> Value {
         "info": {
             "title": "Quarry",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Bitcoin Core's JSON-RPC on a chain of P2PKH payments",
+            "description": "Bitcoin Core-compatible JSON-RPC for a P2PKH-only chain",
         },
         "servers": [{ "name": "default", "url": "http://127.0.0.1:7668/" }],
         "methods": methods.collect::<Vec<_>>(),
@@ -45,7 +45,7 @@ fn describe(category: &str, method: &Method) -> Value {
         "result": {
             "name": "result",
             "description": method.result,
-            // A text that is not in the notation promises nothing; a test finds it.
+            // An unparsable description yields an empty schema, which a test detects.
             "schema": shape::schema(method.result).unwrap_or_else(|| json!({})),
         },
         "examples": [{ "name": method.name, "params": example.collect::<Vec<_>>() }],
@@ -93,7 +93,7 @@ fn schema_of(param: &Param) -> Map<String, Value> {
     schema
 }
 
-/// A JSON text of the table, where a test sees that it is JSON.
+/// Parses a default or example from the method table. A test checks that all are valid JSON.
 fn from_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or(Value::Null)
 }

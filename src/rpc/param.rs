@@ -1,60 +1,58 @@
-//! What a parameter is, in the rows of the table.
+//! Parameter definitions for the method table.
 
 use serde_json::Value;
 
-/// One parameter.
+/// A parameter of an RPC method, or a member of an options object.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Param {
-    /// As it is named in calls by name.
     pub(super) name: &'static str,
-    /// Another name that Bitcoin Core takes for it.
+    /// Alternative name that Bitcoin Core also accepts.
     pub(super) alias: Option<&'static str>,
-    /// What values it takes.
     pub(super) kind: Kind,
-    /// Whether it must be given; required ones come first.
+    /// Required parameters precede optional ones.
     pub(super) required: bool,
-    /// What it is when it is not given, as JSON.
+    /// Default value shown in the help, as JSON.
     pub(super) default: Option<&'static str>,
-    /// A value for the examples, as JSON; without one the kind's.
+    /// Example value, as JSON. If `None`, the kind's example is used.
     pub(super) example: Option<&'static str>,
-    /// What an object of options may have, in groups that calls share; see [`Param::with`].
+    /// Members of an options object, in groups shared between methods; see [`Param::with_options`].
     pub(super) options: &'static [&'static [Param]],
-    /// What it means.
+    /// Help text.
     pub(super) about: &'static str,
 }
 
-/// What values a parameter takes. `null` is an optional parameter that is not given.
+/// The JSON types that a parameter accepts. `null` always means that it was omitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A string.
     Text,
-    /// A whole number.
+    /// An integer.
     Integer,
     /// `true` or `false`.
     Boolean,
-    /// A whole number, or `false` for 0 and `true` for 1.
+    /// An integer, or `false` for 0 and `true` for 1.
     Verbosity,
-    /// Coins: a number or a string with up to 8 decimals.
+    /// An amount in coins: a number or string with up to 8 decimals.
     Amount,
-    /// A whole number or a string, such as a height or a block hash.
+    /// An integer or a string, such as a height or a block hash.
     IntegerOrText,
-    /// A list.
+    /// An array.
     List,
     /// An object.
     Object,
-    /// A list or an object.
+    /// An array or an object.
     ListOrObject,
-    /// A whole number or a list, such as the end of a range or both of its ends.
+    /// An integer or an array, such as a descriptor range.
     IntegerOrList,
-    /// Whatever JSON has.
+    /// Any JSON value.
     Any,
 }
 
-/// A JSON type, by its name in JSON Schema.
+/// A JSON Schema type name.
 pub(super) type JsonType = &'static str;
 
 impl Kind {
-    /// The JSON types it takes; none for all of them.
+    /// The accepted JSON types; empty if any type is accepted.
     pub(super) const fn json_types(self) -> &'static [JsonType] {
         match self {
             Self::Text => &["string"],
@@ -71,7 +69,7 @@ impl Kind {
         }
     }
 
-    /// In help texts.
+    /// The type name used in help texts.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Text => "string",
@@ -87,7 +85,7 @@ impl Kind {
         }
     }
 
-    /// In error messages: Bitcoin Core's name of what is expected.
+    /// The type name used in error messages, as in Bitcoin Core.
     pub(super) const fn expected(self) -> &'static str {
         match self {
             Self::Text => "string",
@@ -102,7 +100,7 @@ impl Kind {
         }
     }
 
-    /// Whether a value has this type. That a number is whole is judged where it is read.
+    /// Whether the value has an accepted JSON type. Integrality is checked when it is read.
     pub(super) fn takes(self, value: &Value) -> bool {
         let found = match value {
             Value::Null => "null",
@@ -116,7 +114,7 @@ impl Kind {
         self == Self::Any || self.json_types().iter().any(fits)
     }
 
-    /// A value for the examples, as JSON.
+    /// An example value, as JSON.
     pub(super) const fn example(self) -> &'static str {
         match self {
             Self::Text => r#""text""#,
@@ -133,7 +131,7 @@ impl Kind {
     }
 }
 
-/// A parameter that must be given.
+/// Declares a required parameter.
 pub(super) const fn required(name: &'static str, kind: Kind, about: &'static str) -> Param {
     Param {
         name,
@@ -147,7 +145,7 @@ pub(super) const fn required(name: &'static str, kind: Kind, about: &'static str
     }
 }
 
-/// A parameter that may be left out.
+/// Declares an optional parameter.
 pub(super) const fn optional(name: &'static str, kind: Kind, about: &'static str) -> Param {
     Param {
         required: false,
@@ -156,7 +154,7 @@ pub(super) const fn optional(name: &'static str, kind: Kind, about: &'static str
 }
 
 impl Param {
-    /// Says what it is when it is not given, as JSON.
+    /// Sets the documented default, as JSON.
     pub(super) const fn or(self, default: &'static str) -> Self {
         Self {
             default: Some(default),
@@ -164,7 +162,7 @@ impl Param {
         }
     }
 
-    /// Says by which other name it may be given.
+    /// Sets an alternative name.
     pub(super) const fn also(self, alias: &'static str) -> Self {
         Self {
             alias: Some(alias),
@@ -172,7 +170,7 @@ impl Param {
         }
     }
 
-    /// Gives a value for the examples, as JSON.
+    /// Sets the example value, as JSON.
     pub(super) const fn such_as(self, example: &'static str) -> Self {
         Self {
             example: Some(example),
@@ -180,23 +178,23 @@ impl Param {
         }
     }
 
-    /// Says what it may have, all of it optional: an object of options. Whatever else it has, and wrong types, are refused before
-    /// the method runs. A call by name may give them beside the parameters, too.
+    /// Declares the members of an options object, all optional. Unknown keys and wrong types are
+    /// rejected before the handler runs. Named calls may also pass members at the top level.
     pub(super) const fn with(self, options: &'static [&'static [Self]]) -> Self {
         Self { options, ..self }
     }
 
-    /// The options that it may have.
+    /// The declared members of the options object.
     pub(super) fn all_options(&self) -> impl Iterator<Item = &'static Self> + use<> {
         self.options.iter().copied().flatten()
     }
 
-    /// Whether this is its name.
+    /// Whether `name` is the parameter's name or alias.
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.name == name || self.alias == Some(name)
     }
 
-    /// A value of it, as JSON, for the examples.
+    /// An example value, as JSON.
     pub(super) fn sample(&self) -> &'static str {
         self.example.unwrap_or_else(|| match self.name {
             "address" | "from" | "to" => SAMPLE_ADDRESS,
@@ -206,7 +204,7 @@ impl Param {
         })
     }
 
-    /// `(numeric, optional, default=1)`.
+    /// The type and optionality for help texts, such as `(numeric, optional, default=1)`.
     pub(super) fn terms(&self) -> String {
         let need = match (self.required, self.default) {
             (true, _) => "required".to_owned(),
@@ -217,8 +215,8 @@ impl Param {
     }
 }
 
-/// An address of regtest.
+/// A regtest address, for examples.
 pub(super) const SAMPLE_ADDRESS: &str = r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#;
-/// The first block of regtest.
+/// The regtest genesis block hash, for examples.
 pub(super) const SAMPLE_BLOCK: &str =
     r#""0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e2206""#;

@@ -1,4 +1,4 @@
-//! Payments and balances: the wallet's coins over the chain and the mempool.
+//! Builds, signs and broadcasts wallet transactions.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::RangeInclusive;
@@ -15,40 +15,38 @@ use super::error::{RpcError, code, stored};
 use super::one_state::at_one_state;
 use super::wallet_service::{OpenWallet, note_outgoing};
 
-/// What shall be paid and how.
+/// The recipients and options of a transaction to build.
 pub(super) struct Order {
-    /// Who is paid how much.
     pub(super) recipients: Vec<(PubkeyHash, Amount)>,
-    /// Positions of the recipients who pay the fee.
+    /// Indexes of the recipients whose amounts the fee is subtracted from.
     pub(super) fee_payers: Vec<usize>,
-    /// What a byte costs.
     pub(super) fee_rate: FeeRate,
-    /// The only address whose coins may be used, which also gets the change; or `None` for the whole wallet.
+    /// If set, only this address's coins are spent, and it receives the change.
     pub(super) from: Option<PubkeyHash>,
-    /// Coins to be used in any case.
+    /// Preselected inputs, which are always spent.
     pub(super) fixed: Vec<WalletCoin>,
-    /// Whether others may be used if those do not suffice.
+    /// Whether coin selection may add inputs to the preselected ones.
     pub(super) add_inputs: bool,
-    /// Where change goes; `None` for a new address.
+    /// The change destination; `None` reveals a new change address.
     pub(super) change: Option<PubkeyHash>,
-    /// Which output the change is.
+    /// Index of the change output.
     pub(super) change_position: Option<usize>,
-    /// How many confirmations coins may have.
+    /// Confirmation counts eligible for coin selection.
     pub(super) confirmations: RangeInclusive<u32>,
-    /// Whether unconfirmed money from others may be spent.
+    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
     pub(super) include_unsafe: bool,
-    /// The height or time before which no block takes it.
+    /// The transaction's `nLockTime`.
     pub(super) lock_time: u32,
-    /// The least fee, whatever the rate.
+    /// Minimum absolute fee, regardless of the fee rate.
     pub(super) least_fee: Amount,
-    /// Whether it says that it may be replaced.
+    /// Whether the transaction signals BIP125 replaceability.
     pub(super) replaceable: bool,
-    /// Most bytes of the transaction.
+    /// Maximum transaction size.
     pub(super) max_bytes: u64,
 }
 
 impl Order {
-    /// The usual payment of the whole wallet.
+    /// A request with default options that may spend any of the wallet's coins.
     pub(super) const fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
         Self {
             recipients,
@@ -69,29 +67,32 @@ impl Order {
     }
 }
 
-/// What is noted beside a payment.
+/// Metadata recorded with an outgoing transaction.
 #[derive(Debug, Default)]
 pub(super) struct Note {
-    /// What it is for.
+    /// The user's comment.
     pub(super) comment: String,
-    /// Whom it pays.
+    /// The user's name for the recipient (`comment_to`).
     pub(super) to: String,
-    /// The payment that it takes the place of.
+    /// The transaction that this one replaces.
     pub(super) replaces: Option<Txid>,
 }
 
-/// How many transactions are left out at most while coins are chosen for one payment.
+/// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
+/// to stay within the mempool's chain limits.
 const MOST_LEFT_OUT: u32 = 100;
-/// Payments take no more addresses for change than this, which fill half of the largest wallet file. A full one could not be
-/// written, and the wallet never pay again. Tests get there.
+/// Maximum number of change addresses that spending reveals. This many fill half of the maximum
+/// wallet file size; a full file could not be written, and the wallet could never spend again.
+/// Lower in tests so that they reach it.
 pub(super) const MOST_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
 
-/// The ledger of one address, all at one block unless those come faster than it is read. The mempool is read first: what is
-/// mined in between then counts once, and as mined.
+/// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
+/// than the read. The mempool is read first, so a transaction mined in between counts once, as
+/// confirmed.
 pub(super) fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
     let reader = context.reader();
     let ((pending, coins), stats) = at_one_state(
-        // Written together with the coins, while the tip is told a moment later.
+        // UTXO statistics are written atomically with the coins; the tip is published later.
         || stored(reader.coin_stats()),
         || {
             let pending = context.mempool.address_transactions_blocking(address);
@@ -107,7 +108,7 @@ pub(super) fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger
     Ok(Ledger::new(ledger_context, owns, coins, pending)?)
 }
 
-/// A coin as the choice of coins takes it.
+/// Converts a listed coin to a coin selection candidate.
 pub(super) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     WalletCoin {
         outpoint: coin.outpoint,
@@ -116,7 +117,8 @@ pub(super) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     }
 }
 
-/// Those of some coins that a payment may use by itself.
+/// Filters coins to those eligible for automatic selection: mature, not locked, and trusted unless
+/// `include_unsafe` is set.
 pub(super) fn spendable(
     open: &OpenWallet<'_>,
     found: impl Iterator<Item = ListedCoin>,
@@ -130,10 +132,10 @@ pub(super) fn spendable(
     coins.map(|coin| wallet_coin(&coin)).collect()
 }
 
-/// The wallet's coins at these places, also those that are kept back.
+/// Looks up preselected inputs in the wallet, including locked coins.
 ///
 /// # Errors
-/// -8 for one that the wallet does not have, or that something spends already.
+/// An outpoint is not the wallet's, is immature, or is already spent.
 pub(super) fn chosen_coins(
     open: &OpenWallet<'_>,
     points: &[OutPoint],
@@ -149,7 +151,7 @@ pub(super) fn chosen_coins(
     points.iter().map(find).collect()
 }
 
-/// The coins at these places in the chain or the mempool, whether or not something that waits spends them.
+/// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
 pub(super) fn coins_at(
     context: &RpcContext,
     points: &[OutPoint],
@@ -171,7 +173,7 @@ pub(super) fn coins_at(
         .collect())
 }
 
-/// Those of them that are there, by their places.
+/// Like [`coins_at`], but returns a map of the coins that were found.
 pub(super) fn previous_coins(
     context: &RpcContext,
     points: &[OutPoint],
@@ -183,7 +185,8 @@ pub(super) fn previous_coins(
         .collect())
 }
 
-/// Chooses coins and builds the transaction; a new address for change is made only if there is change.
+/// Selects coins and builds the unsigned transaction, trying confirmed coins first. A change
+/// address is revealed only if there is change.
 pub(super) fn prepare(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
@@ -222,7 +225,8 @@ pub(super) fn prepare(
         )
     };
     let mut prepared = match wallet::prepare(&payment) {
-        // Of many small coins it may need too many, where one that is unconfirmed suffices.
+        // Confirmed coins may be too small to fit the size limit where one unconfirmed coin would
+        // do.
         Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
             prepare_with_unconfirmed(context, Payment { from, ..payment })
                 .map_err(|error| with_what_holds_coins(context, open, error))?
@@ -238,9 +242,12 @@ pub(super) fn prepare(
     Ok(prepared)
 }
 
-/// An address for change: a new one, unless so many in a row were handed out and never paid that whoever restores the wallet from
-/// its phrase does not look beyond them. Payments that were refused or never sent leave such behind. From
-/// [`MOST_CHANGE_ADDRESSES`] on the last one serves again.
+/// Returns a change address, normally a new one.
+///
+/// Rejected and unsent transactions leave unused change addresses behind. Once [`GAP_LIMIT`]
+/// consecutive ones are unused, the oldest of them is reused, because a wallet restored from the
+/// recovery phrase would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
+/// reused.
 pub(super) fn change_address(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
@@ -265,7 +272,8 @@ pub(super) fn change_address(
     }
 }
 
-/// Chooses among unconfirmed coins, too. Those that depend on so much that no mempool takes another payment on top are left out.
+/// Coin selection including unconfirmed coins. Excludes those whose spending would exceed the
+/// mempool's ancestor or descendant limits.
 fn prepare_with_unconfirmed(
     context: &RpcContext,
     mut payment: Payment,
@@ -295,7 +303,7 @@ fn prepare_with_unconfirmed(
             (!alone, entry.map_or(0, |entry| entry.ancestors.count))
         });
         let Some(deepest) = deepest.map(|coin| coin.outpoint.txid) else {
-            // Those that the caller chose: the mempool says what is wrong with them.
+            // Only preselected inputs exceed the limits, so let the mempool report the error.
             return Ok(prepared);
         };
         payment.from.retain(|coin| coin.outpoint.txid != deepest);
@@ -303,8 +311,8 @@ fn prepare_with_unconfirmed(
     Ok(wallet::prepare(&payment)?)
 }
 
-/// The same error. Where funds are missing, it names a payment that holds coins and cannot be mined: a reorganisation took
-/// another coin that it spends, and may never give it back.
+/// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
+/// coins. A transaction is stuck if a reorg removed another of its inputs, possibly for good.
 fn with_what_holds_coins(
     context: &RpcContext,
     open: &OpenWallet<'_>,
@@ -316,7 +324,8 @@ fn with_what_holds_coins(
         let inputs = sent.into_iter().flat_map(|sent| &sent.tx.inputs);
         let points: Vec<OutPoint> = inputs.map(|input| input.previous_output).collect();
         let coins = coins_at(context, &points).unwrap_or_default();
-        // The change of an own payment that waits nowhere may come back with it.
+        // An input created by a transaction that the wallet knows is not lost: that parent may be
+        // rebroadcast.
         let is_lost = coins
             .iter()
             .zip(&points)
@@ -333,7 +342,7 @@ fn with_what_holds_coins(
     error
 }
 
-/// Signs a payment and keeps it.
+/// Signs a transaction without recording or broadcasting it.
 pub(super) fn sign(
     context: &RpcContext,
     open: &OpenWallet<'_>,
@@ -343,7 +352,8 @@ pub(super) fn sign(
     Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
 }
 
-/// Signs a payment, notes it and gives it to the mempool. It is noted first: whatever peers have, the wallet knows after any crash.
+/// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
+/// after a crash the wallet knows every transaction that peers may have.
 pub(super) fn send(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
@@ -368,7 +378,7 @@ pub(super) fn send(
         if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
             let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
             open.book.sent(&signed.tx, txid, now, false, &owns);
-            tracing::warn!(%txid, %error, "the wallet still notes a payment that was refused; abandontransaction frees its coins");
+            tracing::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
         let reason = error.reject_reason();
         let message = format!("the transaction was rejected: {reason} ({error})");
@@ -376,12 +386,13 @@ pub(super) fn send(
     }
     let wallet = &*open.wallet;
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-    // That it waits, the mempool tells: then it is also seen what it pays to addresses of the wallet that another copy handed out.
+    // The mempool event marks it as in the mempool. That path also detects outputs to addresses
+    // revealed by another copy of the wallet.
     open.book.sent(&signed.tx, txid, now, false, &owns);
     Ok(signed)
 }
 
-/// Fails where nothing can be signed now.
+/// Fails if the wallet is locked or has no private keys.
 pub(super) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
     if !open.wallet.has_private_keys() {
         let message = "Error: Private keys are disabled for this wallet";
@@ -393,7 +404,7 @@ pub(super) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
     }
 }
 
-/// Whether the wallet's payment waits in the mempool.
+/// Whether a wallet transaction is in the mempool.
 pub(super) fn is_waiting(open: &OpenWallet<'_>, txid: &Txid) -> bool {
     let place = open.book.place(txid);
     place == Some(Place::Mempool)

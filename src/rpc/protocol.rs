@@ -1,7 +1,8 @@
-//! JSON-RPC 1.0 and 2.0 over one HTTP body: requests, batches, notifications, and the HTTP status of the answer.
+//! JSON-RPC 1.0 and 2.0 framing: requests, batches, notifications and HTTP status codes.
 //!
-//! As in Bitcoin Core, a request without `"jsonrpc": "2.0"` is of version 1: its errors have an HTTP status of their own,
-//! and its answers always have both `result` and `error`; and an empty batch has an empty answer.
+//! As in Bitcoin Core, a request without `"jsonrpc": "2.0"` is version 1: its errors map to HTTP
+//! error statuses, and its response always has both `result` and `error`. An empty batch returns an
+//! empty array.
 
 use std::cell::Cell;
 use std::fmt;
@@ -24,23 +25,24 @@ use super::method::{Answer, Call, Method, enclosed};
 use super::methods;
 use super::repeated::refuse_repeated_names;
 
-/// Most requests in a batch: as many as indexers send at once (mempool.space's electrs, `handle_request_batch`). They run one
-/// after the other on one thread.
+/// Maximum requests per batch, the number that mempool.space's electrs sends
+/// (`handle_request_batch`). A batch runs sequentially on one thread.
 pub(super) const MAX_BATCH: usize = 50_000;
-/// Most neighbours in a batch that are answered together: others wait for the mempool meanwhile.
+/// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
+/// while it runs.
 const MAX_TOGETHER: usize = 1000;
 
-/// What goes back over HTTP; no body for notifications.
+/// The HTTP response. Notifications have no body.
 #[derive(Debug)]
 pub(super) struct Reply {
     pub(super) status: StatusCode,
     pub(super) body: Option<String>,
-    /// What a batch's answers take of the room for them.
+    /// The response budget reserved by a batch.
     pub(super) share: Option<Share>,
 }
 
 impl Reply {
-    /// The body, which keeps its share until it has been sent.
+    /// The response body, which holds the reservation until it has been sent.
     pub(super) fn into_bytes(self) -> Option<Bytes> {
         let share = self.share;
         self.body.map(|text| answer_room::body(text, share))
@@ -53,40 +55,37 @@ enum Version {
     Two,
 }
 
-/// One request, understood.
+/// A parsed JSON-RPC request.
 struct Request {
     version: Version,
-    /// `None`: a notification, which gets no answer.
+    /// `None` for a notification, which gets no response.
     id: Option<Value>,
-    /// The method and its parameters, or why there is none.
+    /// The method name and parameters, or the reason the request is invalid.
     call: Result<(String, Value), RpcError>,
 }
 
-/// What all requests of a body share.
+/// State shared by all JSON-RPC requests in one HTTP request.
 pub(super) struct Caller<'a> {
-    /// The node.
     pub(super) context: &'a Arc<RpcContext>,
-    /// The wallet that the path names.
+    /// The wallet name from the URL path.
     pub(super) wallet: Option<&'a str>,
-    /// Cancelled when the client is gone or the node stops.
+    /// Cancelled when the client disconnects or the node shuts down.
     pub(super) cancelled: &'a CancellationToken,
-    /// Where tasks run.
     pub(super) runtime: &'a Handle,
-    /// The place that the requests take.
+    /// The HTTP request's concurrency permit.
     pub(super) place: &'a Place,
-    /// Where the answers to batches have room.
     pub(super) room: &'a Arc<AnswerRoom>,
 }
 
-/// What a call came to.
+/// The result of a successful call.
 #[derive(Clone)]
 enum Output {
     Value(Value),
-    /// The JSON of a value.
+    /// Pre-serialized JSON.
     Text(String),
 }
 
-/// A request's version, its id, and its answer.
+/// A request's protocol version, id and outcome.
 type Answered = (Version, Option<Value>, Result<Output, RpcError>);
 
 impl Caller<'_> {
@@ -103,7 +102,8 @@ impl Caller<'_> {
     }
 }
 
-/// Answers a body. Blocks: runs on a thread of its own. Where an object has a name twice, nothing of the body is run.
+/// Executes the requests in an HTTP body. Blocking. If any JSON object in the body has a duplicate
+/// key, none of the requests is executed.
 pub(super) fn answer(caller: &Caller<'_>, body: &[u8]) -> Reply {
     let unique = refuse_repeated_names(body);
     let run = |mut requests: Vec<Request>| {
@@ -123,8 +123,8 @@ pub(super) fn answer(caller: &Caller<'_>, body: &[u8]) -> Reply {
     answered.unwrap_or_else(|error| parse_error(&error))
 }
 
-/// A batch as it was received. Requests above the limit are counted and not kept: a body of small numbers would otherwise
-/// become values of many times its size.
+/// A received batch. Elements beyond [`MAX_BATCH`] are counted but not stored, because a body of
+/// tiny elements would expand to many times its size in memory.
 struct Batch {
     requests: Vec<Value>,
     count: usize,
@@ -142,7 +142,7 @@ impl<'de> Visitor<'de> for BatchVisitor {
     type Value = Batch;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of requests")
+        f.write_str("an array of requests")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Batch, A::Error> {
@@ -184,14 +184,15 @@ fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Answered>) -> Reply 
     }
 }
 
-/// Answers a batch. Once its share of the room is used up, no more requests are run.
+/// Executes a batch in order. Once the response budget is exceeded, the remaining requests fail
+/// without being executed.
 fn batch(batch: Batch, mut share: Share, run: impl Fn(Vec<Request>) -> Vec<Answered>) -> Reply {
     let Batch { requests, count } = batch;
     if count == 0 {
         return reply(StatusCode::OK, "[]".to_owned());
     }
     if count > MAX_BATCH {
-        let message = format!("The batch has {count} requests, at most {MAX_BATCH} are answered");
+        let message = format!("Batch too large: {count} requests, maximum is {MAX_BATCH}");
         let error = RpcError::new(code::INVALID_REQUEST, message);
         return reply(
             StatusCode::BAD_REQUEST,
@@ -268,7 +269,7 @@ fn id_of(fields: &mut Map<String, Value>) -> Value {
     fields.remove("id").unwrap_or_default()
 }
 
-/// Whether two neighbours are answered together.
+/// Whether two consecutive requests can go to the same batch handler.
 fn goes_with(first: &Request, next: &Request) -> bool {
     match (&first.call, &next.call) {
         (Ok((first, _)), Ok((next, _))) => first == next && methods::together(first).is_some(),
@@ -276,7 +277,7 @@ fn goes_with(first: &Request, next: &Request) -> bool {
     }
 }
 
-/// Answers a request, or several of one method.
+/// Executes one request, or a group of requests for the same method.
 fn execute(caller: &Caller<'_>, requests: Vec<Request>) -> Vec<Answered> {
     let mut heads = Vec::with_capacity(requests.len());
     let mut bound = Vec::with_capacity(requests.len());
@@ -311,7 +312,7 @@ fn bind(
     method: &str,
     params: Value,
 ) -> Result<(&'static Method, Arguments<'static>), RpcError> {
-    // Between the requests of a batch: nobody waits for the answers any more, or the node ends.
+    // Stop between batch requests if the client disconnected or the node is shutting down.
     if caller.cancelled.is_cancelled() {
         return Err(not_run());
     }
@@ -320,7 +321,7 @@ fn bind(
     Ok((method, args))
 }
 
-/// Runs calls of one method.
+/// Runs calls of one method, through its batch handler if it has one.
 fn run(caller: &Caller<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Answer> {
     let _active = caller.context.active.enter(method.name);
     match methods::together(method.name) {
@@ -330,14 +331,14 @@ fn run(caller: &Caller<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Answer> 
 }
 
 fn not_run() -> RpcError {
-    RpcError::new(code::MISC_ERROR, "not run: the node is stopping")
+    RpcError::new(code::MISC_ERROR, "request not executed: the node is shutting down")
 }
 
 fn unknown(method: &str) -> RpcError {
     let name = shown(method);
     let message = match methods::reason(method) {
-        Some(reason) => format!("Method not found: '{name}' is left out: {reason}"),
-        None => format!("Method not found: '{name}'; `help` lists the methods"),
+        Some(reason) => format!("Method not found: '{name}' is not supported: {reason}"),
+        None => format!("Method not found: '{name}'; use `help` to list the available methods"),
     };
     RpcError::new(code::METHOD_NOT_FOUND, message)
 }
@@ -378,7 +379,7 @@ fn version_one(id: &Value, result: Result<Output, RpcError>) -> String {
     enclosed(r#"{"result":"#, result, &end)
 }
 
-/// Bitcoin Core, `JSONErrorReply`.
+/// The HTTP status of a version 1 error (Bitcoin Core, `JSONErrorReply`).
 fn version_one_status(error: &RpcError) -> StatusCode {
     match error.code {
         code::INVALID_REQUEST => StatusCode::BAD_REQUEST,
@@ -408,7 +409,8 @@ fn reply(status: StatusCode, mut text: String) -> Reply {
 mod tests {
     use super::*;
 
-    /// Which of five requests are run, whose answers have some 70 bytes each.
+    /// Sends a batch of five requests with responses of about 70 bytes each, and returns which were
+    /// executed.
     fn ask(room: &Arc<AnswerRoom>) -> (Vec<bool>, Bytes) {
         let requests = vec![json!({ "method": "x", "id": 1 }); 5];
         let count = requests.len();
@@ -426,7 +428,7 @@ mod tests {
         (answers.iter().map(is_run).collect(), body)
     }
 
-    /// Whoever asks for every block at once by mistake must not take all memory.
+    /// A client that requests every block in one batch must not exhaust memory.
     #[test]
     fn r05_a_batch_ends_where_its_answers_are_too_long() {
         let room = Arc::new(AnswerRoom {
@@ -436,7 +438,7 @@ mod tests {
         assert_eq!(ask(&room).0, [true, true, false, false, false]);
     }
 
-    /// Fourteen readers who took their answers slowly had the node hold 4 GB.
+    /// Without a server-wide limit, fourteen slow readers could pin 4 GB.
     #[test]
     fn r05_answers_that_are_not_taken_leave_less_room_for_others() {
         let room = Arc::new(AnswerRoom {
@@ -447,8 +449,8 @@ mod tests {
         let (run, first) = ask(&room);
         assert_eq!(run, [true; 5]);
         let (run, second) = ask(&room);
-        assert_eq!(run, [true, true, false, false, false], "a small one");
+        assert_eq!(run, [true, true, false, false, false], "limited to the guaranteed size");
         drop((first, second));
-        assert_eq!(ask(&room).0, [true; 5], "they have been sent");
+        assert_eq!(ask(&room).0, [true; 5], "sent responses release their budget");
     }
 }

@@ -1,5 +1,5 @@
-//! Transactions that are made elsewhere: as `createrawtransaction` and its relatives describe them, with inputs and outputs as
-//! JSON, and as hexadecimal, signed or not.
+//! Parses raw transactions from RPC arguments: JSON inputs and outputs as in
+//! `createrawtransaction`, and signed or unsigned hex.
 
 use std::collections::HashSet;
 
@@ -17,62 +17,59 @@ use super::arguments::Arguments;
 use super::error::{RpcError, code};
 use super::param::{Kind, Param, optional, required};
 
-/// The sequence number that lets a lock time hold.
+/// The highest `nSequence` that enables `nLockTime`.
 const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
-/// The highest sequence number that says "this may be replaced" (BIP125).
+/// The highest `nSequence` that signals replaceability (BIP125).
 pub(super) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
 
-/// The fewest bytes of a signed input's script: a signature with its hash type is shorter than 64 bytes once in 2^50 or so, and
-/// 34 are the key's.
+/// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
+/// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
 const LEAST_SCRIPT: usize = 1 + 64 + 34;
 
-/// The version of new transactions.
+/// Default transaction version.
 const VERSION: i32 = 2;
 
-/// Whom a transaction pays.
 pub(super) const OUTPUTS: Param = required(
     "outputs",
     Kind::ListOrObject,
-    "Who is paid: {\"address\": amount, ...}, or a list of such objects",
+    "The outputs, as {\"address\": amount, ...} or an array of such objects",
 );
-/// From when on it holds.
 pub(super) const LOCKTIME: Param = optional(
     "locktime",
     Kind::Integer,
-    "The height, or the time, from which on it may be in a block",
+    "The block height or Unix time before which the transaction cannot be mined",
 )
 .or("0");
-/// The version of its format.
 pub(super) const TX_VERSION: Param =
-    optional("version", Kind::Integer, "Its version, 1 or 2").or("2");
+    optional("version", Kind::Integer, "Transaction version, 1 or 2").or("2");
 
-/// All that [`assemble`] reads.
+/// The parameters that [`assemble`] reads.
 pub(super) const PARTS: &[Param] = &[
     required(
         "inputs",
         Kind::List,
-        "What is spent: [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...]",
+        "The inputs, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...]",
     ),
     OUTPUTS,
     LOCKTIME,
     optional(
         "replaceable",
         Kind::Boolean,
-        "Whether its sequence numbers say that it may be replaced",
+        "Signal BIP125 replaceability in the sequence numbers",
     )
     .or("true"),
     TX_VERSION,
 ];
 
-/// A parameter that says nothing here, behind a transaction in hexadecimal.
+/// Accepted for compatibility with Bitcoin Core, and ignored.
 pub(super) const ISWITNESS: Param = optional(
     "iswitness",
     Kind::Boolean,
-    "Whether it may have the form with witnesses; the other form, the only one here, is read in either case",
+    "Ignored: transactions are always decoded in the non-witness format",
 );
 
-/// The unsigned transaction that the parameters `inputs`, `outputs`, `locktime`, `replaceable` and `version` describe; those
-/// that the method does not have are at their defaults.
+/// Builds an unsigned transaction from the arguments `inputs`, `outputs`, `locktime`, `replaceable`
+/// and `version`. Those that the method does not declare take their defaults.
 pub(super) fn assemble(args: &Arguments<'_>, address_version: u8) -> Result<Transaction, RpcError> {
     let lock_time: i64 = args.integer("locktime")?.unwrap_or(0);
     let lock_time = u32::try_from(lock_time)
@@ -102,7 +99,7 @@ pub(super) fn assemble(args: &Arguments<'_>, address_version: u8) -> Result<Tran
     })
 }
 
-/// The version that the parameter or option [`TX_VERSION`] asks for.
+/// Reads the [`TX_VERSION`] argument or option.
 pub(super) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
     match args.integer::<i64>(TX_VERSION.name)? {
         None => Ok(VERSION),
@@ -114,10 +111,10 @@ pub(super) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
     }
 }
 
-/// An input as `{"txid": …, "vout": …, "sequence": …}` describes it, the last of which may be left out.
+/// Parses `{"txid": …, "vout": …, "sequence": …}`. `sequence` is the default sequence number.
 pub(super) fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
     let Value::Object(fields) = value else {
-        return Err(wrong_type("inputs: each is an object of txid and vout"));
+        return Err(wrong_type("inputs: each input must be an object with txid and vout"));
     };
     let previous_output = outpoint(fields)?;
     let sequence = match fields.get("sequence") {
@@ -131,7 +128,7 @@ pub(super) fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
     })
 }
 
-/// The output that `txid` and `vout` of an object name.
+/// Parses the `txid` and `vout` members of an object.
 pub(super) fn outpoint(fields: &Map<String, Value>) -> Result<OutPoint, RpcError> {
     let missing =
         |name: &str| RpcError::invalid_parameter(format!("Invalid parameter, missing {name} key"));
@@ -156,7 +153,7 @@ fn whole(value: &Value, name: &str) -> Result<u32, RpcError> {
     })
 }
 
-/// An object of addresses and amounts, or a list of such objects.
+/// Parses an object that maps addresses to amounts, or an array of single-entry objects.
 fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, RpcError> {
     let mut pairs: Vec<(&String, &Value)> = Vec::new();
     match value {
@@ -187,7 +184,7 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
         .map(|(name, value)| {
             if name == "data" {
                 return Err(RpcError::invalid_parameter(
-                    "Invalid parameter, this chain has no outputs for data",
+                    "Invalid parameter, data outputs are not supported on this chain",
                 ));
             }
             let to = Address::parse(name, address_version)
@@ -218,7 +215,7 @@ fn output(to: PubkeyHash, value: &Value) -> Result<TxOut, RpcError> {
     })
 }
 
-/// Reads a transaction that a person or program gave in hexadecimal.
+/// Decodes a hex-encoded transaction.
 pub(super) fn decode(hex_text: &str) -> Result<Transaction, RpcError> {
     let failed = |reason: String| {
         let message =
@@ -229,8 +226,9 @@ pub(super) fn decode(hex_text: &str) -> Result<Transaction, RpcError> {
     Transaction::from_bytes(&bytes).map_err(|error| failed(error.to_string()))
 }
 
-/// The same of a transaction that may still lack its inputs, as `createrawtransaction` makes it for `fundrawtransaction`. In a
-/// block or from a peer its form would be the mark of a witness; here it is what Bitcoin Core takes it for, too (`DecodeHexTx`).
+/// Like [`decode`], but also accepts a transaction without inputs, as passed to
+/// `fundrawtransaction`. On the wire a zero input count would be the segwit marker; Bitcoin Core's
+/// `DecodeHexTx` makes the same exception.
 pub(super) fn decode_unfunded(hex_text: &str) -> Result<Transaction, RpcError> {
     decode(hex_text).or_else(|error| without_inputs(hex_text).ok_or(error))
 }
@@ -247,11 +245,12 @@ fn without_inputs(hex_text: &str) -> Option<Transaction> {
     (tx.inputs.is_empty() && reader.remaining() == 0).then_some(tx)
 }
 
-/// Refuses to sign, or to check, what no block takes once it is signed. Each signature covers the whole transaction
-/// (CVE-2013-2292), so the 120,000 inputs that fit a request would take a core many minutes.
+/// Rejects a transaction that would exceed the consensus size limit once signed. Signature hashing
+/// is quadratic (CVE-2013-2292), so signing or verifying the 120,000 inputs that fit in a request
+/// would take minutes of CPU time.
 ///
 /// # Errors
-/// -26.
+/// -26 if the transaction is too large.
 pub(super) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcError> {
     let scripts = tx.inputs.iter().map(|input| input.script_sig.len());
     let missing: usize = scripts.map(|len| LEAST_SCRIPT.saturating_sub(len)).sum();
@@ -262,12 +261,13 @@ pub(super) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcEr
     Err(RpcError::new(
         code::VERIFY_REJECTED,
         format!(
-            "bad-txns-oversize, it has at least {size} bytes once it is signed, and a transaction {most} at most"
+            "bad-txns-oversize, the signed transaction would be at least {size} bytes; the maximum is {most}"
         ),
     ))
 }
 
-/// Whether an input's script fulfils what a coin of this hash asks for. `digests` are the transaction's.
+/// Whether input `index` has a valid scriptSig for a P2PKH output to `hash`. `digests` must be the
+/// sighash cache of `tx`.
 pub(super) fn is_signed(
     tx: &Transaction,
     digests: &SighashCache,

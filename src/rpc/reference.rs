@@ -1,4 +1,5 @@
-//! `docs/rpc.md`, made from the table of methods. `tests/documents.rs` compares the file with it.
+//! Generates `docs/rpc.md` from the method table. `tests/documents.rs` checks that it is up to
+//! date.
 
 use std::fmt::Write;
 
@@ -7,36 +8,49 @@ use super::method::{Method, Param};
 use super::methods::{CORE, by_category, reason};
 
 const HEAD: &str = "\
-# JSON-RPC
+# JSON-RPC reference
 
-This file is made from the table of methods in `src/rpc/methods`: `QUARRY_WRITE_RPC=1 cargo test --release --test documents`
-writes it anew. The same table is behind `quarry rpc help METHOD` and the OpenRPC document, which the method `rpc.discover` answers and
-the node serves at `http://127.0.0.1:7668/openrpc.json`.
+Method names, parameters, results and error codes follow Bitcoin Core. Extensions are marked \"Quarry:\".
 
-Names, parameters, results and error codes are those of Bitcoin Core. What it does not have is marked \"Quarry:\".
+The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
+`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it with
+`QUARRY_WRITE_RPC=1 cargo test --release --test documents`.
 
-## Calling
+## Making requests
 
-- **Address.** `POST /` on port 7668, on the loopback address unless `--rpc-listen` says otherwise. `/wallet/NAME` names a wallet.
-- **Who may.** HTTP basic authentication with the text of the file `.cookie` in the network's folder, which is made anew at
-  each start, or as a user of `--rpc-auth`, which `quarry rpc-auth USER` makes. 401 comes after a delay.
-- **Form.** JSON-RPC 1.0, 1.1 and 2.0 by the member `jsonrpc`. Parameters by position (a list) or by name (an
-  object, in which `args` may hold the first ones by position). Batches of up to 50,000 requests. A request of version 2.0 without `id` is a notification and
-  gets no answer (204).
-- **Status.** Version 2.0: 200 for every answer. Versions 1: 200 for results, 404 for unknown methods, 400 for what is no request, 500 for other errors.
-  405 for another HTTP method, 413 and 431 for too large bodies and heads, 503 when too much is under way. Of pages in a browser alone, 403 for a
-  foreign `Host` or `Origin` and 415 for what is not `application/json`.
-- **Amounts** are numbers with eight decimals; they are read exactly, also from strings.
-- **Options.** An object of options has the members that are listed below it. Others, and values of another type, are refused (-3) before anything
-  is done. A call by name may give them beside the parameters.
-- `quarry rpc METHOD PARAM…` calls the node of the data folder, as `bitcoin-cli` does; with `--connect HOST:PORT --user USER` one elsewhere.
+- **Command line.** `quarry rpc METHOD PARAM…` calls the node running on the data directory, like `bitcoin-cli`. Add
+  `--connect HOST:PORT --user USER` for a remote node.
+- **Endpoint.** `POST /` on port 7668, or `POST /wallet/NAME` to select a wallet. The server listens on loopback unless
+  `--rpc-listen` is set.
+- **Authentication.** HTTP Basic, with the contents of `.cookie` in the network's data directory (regenerated at every start) or
+  with an `--rpc-auth` user created by `quarry rpc-auth USER`.
+- **Protocol.** JSON-RPC 1.0, 1.1 or 2.0, selected by the `jsonrpc` member. A 2.0 request without `id` is a notification. A batch
+  may contain up to 50,000 requests.
+- **Parameters** are positional (an array) or named (an object, whose `args` member may hold the leading positional ones).
+- **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. Fee rates are in coins/kvB or
+  sat/vB, as each parameter states.
+- **Options objects** accept only the listed members. An unknown key or a wrong type fails with error -3 before the call has any
+  effect. Named calls may also pass options as top-level parameters.
+
+## HTTP status codes
+
+| status | meaning |
+|---|---|
+| 200 | Success, or any JSON-RPC 2.0 response |
+| 204 | Notification |
+| 400, 404, 500 | JSON-RPC 1.x error: invalid request, unknown method, any other error |
+| 401 | Authentication failed (sent after a delay) |
+| 403, 415 | Browser requests only: disallowed `Host` or `Origin`, content type other than `application/json` |
+| 405 | HTTP method other than POST |
+| 413, 431 | Body or headers too large |
+| 503 | Server overloaded |
 ";
 
-/// The text of the file.
+/// The RPC reference in Markdown, as stored in `docs/rpc.md`.
 #[must_use]
 pub fn reference() -> String {
     let mut text = HEAD.to_owned();
-    text += "\n## Error codes\n\n| code | when |\n|---|---|\n";
+    text += "\n## Error codes\n\n| code | meaning |\n|---|---|\n";
     for (code, when) in CODES {
         let _ = writeln!(text, "| {code} | {} |", when.trim());
     }
@@ -46,17 +60,17 @@ pub fn reference() -> String {
             text += &section(method);
         }
     }
-    text += "\n## Bitcoin Core's methods\n\nAll of Bitcoin Core 31, hidden ones included, and those that it has removed since 22. What is left out answers -32601 with the reason.\n\n| method | here |\n|---|---|\n";
+    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 31, including hidden ones, and the methods removed since version 22. An unsupported method returns error -32601 with the reason.\n\n| method | supported |\n|---|---|\n";
     for name in CORE {
         let _ = match reason(name) {
-            Some(why) => writeln!(text, "| `{name}` | left out: {why} |"),
+            Some(why) => writeln!(text, "| `{name}` | no: {why} |"),
             None => writeln!(text, "| [`{name}`](#{name}) | yes |"),
         };
     }
     text
 }
 
-/// The line of a parameter, or of an option within the one that `of` names.
+/// The table row of a parameter. For an option, `prefix` is the parent parameter's name and a dot.
 fn row(of: &str, param: &Param) -> String {
     let alias = param
         .alias
@@ -68,7 +82,7 @@ fn row(of: &str, param: &Param) -> String {
 fn section(method: &Method) -> String {
     let mut text = format!("\n### {}\n\n{}\n", method.name, method.about);
     if !method.params.is_empty() {
-        text += "\n| parameter | | |\n|---|---|---|\n";
+        text += "\n| parameter | type | description |\n|---|---|---|\n";
         for param in method.params {
             text += &row("", param);
             for option in param.all_options() {

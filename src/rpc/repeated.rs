@@ -1,5 +1,5 @@
-//! Names that stand twice in an object. A JSON value keeps the last of them, so that of two payments to one address the first would
-//! be lost without a word. The text is asked before.
+//! Detects duplicate keys in JSON objects before they are parsed into values. `serde_json` keeps
+//! only the last duplicate, which would silently drop one of two outputs to the same address.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -8,10 +8,11 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::error::{RpcError, shown};
 
-/// Refuses JSON in which any object has a name twice. What is no JSON passes: reading it says why.
+/// Rejects JSON in which any object has a duplicate key. Malformed JSON passes, so that the real
+/// parser reports the syntax error.
 ///
 /// # Errors
-/// -8 with the name.
+/// -8, naming the key.
 pub(super) fn refuse_repeated_names(json: &[u8]) -> Result<(), RpcError> {
     match serde_json::from_slice(json) {
         Ok(Repeated(Some(name))) => {
@@ -22,7 +23,7 @@ pub(super) fn refuse_repeated_names(json: &[u8]) -> Result<(), RpcError> {
     }
 }
 
-/// The first name that is there twice, at any depth.
+/// The first duplicate key at any depth.
 struct Repeated(Option<String>);
 
 impl<'de> Deserialize<'de> for Repeated {
@@ -68,7 +69,8 @@ impl<'de> Visitor<'de> for Search {
         Ok(Repeated(found))
     }
 
-    /// Numbers with a fraction or of more than 64 bits come this way, too: as an object of one text.
+    /// With `arbitrary_precision`, fractions and numbers beyond 64 bits also arrive here, as
+    /// single-entry maps.
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Repeated, A::Error> {
         let (mut seen, mut found) = (HashSet::new(), None);
         while let Some(name) = object.next_key::<String>()? {

@@ -1,4 +1,4 @@
-//! Descriptors as requests name them, in what Bitcoin Core calls scan objects, and the indexes that are meant.
+//! Parses Bitcoin Core's scan objects: descriptors with optional derivation ranges.
 
 use serde_json::Value;
 
@@ -6,22 +6,23 @@ use super::error::RpcError;
 use super::method::Call;
 use crate::wallet::{Descriptor, MAX_IMPORT_RANGE};
 
-/// The last index of a range that is not said (Bitcoin Core, `EvalDescriptorStringOrObject`).
+/// Default end of a range, inclusive (Bitcoin Core, `EvalDescriptorStringOrObject`).
 const DEFAULT_LAST: u32 = 1_000;
-/// Descriptors in one request. Each can have thousands of addresses, which are derived at once.
+/// Maximum descriptors per request. Each may require deriving thousands of addresses.
 const MAX_OBJECTS: usize = 100;
 
-/// Bounds the descriptors of one request.
+/// Rejects more than [`MAX_OBJECTS`] descriptors.
 pub(super) fn check_count(objects: &[Value]) -> Result<(), RpcError> {
     match objects.len() > MAX_OBJECTS {
         true => Err(RpcError::invalid_parameter(format!(
-            "at most {MAX_OBJECTS} descriptors at a time"
+            "Too many descriptors: the maximum is {MAX_OBJECTS} per call"
         ))),
         false => Ok(()),
     }
 }
 
-/// The descriptors of one object, several for a list of steps; the first of their indexes and the one after the last.
+/// Parses a scan object into its descriptors (several for a multipath descriptor) and the half-open
+/// range of derivation indexes.
 pub(super) fn read(
     call: &Call<'_>,
     object: &Value,
@@ -46,7 +47,7 @@ pub(super) fn read(
         Some(range) => range_of(range)?,
         None => (0, DEFAULT_LAST + 1),
     };
-    // As in Bitcoin Core: clients give a range with every descriptor.
+    // As in Bitcoin Core, ignore a range on an unranged descriptor: some clients always send one.
     if !descriptors.iter().any(Descriptor::is_ranged) {
         return Ok((descriptors, 0, 1));
     }
@@ -54,7 +55,7 @@ pub(super) fn read(
     Ok((descriptors, first, end))
 }
 
-/// Whether a range may be derived at once.
+/// Rejects a range that would derive more than [`MAX_IMPORT_RANGE`] addresses over all paths.
 pub(super) fn check_length(
     descriptors: &[Descriptor],
     first: u32,
@@ -67,12 +68,12 @@ pub(super) fn check_length(
     }
 }
 
-/// An index, if it is one.
+/// Parses a derivation index.
 pub(super) fn index(value: &Value) -> Option<u32> {
     value.as_u64().and_then(|index| u32::try_from(index).ok())
 }
 
-/// An end, or first and end, both included; as the first index and the one after the last.
+/// Parses an inclusive range, `end` or `[begin, end]`, into half-open bounds.
 pub(super) fn range_of(value: &Value) -> Result<(u32, u32), RpcError> {
     let wrong = |message: &str| RpcError::invalid_parameter(message);
     let (first, last) = match value {

@@ -1,13 +1,15 @@
-//! Scripts as text, as far as this chain has them: pushes, the five opcodes of P2PKH, and numbers for the rest.
+//! Script disassembly for `asm` fields. Covers pushes and the P2PKH opcodes; other opcodes are
+//! shown in hex.
 
 use std::fmt::Write;
 
 use crate::keys::SIGHASH_ALL;
 
-/// `OP_PUSHDATA1`: one byte of length follows.
+/// `OP_PUSHDATA1`, which is followed by a one-byte length.
 const PUSHDATA1: u8 = 0x4c;
 
-/// The script's words. In input scripts, the hash type of a signature is shown as `[ALL]` (Bitcoin Core, `ScriptToAsmStr`).
+/// Disassembles a script. In a scriptSig, the sighash type is shown as `[ALL]` (Bitcoin Core,
+/// `ScriptToAsmStr`).
 pub(super) fn asm(script: &[u8], is_input: bool) -> String {
     let mut words = Vec::new();
     let mut rest = script;
@@ -37,7 +39,7 @@ pub(super) fn asm(script: &[u8], is_input: bool) -> String {
 
 fn push(data: &[u8], is_input: bool) -> String {
     match data.split_last() {
-        // Short pushes are numbers: little-endian, the top bit is the sign.
+        // Pushes of up to four bytes are shown as script numbers (little-endian, sign-magnitude).
         Some((&top, low)) if data.len() <= 4 => {
             let magnitude = low.iter().rev().fold(i64::from(top & 0x7f), |sum, byte| {
                 sum << 8 | i64::from(*byte)

@@ -1,7 +1,8 @@
-//! The HTTP side: who may ask, how large, how long. What is asked is judged in `protocol`.
+//! The HTTP server: authentication, size limits and timeouts. `protocol` handles the JSON-RPC body.
 //!
-//! The checks run from cheap to dear, and nothing of a body is read before the cookie is right: `Host` and `Origin` of pages (403),
-//! method (405), cookie (401, after a delay), content type of pages (415), length (413), a free place (503).
+//! Checks run cheapest first, and no body is read before authentication: `Host` and `Origin` of
+//! browser requests (403), HTTP method (405), credentials (401, after a delay), content type of
+//! browser requests (415), body size (413), and a free permit (503).
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -31,38 +32,41 @@ use super::openrpc::openrpc;
 use super::protocol::{self, Caller, Reply};
 use super::users::{RpcUser, basic_credentials};
 
-/// Longest request body in bytes: a block of the largest size that a chain spec allows, in hexadecimal, fits.
+/// Maximum request body size in bytes. Fits the largest block that a chain spec allows, in hex.
 pub const MAX_BODY: usize = 10 << 20;
-/// Connections at a time.
+/// Maximum concurrent connections.
 pub(super) const MAX_CONNECTIONS: usize = 128;
-/// Places for requests. A request takes one, and one more for each [`PLACE_BYTES`] of its body, because a body in memory is
-/// many times its length once it is understood: small requests run side by side, the largest one at a time, and all bodies
-/// together are never longer than this many times [`PLACE_BYTES`].
+/// Total request permits. A request takes one, plus one per [`BYTES_PER_PERMIT`] of body, because
+/// parsed JSON is many times larger than its text. Small requests therefore run in parallel and the
+/// largest one at a time, and the bodies in flight never exceed this many times
+/// [`BYTES_PER_PERMIT`].
 const MAX_RUNNING: u16 = 16;
-/// Bytes of a body for which it takes one more place.
+/// Body bytes per additional permit.
 const PLACE_BYTES: usize = 1 << 20;
-/// How long a request waits for its place (Bitcoin Core answers 503 when its work queue is full).
+/// How long a request waits for permits before a 503, Bitcoin Core's status for a full work queue.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a body may take to arrive.
+/// Timeout for receiving the request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Where the description of all methods is.
+/// URL path of the OpenRPC document.
 const OPENRPC_PATH: &str = "/openrpc.json";
-/// Pause before a 401, which makes guessing slow (Bitcoin Core, `httprpc.cpp`).
+/// Delay before a 401, to slow down password guessing (Bitcoin Core, `httprpc.cpp`).
 const AUTH_DELAY: Duration = Duration::from_millis(250);
-/// Requests that wait for their 401 at a time. Those beyond are refused at once, or strangers would have all connections wait.
+/// Maximum requests waiting out [`AUTH_DELAY`]. Further ones get an immediate 503, so that
+/// unauthenticated clients cannot occupy every connection.
 const MAX_REFUSING: usize = 16;
 
-/// The description of all methods as text: making it takes some milliseconds, which anybody could ask for again and again.
+/// The serialized OpenRPC document. Cached because generating it takes milliseconds and requires no
+/// authentication.
 static DESCRIPTION: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
 
-/// How the server is run.
+/// RPC server settings.
 #[derive(Debug, Default)]
 pub struct RpcConfig {
-    /// Connections at a time, where fewer than the server's own limit must do (the process may open only so many files).
+    /// Lowers the built-in connection limit, for example to fit the file descriptor limit.
     pub connections: Option<usize>,
-    /// Host names, besides `localhost` and addresses, under which it answers.
+    /// Host names accepted in browser requests, in addition to `localhost` and IP addresses.
     pub allowed_hosts: Vec<String>,
-    /// Who is let in beside the holder of the cookie.
+    /// Users who may authenticate with a password instead of the cookie.
     pub users: Vec<RpcUser>,
 }
 
@@ -73,12 +77,13 @@ struct Server {
     hosts: HostPolicy,
     places: Places,
     room: Arc<AnswerRoom>,
-    /// See [`MAX_REFUSING`].
+    /// Permits for [`MAX_DELAYED_REJECTIONS`].
     refusing: Semaphore,
     cancel: CancellationToken,
 }
 
-/// Serves JSON-RPC on `listener` until `cancel`. Whoever calls it joins the task and removes the cookie.
+/// Serves JSON-RPC on `listener` until `cancel` fires. The caller must await the task and remove
+/// the cookie file.
 pub fn serve(
     listener: TcpListener,
     context: Arc<RpcContext>,
@@ -113,7 +118,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     }
     let path = head.uri.path();
     if path == OPENRPC_PATH && head.method == Method::GET {
-        // It says what the source says, and nothing of this node: no secret is needed.
+        // The document is static and reveals nothing about this node, so it needs no credentials.
         let text = Bytes::from_static(DESCRIPTION.as_bytes());
         return ([(CONTENT_TYPE, "application/json")], text).into_response();
     }
@@ -124,7 +129,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     if head.method != Method::POST {
         let answer = plain(
             StatusCode::METHOD_NOT_ALLOWED,
-            "JSON-RPC takes POST requests only",
+            "JSON-RPC accepts only POST requests",
         );
         return ([(ALLOW, "POST")], answer).into_response();
     }
@@ -132,24 +137,24 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         let Ok(_turn) = server.refusing.try_acquire() else {
             let answer = plain(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "too many requests are being refused",
+                "too many failed authentication attempts",
             );
             return ([(CONNECTION, "close")], answer).into_response();
         };
         sleep(AUTH_DELAY).await;
         let answer = plain(
             StatusCode::UNAUTHORIZED,
-            "the user and password are those of the .cookie file in the network's folder, or of --rpc-auth",
+            "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
         );
         return ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], answer).into_response();
     }
     if of_a_page && !is_json(&head.headers) {
         return plain(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "the Content-Type of a page's request must be application/json",
+            "browser requests must have Content-Type: application/json",
         );
     }
-    // A body that does not say its length may become as long as any.
+    // Without a `Content-Length`, reserve permits for the maximum size.
     let length = announced_length(&head.headers).unwrap_or(MAX_BODY);
     if length > MAX_BODY {
         return too_large();
@@ -157,14 +162,14 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     let Some(place) = server.places.take_many(places_for(length)).await else {
         return plain(
             StatusCode::SERVICE_UNAVAILABLE,
-            "too many requests are waiting",
+            "work queue full; retry later",
         );
     };
     let body = match timeout(BODY_TIMEOUT, to_bytes(body, MAX_BODY)).await {
         Err(_) => {
             return plain(
                 StatusCode::REQUEST_TIMEOUT,
-                "the request body took too long",
+                "timed out reading the request body",
             );
         }
         Ok(Err(error)) if is_too_long(&error) => return too_large(),
@@ -180,21 +185,22 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     run(&server, wallet, place, body).await
 }
 
-/// How many places a request with a body of `length` bytes takes.
+/// The number of permits for a request body of `length` bytes.
 fn places_for(length: usize) -> u32 {
     u32::try_from(length / PLACE_BYTES).map_or(u32::MAX, |more| more.saturating_add(1))
 }
 
-/// The wallet that a path names: `/wallet/NAME`, percent-encoded; none for `/`. Other paths do not exist.
+/// Extracts the percent-encoded wallet name from `/wallet/NAME`; `None` for `/`. Any other path is
+/// a 404.
 fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)> {
     if path == "/" {
         return Ok(None);
     }
     let Some(name) = path.strip_prefix("/wallet/") else {
-        let text = "JSON-RPC is served at / and /wallet/NAME, its description at /openrpc.json";
+        let text = "not found: JSON-RPC is served at / and /wallet/NAME, and the OpenRPC document at /openrpc.json";
         return Err((StatusCode::NOT_FOUND, text));
     };
-    let text = "the wallet's name is not percent-encoded UTF-8";
+    let text = "invalid wallet name: expected percent-encoded UTF-8";
     let name = percent_decoded(name).ok_or((StatusCode::BAD_REQUEST, text))?;
     Ok(Some(name))
 }
@@ -215,8 +221,8 @@ fn percent_decoded(text: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Runs the request where it may block. When the client goes away this future is dropped, which tells long work to end; the
-/// work keeps its place until it has.
+/// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
+/// handler's token; the handler keeps its permit until it returns.
 async fn run(server: &Server, wallet: Option<String>, place: Place, body: Bytes) -> Response {
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
@@ -237,10 +243,10 @@ async fn run(server: &Server, wallet: Option<String>, place: Place, body: Bytes)
     match place.run_lending(work).await {
         Ok(reply) => into_response(reply),
         Err(error) => {
-            tracing::error!(%error, "an RPC method failed");
+            tracing::error!(%error, "RPC handler failed");
             plain(
                 StatusCode::INTERNAL_SERVER_ERROR,
-                "internal error; the node's log has the details",
+                "internal error; see the node's log for details",
             )
         }
     }
@@ -254,7 +260,7 @@ fn into_response(reply: Reply) -> Response {
     }
 }
 
-/// Whether the one `Authorization` header is the cookie's or a user's.
+/// Whether there is exactly one `Authorization` header and it matches the cookie or a user.
 fn is_admitted(server: &Server, headers: &HeaderMap) -> bool {
     let mut headers = headers.get_all(AUTHORIZATION).iter();
     let (Some(header), None) = (headers.next(), headers.next()) else {
@@ -265,16 +271,19 @@ fn is_admitted(server: &Server, headers: &HeaderMap) -> bool {
     })
 }
 
-/// Whether a browser sent it for a page, which it says with each POST. Programs do not. They are asked for neither a known `Host`
-/// nor a type, as Bitcoin Core asks for none: in a network of containers the node has any name, Esplora sends neither,
-/// mempool.space no type, and `curl` by itself that of a form.
+/// Whether the request comes from a browser, which sends one of these headers with every POST.
+///
+/// As in Bitcoin Core, other clients are exempt from the `Host` and content type checks: in a
+/// container network the node can have any host name, Esplora sends neither header, mempool.space
+/// sends no content type, and `curl` defaults to the form type.
 fn is_of_a_page(headers: &HeaderMap) -> bool {
     headers.contains_key(ORIGIN)
         || headers.contains_key(REFERER)
         || headers.contains_key("sec-fetch-site")
 }
 
-/// A page of another site can send forms and plain text without asking the browser; JSON it cannot.
+/// CSRF defence: a cross-origin page can POST forms and plain text without a CORS preflight, but
+/// not JSON.
 fn is_json(headers: &HeaderMap) -> bool {
     let value = headers
         .get(CONTENT_TYPE)

@@ -1,25 +1,27 @@
-//! The notation in which the table says what a method answers, close to that of Bitcoin Core's help, and the JSON Schema it means.
+//! Parses the result descriptions of the method table into JSON Schema. The notation resembles
+//! Bitcoin Core's help.
 //!
-//! | written | meant |
+//! | notation | meaning |
 //! |---|---|
 //! | `n` | a number |
-//! | `"hex"` | a string; the word says of what kind |
-//! | `true\|false`, `null` | these |
-//! | `*` | anything |
-//! | `[x, ...]`, `[...]` | a list of such values, of any values |
-//! | `{"name": x, "other"?: y}` | an object with these members, of which `other` may be absent |
-//! | `{"<txid>": x, ...}` | an object whose names vary, with such values |
-//! | `{"name": x, ...}`, `{...}` | an object with more members, of any members |
-//! | `x\|y` | either |
+//! | `"hex"` | a string; the word describes its contents |
+//! | `true\|false`, `null` | a boolean, null |
+//! | `*` | any value |
+//! | `[x, ...]`, `[...]` | an array of `x`, an array of any values |
+//! | `{"name": x, "other"?: y}` | an object with these members; `other` is optional |
+//! | `{"<txid>": x, ...}` | a map with arbitrary keys and values of `x` |
+//! | `{"name": x, ...}`, `{...}` | an object with further members, any object |
+//! | `x\|y` | either `x` or `y` |
 //!
-//! Words in parentheses after a value say what it is. Alternatives stand on lines of their own, or after `, or `.
+//! Text in parentheses after a value describes it. Alternative results are separated by a newline
+//! or by `, or `.
 
 use serde_json::{Map, Value, json};
 
-/// Between alternatives. What follows one and is not in the notation is for people.
+/// Separators between alternative results. Text after one that does not parse is treated as prose.
 const MARKS: [&str; 2] = ["\n", ", or "];
 
-/// The JSON Schema of a result; `None` for a text that does not begin in the notation.
+/// The JSON Schema of a result description; `None` if it does not start with valid notation.
 pub(super) fn schema(text: &str) -> Option<Value> {
     let mut reader = Reader { rest: text };
     let mut alternatives = vec![reader.value()?];
@@ -54,7 +56,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Steps over white space and, if it comes next, `token`.
+    /// Skips whitespace, then consumes `token` if it comes next.
     fn take(&mut self, token: &str) -> bool {
         self.rest = self.rest.trim_start();
         match self.rest.strip_prefix(token) {
@@ -66,7 +68,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The same for a token that is a word, and not the beginning of one.
+    /// Like `consume`, but only if `token` ends at a word boundary.
     fn take_word(&mut self, token: &str) -> bool {
         let rest = self.rest.trim_start();
         let ends = rest
@@ -79,7 +81,7 @@ impl<'a> Reader<'a> {
         self.take(token).then_some(())
     }
 
-    /// Steps over everything up to and including `end`.
+    /// Consumes through `end` and returns the text before it.
     fn until(&mut self, end: char) -> Option<&'a str> {
         let (text, rest) = self.rest.split_once(end)?;
         self.rest = rest;
@@ -93,7 +95,7 @@ impl<'a> Reader<'a> {
             either.push(self.single()?);
         }
         let mut schema = one_of(either);
-        // Not over a line's end: there the next alternative begins.
+        // The description must be on the same line, as a newline starts the next alternative.
         if let Some(rest) = self.rest.strip_prefix(" (") {
             self.rest = rest;
             let about = self.until(')')?;
@@ -151,7 +153,8 @@ impl<'a> Reader<'a> {
         let mut others = json!(false);
         while !self.take("}") {
             if self.take("...") {
-                // After names that vary it says "and so on", else "and more".
+                // After a `<key>` entry, `...` continues the map. Otherwise it allows any further
+                // members.
                 if others == json!(false) {
                     others = json!(true);
                 }

@@ -1,4 +1,5 @@
-//! Parameters from a command line, as `bitcoin-cli` takes them: text for what is text, JSON for everything else.
+//! Converts command-line arguments to JSON parameters like `bitcoin-cli`: string parameters are
+//! taken verbatim, and all others are parsed as JSON.
 
 use serde_json::{Map, Value};
 
@@ -7,10 +8,10 @@ use super::method::Kind;
 use super::methods;
 use super::repeated::refuse_repeated_names;
 
-/// Parameters by position: `getblockhash 5`.
+/// Converts positional arguments, as in `getblockhash 5`.
 ///
 /// # Errors
-/// A text that is not the JSON value its parameter needs, or in which an object has a name twice.
+/// An argument is not valid JSON for its parameter, or contains an object with a duplicate key.
 pub fn positional_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     let values = texts.iter().enumerate().map(|(index, text)| {
         let param = methods::find(method).and_then(|method| method.params.get(index));
@@ -19,10 +20,11 @@ pub fn positional_params(method: &str, texts: &[String]) -> Result<Value, RpcErr
     Ok(Value::Array(values.collect::<Result<_, _>>()?))
 }
 
-/// Parameters by name: `-named getblockhash height=5`; those without `=` come first, by position.
+/// Converts named arguments, as in `-named getblockhash height=5`. Arguments without `=` fill the
+/// leading positions.
 ///
 /// # Errors
-/// As [`positional_params`], and for a parameter that is there twice.
+/// The same as [`positional_params`], or a parameter is given twice.
 pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     let mut named = Map::new();
     let mut name_once = |name: &str, value: Value| match named.insert(name.to_owned(), value) {
@@ -50,7 +52,8 @@ pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     Ok(Value::Object(named))
 }
 
-/// The node judges what this lets through: unknown parameters are JSON where they can be, else text.
+/// Converts one argument. An unknown parameter becomes JSON if it parses and a string otherwise;
+/// the server validates it.
 fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
     let plain = || Value::String(text.to_owned());
     if !matches!(param, Some((_, Kind::Text))) {
@@ -58,7 +61,7 @@ fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
     }
     match param {
         Some((_, Kind::Text)) => Ok(plain()),
-        // An amount that is no JSON number (".5") is told as an amount by the node.
+        // An amount that is not a JSON number (".5") is sent as a string for the server to parse.
         None | Some((_, Kind::Amount | Kind::IntegerOrText | Kind::Any)) => {
             Ok(serde_json::from_str(text).unwrap_or_else(|_| plain()))
         }
@@ -74,7 +77,7 @@ fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
         )) => serde_json::from_str(text).map_err(|_| {
             let text = shown(text);
             RpcError::invalid_parameter(format!(
-                "{name}: '{text}' is not a JSON value such as 5, true or [\"a\"]"
+                "{name}: '{text}' is not valid JSON; expected a value such as 5, true or [\"a\"]"
             ))
         }),
     }

@@ -1,6 +1,7 @@
-//! Users with passwords of their own, beside the cookie: `USER:SALT$HASH`, as Bitcoin Core's `-rpcauth` takes them.
+//! Password authentication in the `USER:SALT$HASH` format of Bitcoin Core's `-rpcauth`.
 //!
-//! The node is given the salted hash alone; the password is in no file, command line or environment of it.
+//! The node receives only the salted hash, so the password never appears in its files, arguments or
+//! environment.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,12 +12,12 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-/// Random bytes of a salt, as in Bitcoin Core's `rpcauth.py`.
+/// Salt length in bytes, as in Bitcoin Core's `rpcauth.py`.
 const SALT_LEN: usize = 16;
-/// Random bytes of a new password.
+/// Entropy of a generated password, in bytes.
 const PASSWORD_LEN: usize = 32;
 
-/// A user.
+/// An RPC user name with its salted password hash.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RpcUser {
     name: String,
@@ -24,7 +25,7 @@ pub struct RpcUser {
     hash: [u8; 32],
 }
 
-/// The hash could be guessed at by whoever reads a log.
+/// Omits the salt and hash, which would let a reader of the log brute-force the password.
 impl fmt::Debug for RpcUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RpcUser")
@@ -33,26 +34,26 @@ impl fmt::Debug for RpcUser {
     }
 }
 
-/// Why a text is no user. It is not repeated: it may be a password.
+/// A malformed `--rpc-auth` value. The message omits the input, which might be a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "expected USER:SALT$HASH with 64 hexadecimal digits at the end; `quarry rpc-auth USER` makes one"
+    "expected USER:SALT$HASH, where HASH is 64 hex digits; generate one with `quarry rpc-auth USER`"
 )]
 pub struct UserError;
 
-/// Why no user is made.
+/// Why credentials could not be generated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NewUserError {
-    /// The name.
-    #[error("a user's name has 1 to 64 visible characters, and no colon")]
+    /// The user name is invalid.
+    #[error("invalid user name: expected 1 to 64 printable ASCII characters without spaces or colons")]
     Name,
-    /// The operating system.
-    #[error("the operating system gave no randomness: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("system random number generator failed: {0}")]
     Random(String),
 }
 
 impl RpcUser {
-    /// A user of this name with a new password.
+    /// Creates a user with a random password, and returns both.
     ///
     /// # Errors
     /// [`NewUserError`].
@@ -76,7 +77,7 @@ impl RpcUser {
         Ok((user, password))
     }
 
-    /// Whether `user:password` are this user's. Takes the same time for every wrong password of one length.
+    /// Checks `user:password` credentials. The hash comparison is constant-time.
     pub(super) fn admits(&self, given: &[u8]) -> bool {
         let Some(at) = given.iter().position(|byte| *byte == b':') else {
             return false;
@@ -89,7 +90,7 @@ impl RpcUser {
     }
 }
 
-/// The text that [`FromStr`] reads.
+/// Formats as `USER:SALT$HASH`, the form that [`FromStr`] parses.
 impl fmt::Display for RpcUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}${}", self.name, self.salt, hex::encode(self.hash))
@@ -124,11 +125,11 @@ fn is_name(name: &str) -> bool {
 
 fn hasher(salt: &str, password: &[u8]) -> Hmac<Sha256> {
     Hmac::<Sha256>::new_from_slice(salt.as_bytes())
-        .expect("HMAC takes keys of any length")
+        .expect("HMAC accepts keys of any length")
         .chain_update(password)
 }
 
-/// The `user:password` of an `Authorization` header of the form `Basic BASE64`.
+/// Decodes the `user:password` of an `Authorization: Basic` header value.
 pub(super) fn basic_credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let space = header.iter().position(|byte| *byte == b' ')?;
     let (scheme, encoded) = header.split_at(space);

@@ -1,4 +1,4 @@
-//! What descriptors received and spent in some blocks and in the mempool.
+//! `getdescriptoractivity`: spends and receipts of descriptors in given blocks and the mempool.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -19,22 +19,22 @@ pub(super) static METHODS: &[Method] = &[Method {
         required(
             "blockhashes",
             Kind::List,
-            "The blocks of the active chain in which to look, in any order",
+            "The hashes of the active-chain blocks to search, in any order",
         ),
         required(
             "scanobjects",
             Kind::List,
-            "At most 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)), or objects {\"desc\": \"str\", \"range\": n or [n, n]} of at most 20000 indexes",
+            "Up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
         .such_as(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
         optional(
             "include_mempool",
             Kind::Boolean,
-            "Whether to look among the waiting transactions, too",
+            "Include unconfirmed activity",
         )
         .or("true"),
     ],
-    about: "What descriptors received and spent: in some blocks, from the lowest to the highest, and then in the mempool.",
+    about: "Returns the spend and receive events of the given descriptors, in order of block height and then from the mempool.",
     result: "{\"activity\": [{\"type\": \"spend\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"spend_txid\": \"hex\", \"spend_vin\": n, \"prevout_txid\": \"hex\", \"prevout_vout\": n, \"prevout_spk\": {...}}, {\"type\": \"receive\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"txid\": \"hex\", \"vout\": n, \"output_spk\": {...}}, ...]} (object)",
     run: getdescriptoractivity,
 }];
@@ -64,7 +64,7 @@ fn getdescriptoractivity(call: &Call<'_>) -> Answer {
     Ok(json!({ "activity": found.events }))
 }
 
-/// The blocks that are named, each once, by their height.
+/// The requested blocks, deduplicated and keyed by height.
 fn blocks(call: &Call<'_>) -> Result<BTreeMap<u32, HeaderInfo>, RpcError> {
     let mut blocks = BTreeMap::new();
     for value in call.args.list("blockhashes").unwrap_or_default() {
@@ -87,14 +87,14 @@ fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<
     let reader = call.context.reader();
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
     let block = stored(reader.block(&info.hash))?.ok_or_else(not_available)?;
-    // Only blocks of the active chain have it, and the first one, which spends nothing, may have none.
+    // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
     let undo = stored(reader.undo(&info.hash))?;
     let mut spent = undo.iter().flat_map(|undo| &undo.spent);
     for tx in &block.transactions {
         let txid = tx.txid();
         if !tx.is_coinbase() {
             for (at, input) in tx.inputs.iter().enumerate() {
-                // Without it the block has left the chain just now.
+                // Missing undo data means that the block was just disconnected.
                 let coin = spent.next().ok_or_else(not_in_chain)?;
                 let coin = (coin.value, coin.pubkey_hash);
                 found.spend(Some(info), txid, (at, input), coin);
@@ -123,7 +123,7 @@ fn in_mempool(call: &Call<'_>, found: &mut Activity) -> Result<(), RpcError> {
                 let OutPoint { txid, vout } = input.previous_output;
                 owned(by_id.get(&txid)?.outputs.get(usize::try_from(vout).ok()?)?)
             });
-            // One that is nowhere was spent by a block that came just now.
+            // A missing coin was spent by a block connected after the mempool snapshot.
             if let Some(coin) = coin {
                 found.spend(None, *txid, (at, input), coin);
             }
@@ -133,12 +133,12 @@ fn in_mempool(call: &Call<'_>, found: &mut Activity) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Value and owner of an output; `None` for one that is no coin.
+/// The value and public key hash of an output; `None` unless it is a valid P2PKH output.
 fn owned(output: &TxOut) -> Option<(Amount, PubkeyHash)> {
     Some((output.value.check().ok()?, output.script_pubkey.as_p2pkh()?))
 }
 
-/// What is found.
+/// Collects the events that match the descriptors.
 struct Activity {
     wanted: HashSet<PubkeyHash>,
     address_version: u8,
@@ -146,7 +146,7 @@ struct Activity {
 }
 
 impl Activity {
-    /// Notes an input, if it spends a coin of the descriptors.
+    /// Records a spend event if the spent coin matches.
     fn spend(
         &mut self,
         block: Option<&HeaderInfo>,
@@ -167,7 +167,7 @@ impl Activity {
         self.events.push(Value::Object(event));
     }
 
-    /// Notes those outputs that pay the descriptors.
+    /// Records a receive event for each matching output.
     fn receive(&mut self, block: Option<&HeaderInfo>, txid: Txid, tx: &Transaction) {
         for (at, output) in tx.outputs.iter().enumerate() {
             let Some((value, owner)) = owned(output) else {
@@ -190,7 +190,7 @@ impl Activity {
     }
 }
 
-/// What both kinds of events begin with.
+/// The fields common to spend and receive events.
 fn begin(kind: &str, value: Amount, block: Option<&HeaderInfo>) -> Map<String, Value> {
     let mut event = Map::new();
     event.insert("type".to_owned(), json!(kind));

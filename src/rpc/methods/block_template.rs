@@ -1,7 +1,8 @@
-//! `getblocktemplate` (BIP22, BIP23), as Bitcoin Core answers it (`rpc/mining.cpp`).
+//! `getblocktemplate` (BIP22, BIP23), following Bitcoin Core's `rpc/mining.cpp`.
 //!
-//! Two things differ for the sake of networks with a stall rule, on which the target follows the time of the block: `mintime` and
-//! `maxtime` bound the times for which `bits` holds, and `expires` says when to ask again.
+//! With emergency difficulty adjustment the target depends on the block's timestamp. Unlike in
+//! Core, `mintime` and `maxtime` therefore bound the timestamps for which `bits` is valid, and
+//! `expires` says when to request a new template.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use crate::rpc::describe;
 use crate::rpc::error::{RpcError, code, stored};
 use crate::rpc::method::{Answer, Call};
 
-/// How long a long poll waits at most. Clients ask again; those that went unnoticed do not keep others from polling for ever.
+/// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
-/// How long new transactions alone do not end a long poll, and how often they are looked at then (Bitcoin Core).
+/// Mempool changes alone end a long poll only after this long, as in Bitcoin Core.
 const TRANSACTIONS_WAIT: Duration = Duration::from_secs(60);
-/// See [`TRANSACTIONS_WAIT`].
+/// Interval at which the mempool is checked after [`TRANSACTIONS_WAIT`].
 const TRANSACTIONS_STEP: Duration = Duration::from_secs(10);
-/// How long a template is good for, in seconds, where the target does not change before.
+/// Template lifetime in seconds, unless the target changes sooner.
 const EXPIRES: u64 = 120;
-/// Weight units of a byte that is no witness (BIP141); there are no witnesses here.
+/// Weight units per non-witness byte (BIP141).
 const WEIGHT: u64 = 4;
 
 pub(super) fn getblocktemplate(call: &Call<'_>) -> Answer {
@@ -46,8 +47,9 @@ pub(super) fn getblocktemplate(call: &Call<'_>) -> Answer {
     template(call)
 }
 
-/// Bitcoin Core refuses on all but test networks when it is not connected or in its initial download. A private network may be a
-/// single node, so that one without peers is refused only if it was told whom to connect to. Regtest is exempt as in Core.
+/// Rejects template requests during IBD or without peers, as Bitcoin Core does outside test
+/// networks. A private network may consist of one node, so having no peers only counts if peers are
+/// configured. Regtest is exempt.
 fn refuse_where_it_would_fork(context: &RpcContext) -> Result<(), RpcError> {
     let Some(network) = &context.network else {
         return Ok(());
@@ -68,7 +70,8 @@ fn refuse_where_it_would_fork(context: &RpcContext) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// BIP23: what would become of a block that lacks only the proof of work; null where it would be taken.
+/// BIP23 block proposal: validates everything but the proof of work. Returns null or the reject
+/// reason.
 fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> Answer {
     let Some(Value::String(data)) = request.get("data") else {
         let message = "Missing data String key for proposal";
@@ -93,9 +96,9 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> Answer {
 fn template(call: &Call<'_>) -> Answer {
     let context = call.context;
     let now = (context.clock)();
-    // Read before the mempool is asked, so that what comes between is news to whoever waits with this id.
+    // Read the counter before building, so that a concurrent change ends a long poll on this ID.
     let changes = *context.mempool.changed().borrow();
-    // The miner brings its own coinbase; this payout is never used.
+    // The miner builds its own coinbase, so this payout address is never used.
     let template = build_roomy_template_blocking(
         context.reader(),
         Some(&context.mempool),
@@ -114,7 +117,7 @@ fn describe_template(spec: &ChainSpec, template: &Template, changes: u64, now: u
     json!({
         "capabilities": ["proposal"],
         "version": template.version(),
-        // BIP68, BIP112 and BIP113, which every network has from its first block.
+        // BIP68, BIP112 and BIP113 are active from genesis on every network.
         "rules": ["csv"],
         "vbavailable": {},
         "vbrequired": 0,
@@ -162,27 +165,28 @@ fn transactions(template: &Template) -> Vec<Value> {
     shown
 }
 
-/// The tip and how often the mempool had changed.
+/// The `longpollid`: the tip hash followed by the mempool's change counter.
 fn long_poll_id(tip: &BlockHash, changes: u64) -> String {
     format!("{tip}{changes}")
 }
 
-/// The parts of a [`long_poll_id`].
+/// The inverse of [`long_poll_id`].
 fn read_long_poll_id(id: &str) -> Option<(BlockHash, u64)> {
     let (tip, changes) = id.split_at_checked(64)?;
     Some((tip.parse().ok()?, changes.parse().ok()?))
 }
 
-/// Waits until the template with this id is out of date: at once for another tip, after a while for other transactions.
+/// Waits until the template with this ID is outdated: immediately on a new tip, or after
+/// [`TRANSACTIONS_WAIT`] on a mempool change.
 fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
     let context = call.context;
     let Some((tip, changes)) = read_long_poll_id(id) else {
         return Err(RpcError::invalid_parameter(
-            "longpollid is not one that this node gave",
+            "Invalid longpollid: use the value from a previous template",
         ));
     };
     let Some(_place) = context.long_polls.take() else {
-        let message = format!("{MAX_LONG_POLLS} long polls are waiting already; ask without");
+        let message = format!("Too many long polls (maximum {MAX_LONG_POLLS}); retry without longpollid");
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
     call.wait(Some(LONG_POLL_TIME), async {
@@ -197,7 +201,7 @@ fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
 async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
     let mut events = context.chain.subscribe();
     while context.reader().tip().hash == *tip {
-        // Whatever it is, or however much was missed: the reader knows the tip.
+        // Any event, including a lag notification, is only a cue to check the tip again.
         let _ = events.next().await;
     }
 }
@@ -206,7 +210,7 @@ async fn transactions_change(context: &Arc<RpcContext>, changes: u64) {
     sleep(TRANSACTIONS_WAIT).await;
     let mut changed = context.mempool.changed();
     while *changed.borrow_and_update() == changes {
-        // The mempool's end is the node's, which ends the poll.
+        // The channel closes only at shutdown, which cancels the long poll.
         let _ = timeout(TRANSACTIONS_STEP, changed.changed()).await;
     }
 }

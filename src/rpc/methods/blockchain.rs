@@ -1,4 +1,4 @@
-//! The chain as a whole: its tip, its branches, its rules.
+//! Chain state methods: the tip, forks, deployments, manual invalidation, and waiting for blocks.
 
 use std::fs;
 use std::path::Path;
@@ -19,28 +19,28 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getbestblockhash",
         params: &[],
-        about: "The hash of the tip of the active chain.",
+        about: "Returns the hash of the tip of the active chain.",
         result: "\"hex\" (string) the block hash",
         run: getbestblockhash,
     },
     Method {
         name: "getblockchaininfo",
         params: &[],
-        about: "The state of the chain. Quarry: `chainid` is the identity of the network.",
+        about: "Returns the state of the block chain. Quarry: `chainid` identifies the network.",
         result: "{...} (object)",
         run: getblockchaininfo,
     },
     Method {
         name: "getblockcount",
         params: &[],
-        about: "The height of the tip of the active chain; the first block has height 0.",
+        about: "Returns the height of the active chain. The genesis block has height 0.",
         result: "n (numeric) the height",
         run: getblockcount,
     },
     Method {
         name: "getblockhash",
-        params: &[required("height", Kind::Integer, "The height")],
-        about: "The hash of the active chain's block at a height.",
+        params: &[required("height", Kind::Integer, "The block height")],
+        about: "Returns the hash of the active-chain block at the given height.",
         result: "\"hex\" (string) the block hash",
         run: getblockhash,
     },
@@ -49,45 +49,45 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "blockhash",
             Kind::Text,
-            "The block after which they are looked at; without it the tip",
+            "The block at which to report the deployments (default: the tip)",
         )
         .such_as(SAMPLE_BLOCK)],
-        about: "The soft forks of Bitcoin that the chain has: all from its first block on, and no witnesses.",
+        about: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never active; the others are active from genesis.",
         result: "{\"hash\": \"hex\", \"height\": n, \"deployments\": {\"<name>\": {\"type\": \"buried\", \"active\": true|false, \"height\"?: n}, ...}} (object)",
         run: getdeploymentinfo,
     },
     Method {
         name: "getdifficulty",
         params: &[],
-        about: "The difficulty of the tip, as a multiple of Bitcoin's least.",
+        about: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's minimum difficulty.",
         result: "n (numeric) the difficulty",
         run: getdifficulty,
     },
     Method {
         name: "getchaintips",
         params: &[],
-        about: "The ends of all known branches: active, valid-fork, valid-headers (not checked in full, or not since reconsiderblock), headers-only or invalid.",
+        about: "Returns all known chain tips. The status is active, valid-fork, valid-headers (never fully validated, or not since reconsiderblock), headers-only or invalid.",
         result: "[{\"height\": n, \"hash\": \"hex\", \"branchlen\": n, \"status\": \"str\"}, ...] (array)",
         run: getchaintips,
     },
     Method {
         name: "invalidateblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Treats a block as invalid from now on, as if it broke a rule.",
+        about: "Permanently marks a block as invalid, as if it violated a consensus rule.",
         result: "null",
         run: invalidateblock,
     },
     Method {
         name: "preciousblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Prefers a block to all others of equal work, as if it had come first. Quarry: also after a restart.",
+        about: "Treats a block as if it had been received before all others with the same work. Quarry: the effect persists across restarts.",
         result: "null",
         run: preciousblock,
     },
     Method {
         name: "reconsiderblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Takes back that a block, its ancestors or its descendants are invalid. Undoes invalidateblock.",
+        about: "Clears the invalid status of a block, its ancestors and its descendants. Reverses invalidateblock.",
         result: "null",
         run: reconsiderblock,
     },
@@ -123,7 +123,8 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
     } else {
         1.0
     };
-    // By the headers, and by what peers say. A few lack their blocks with each new block, and some for good.
+    // IBD is derived from both the best header and the peers' heights. A lag of a few blocks does
+    // not count: headers precede every new block, and some blocks never arrive.
     let known = SyncState::Blocks {
         height: tip.height,
         target: best.height,
@@ -154,7 +155,7 @@ fn getdifficulty(call: &Call<'_>) -> Answer {
     Ok(json!(difficulty(call.context.reader().tip().header.bits)))
 }
 
-/// BIP34 (heights in coinbases), BIP66 (strict signatures), BIP65 and BIP68/113 ("csv", lock times) hold from the first block.
+/// BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are active from genesis.
 fn getdeploymentinfo(call: &Call<'_>) -> Answer {
     let tip = call.context.reader().tip();
     let (hash, height) = match call.args.block_hash("blockhash")? {
@@ -180,7 +181,7 @@ fn getdeploymentinfo(call: &Call<'_>) -> Answer {
 
 fn getchaintips(call: &Call<'_>) -> Answer {
     let tips = call.context.reader().tips();
-    // A chain that has seen many forks has thousands.
+    // A chain with frequent forks has thousands of tips, so serialize them directly.
     let shown = with_commas(tips.into_iter().map(|tip| {
         let (height, hash, length) = (tip.height, tip.hash, tip.branch_len);
         let status = status_name(tip.status);
@@ -203,7 +204,7 @@ fn invalidateblock(call: &Call<'_>) -> Answer {
     let info = known_header(call, "blockhash")?;
     if info.height == 0 {
         return Err(RpcError::invalid_parameter(
-            "the first block of the network cannot be invalidated",
+            "The genesis block cannot be invalidated",
         ));
     }
     call.context.chain.invalidate_block_blocking(info.hash)?;
@@ -222,7 +223,7 @@ fn reconsiderblock(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-/// The sum of the database's files; those that go away meanwhile do not count.
+/// Total size of the database files, skipping any deleted during the listing.
 pub(super) fn size_on_disk(folder: &Path) -> u64 {
     let Ok(files) = fs::read_dir(folder) else {
         return 0;

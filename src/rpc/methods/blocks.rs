@@ -1,4 +1,4 @@
-//! Blocks: as they are, in figures, and over time.
+//! Block queries: `getblock`, `getblockheader`, `getblockstats` and `getchaintxstats`.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +10,7 @@ use crate::rpc::error::{RpcError, code, shown, stored};
 use crate::rpc::method::{Answer, Call, Kind, Method, SAMPLE_BLOCK, optional, required};
 use crate::rpc::one_state::at_one_tip;
 
-/// Seconds that `getchaintxstats` looks back over (Bitcoin Core: a month).
+/// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
 const STATS_SECONDS: u32 = 30 * 24 * 60 * 60;
 
 pub(super) static METHODS: &[Method] = &[
@@ -21,15 +21,14 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "verbosity",
                 Kind::Verbosity,
-                "0 for hex-encoded data, 1 for an object with transaction ids, 2 for one with transactions, 3 for one with the \
-                 outputs that they spend too",
+                "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded transactions, 3 to add the prevout of each input",
             )
             .or("1")
             .also("verbose"),
         ],
-        about: "A block, of any branch.",
+        about: "Returns a block from the active chain or a fork.",
         result: "\"hex\" (string) with verbosity 0
-{\"hash\": \"hex\", \"confirmations\": n (-1 beside the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
+{\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
 \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \
 \"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \"nTx\": n, \
 \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
@@ -46,9 +45,9 @@ pub(super) static METHODS: &[Method] = &[
             )
             .or("true"),
         ],
-        about: "The header of a block, of any branch.",
-        result: "\"hex\" (string) unless verbose
-{\"hash\": \"hex\", \"confirmations\": n (-1 beside the active chain), \"height\": n, \"version\": n, \"versionHex\": \"hex\", \
+        about: "Returns a block header from the active chain or a fork.",
+        result: "\"hex\" (string) if verbose is false
+{\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \"hex\", \
 \"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \
 \"chainwork\": \"hex\", \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
         run: getblockheader,
@@ -59,13 +58,12 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "hash_or_height",
                 Kind::IntegerOrText,
-                "The hash or the height of a block of the active chain",
+                "The hash or height of a block on the active chain",
             )
             .such_as("0"),
-            optional("stats", Kind::List, "The names of the figures to answer; without it all"),
+            optional("stats", Kind::List, "The statistics to return (default: all)"),
         ],
-        about: "Figures of a block. Amounts are in base units, fee rates in base units a byte. The coinbase counts in `outs`, \
-                `txs`, `subsidy` and the sizes of the set of coins alone.",
+        about: "Returns statistics for a block. Amounts are in satoshis and fee rates in sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set changes.",
         result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \"hex\", \
 \"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \
 \"maxfeerate\"?: n, \"maxtxsize\"?: n, \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
@@ -80,23 +78,23 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "nblocks",
                 Kind::Integer,
-                "The size of the window in blocks; without it a month of blocks",
+                "The window size in blocks (default: one month)",
             ),
             optional(
                 "blockhash",
                 Kind::Text,
-                "The block at the window's end; without it the tip",
+                "The last block of the window (default: the tip)",
             )
             .such_as(SAMPLE_BLOCK),
         ],
-        about: "How many transactions the chain has, and at what rate they came.",
+        about: "Returns the total number of transactions in the chain and their rate over a window of blocks.",
         result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \"window_final_block_height\": n, \
-\"window_block_count\": n, \"window_interval\"?: n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (a second)} (object)",
+\"window_block_count\": n, \"window_interval\"?: n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
         run: getchaintxstats,
     },
 ];
 
-/// The header that a parameter names.
+/// Looks up the header whose hash is in the argument `name`.
 pub(super) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
     let hash: BlockHash = call.args.required_block_hash(name)?;
     let found = call.context.reader().header_info(&hash);
@@ -129,7 +127,7 @@ fn getblock(call: &Call<'_>) -> Answer {
         if verbosity == 1 {
             return Ok(describe::block(reader, &info, tip, &block, &Detail::Ids));
         }
-        // Only blocks of the active chain have undo data, so only their fees are known.
+        // Only active-chain blocks have undo data, which fees and prevouts require.
         let undo = stored(reader.undo(&hash))?;
         let detail = Detail::Full {
             spent: undo.as_ref().map(|undo| &undo.spent[..]),
@@ -165,7 +163,7 @@ fn getblockstats(call: &Call<'_>) -> Answer {
     let mut chosen = Map::new();
     for name in names {
         let Some(name) = name.as_str() else {
-            let message = "stats: the names of figures are strings";
+            let message = "stats: each statistic name must be a string";
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
         let Some(figure) = figures.get(name) else {
@@ -211,7 +209,7 @@ fn figures(
     spent: &[Coin],
     subsidy: Amount,
 ) -> Result<Map<String, Value>, RpcError> {
-    let damaged = || RpcError::new(code::DATABASE_ERROR, "database: block and undo data differ");
+    let damaged = || RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block");
     let figures = BlockFigures::of(block, spent).ok_or_else(damaged)?;
     let mut fields = figures.to_json();
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
@@ -220,7 +218,7 @@ fn figures(
     put("mediantime", json!(info.median_time_past));
     put("subsidy", json!(subsidy.units()));
     put("time", json!(info.header.time));
-    // The output of the first block is the only one that may be no coin.
+    // The `_actual` values exclude unspendable outputs. Only the genesis block can have one.
     let outputs = block.transactions.iter().flat_map(|tx| &tx.outputs);
     let (mut lost, mut lost_bytes) = (0_i64, 0_i64);
     for output in outputs.filter(|output| output.script_pubkey.as_p2pkh().is_none()) {
@@ -278,7 +276,7 @@ fn getchaintxstats(call: &Call<'_>) -> Answer {
     })
 }
 
-/// How many blocks the window has that ends at `height`.
+/// The size in blocks of the window that ends at `height`.
 fn window(call: &Call<'_>, height: u32) -> Result<u32, RpcError> {
     let Some(wanted) = call.args.integer::<i64>("nblocks")? else {
         let month = STATS_SECONDS / call.context.spec().target_spacing.max(1);

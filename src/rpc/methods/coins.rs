@@ -1,4 +1,4 @@
-//! The set of coins, and proofs that transactions are in blocks.
+//! UTXO set queries and Merkle inclusion proofs.
 
 use std::collections::BTreeSet;
 
@@ -21,16 +21,16 @@ pub(super) static METHODS: &[Method] = &[
         name: "gettxout",
         params: &[
             required("txid", Kind::Text, "The transaction id"),
-            required("n", Kind::Integer, "The number of its output").such_as("0"),
+            required("n", Kind::Integer, "The output index").such_as("0"),
             optional(
                 "include_mempool",
                 Kind::Boolean,
-                "Whether waiting transactions make and spend coins",
+                "Include outputs created by mempool transactions, and exclude outputs spent by them",
             )
             .or("true"),
         ],
-        about: "An unspent output.",
-        result: "null if there is no such unspent output
+        about: "Returns details of an unspent transaction output.",
+        result: "null if the output is spent or unknown
 {\"bestblock\": \"hex\", \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": true|false} (object)",
         run: gettxout,
     },
@@ -39,9 +39,9 @@ pub(super) static METHODS: &[Method] = &[
         params: &[
             required("txids", Kind::List, "The transaction ids")
                 .such_as(r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#),
-            optional("blockhash", Kind::Text, "The block in which to look, of any branch"),
+            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
         ],
-        about: "A proof that transactions are in one block.",
+        about: "Returns a Merkle proof that the given transactions are included in one block.",
         result: "\"hex\" (string) the proof",
         run: gettxoutproof,
     },
@@ -51,23 +51,22 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "hash_type",
                 Kind::Text,
-                "\"hash_serialized_3\" or \"muhash\", the hashes that Bitcoin Core computes of an equal set, or \"none\"; muhash takes some microseconds a coin, so minutes for a hundred million",
+                "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or minutes for 100 million",
             )
             .or(r#""hash_serialized_3""#),
-            optional("hash_or_height", Kind::IntegerOrText, "Must be left out: only the set at the tip is kept"),
-            optional("use_index", Kind::Boolean, "Not used").or("true"),
+            optional("hash_or_height", Kind::IntegerOrText, "Not supported: only the UTXO set at the tip is available"),
+            optional("use_index", Kind::Boolean, "Ignored").or("true"),
         ],
-        about: "Figures of the set of coins at the tip. Reads the whole set. Quarry: `accumulator` is the digest that the node \
-                keeps up to date and compares with the set in `quarry verify-chain`.",
+        about: "Returns statistics about the UTXO set. Scans the entire set. Quarry: `accumulator` is the incrementally updated digest that `quarry verify-chain` checks against the set.",
         result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \
 \"total_amount\": n, \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
         run: gettxoutsetinfo,
     },
     Method {
         name: "verifytxoutproof",
-        params: &[required("proof", Kind::Text, "The proof, hex-encoded").such_as("\"00\"")],
-        about: "Checks a proof of gettxoutproof against the active chain.",
-        result: "[\"txid\", ...] (array) the transactions that it proves; none if it is wrong",
+        params: &[required("proof", Kind::Text, "The hex-encoded proof").such_as("\"00\"")],
+        about: "Verifies a proof from gettxoutproof against the active chain.",
+        result: "[\"txid\", ...] (array) the proven transactions; empty if the proof is invalid",
         run: verifytxoutproof,
     },
 ];
@@ -126,12 +125,12 @@ fn gettxoutsetinfo(call: &Call<'_>) -> Answer {
     let hash = SetHash::named(hash_type).ok_or_else(|| {
         let other: String = hash_type.chars().take(40).collect();
         RpcError::invalid_parameter(format!(
-            "'{other}' is not a valid hash_type; there are hash_serialized_3, muhash and none"
+            "'{other}' is not a valid hash_type; expected hash_serialized_3, muhash or none"
         ))
     })?;
     if call.args.any("hash_or_height").is_some() {
         return Err(RpcError::invalid_parameter(
-            "Querying specific block heights requires coinstatsindex, which there is not",
+            "Querying specific block heights requires coinstatsindex, which is not supported",
         ));
     }
     let (stats, coins) = stored(call.context.reader().all_coins())?;
@@ -214,7 +213,7 @@ fn verifytxoutproof(call: &Call<'_>) -> Answer {
     let info = call.context.reader().header_info(&proof.header.hash());
     let info = info.filter(|info| info.in_active_chain);
     let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
-    // A proof over another number of transactions could make an inner node of the tree pass for a transaction (CVE-2017-12842).
+    // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
     match info.tx_count == Some(proof.count) {
         true => Ok(json!(proven)),
         false => Ok(json!([])),

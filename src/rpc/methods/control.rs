@@ -1,4 +1,4 @@
-//! The node itself.
+//! Control methods: help, logging, shutdown, and the hidden methods that test harnesses call.
 
 use std::fs;
 use std::time::Duration;
@@ -16,10 +16,9 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getmemoryinfo",
         params: &[
-            optional("mode", Kind::Text, "\"stats\", the only one there is").or(r#""stats""#),
+            optional("mode", Kind::Text, "Only \"stats\" is supported").or(r#""stats""#),
         ],
-        about: "The memory of the process. Nothing is locked in memory, so Bitcoin Core's `locked` is all 0. Quarry: `resident`, \
-                in bytes, where the system tells it.",
+        about: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
         result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \"chunks_used\": n, \"chunks_free\": n}, \
 \"resident\": n|null} (object)",
         run: getmemoryinfo,
@@ -27,8 +26,8 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getrpcinfo",
         params: &[],
-        about: "The calls that run, the longest first, with their microseconds.",
-        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (empty: logs go to standard error)} (object)",
+        about: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
+        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
         run: getrpcinfo,
     },
     Method {
@@ -36,17 +35,17 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "command",
             Kind::Text,
-            "The method to explain; without it all are listed, one line each",
+            "The method to get help on (default: list all methods)",
         )
         .such_as("\"getblock\"")],
-        about: "Lists the methods, or explains one.",
-        result: "\"str\" (string) the text",
+        about: "Lists all methods, or returns the help for one method.",
+        result: "\"str\" (string) the help text",
         run: help,
     },
     Method {
         name: "rpc.discover",
         params: &[],
-        about: "All methods with their parameters and results, as an OpenRPC document.",
+        about: "Returns an OpenRPC document that describes all methods, parameters and results.",
         result: "{...} (object) the document",
         run: discover,
     },
@@ -55,16 +54,16 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "wait",
             Kind::Integer,
-            "Without effect: harnesses for Bitcoin Core give it",
+            "Ignored; accepted for Bitcoin Core test harnesses",
         )],
-        about: "Asks the node to stop.",
-        result: "\"str\" (string) that it is stopping",
+        about: "Requests a graceful shutdown of the node.",
+        result: "\"str\" (string) a confirmation message",
         run: stop,
     },
     Method {
         name: "uptime",
         params: &[],
-        about: "How long the node has been running.",
+        about: "Returns the time since the node started.",
         result: "n (numeric) seconds",
         run: uptime,
     },
@@ -79,16 +78,16 @@ fn help(call: &Call<'_>) -> Answer {
             method.help().trim_end(),
             call.context.spec()
         ))),
-        // No error, as in Bitcoin Core: clients that look for a method read the text.
+        // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
             let shown = shown(name);
-            let note = reason(name).map_or_else(String::new, |why| format!(" (left out: {why})"));
+            let note = reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
             Ok(json!(format!("help: unknown command: {shown}{note}")))
         }
     }
 }
 
-/// A text about regtest with the address and the first block of this network, so that its examples work here.
+/// Replaces the regtest address and genesis hash in the examples with this network's.
 fn of_network(text: &str, spec: &ChainSpec) -> String {
     let (address, block) = (
         SAMPLE_ADDRESS.trim_matches('"'),
@@ -128,7 +127,7 @@ fn getmemoryinfo(call: &Call<'_>) -> Answer {
     Ok(json!({ "locked": locked, "resident": resident_bytes() }))
 }
 
-/// As Linux tells it.
+/// The resident set size from `/proc`; `None` on other systems than Linux.
 fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status
@@ -152,7 +151,7 @@ fn overview() -> String {
 }
 
 fn stop(call: &Call<'_>) -> Answer {
-    // The answer still goes out: requests in flight are given time to end.
+    // The response is still sent, because shutdown waits for requests in flight.
     call.context.stop.cancel();
     Ok(json!("Quarry stopping"))
 }

@@ -1,7 +1,6 @@
-//! The methods of Bitcoin Core 31, hidden ones included, and those that it has removed since 22: each is here or left out with a
-//! reason.
+//! Bitcoin Core's method list, and the reason for each method that Quarry does not support.
 
-/// Their names, in order.
+/// Every method of Bitcoin Core 31, including hidden ones, and those removed since 22. Sorted.
 pub(in crate::rpc) static CORE: &[&str] = &[
     "abandontransaction",
     "abortprivatebroadcast",
@@ -200,17 +199,17 @@ mod tests {
 
     #[test]
     fn each_is_here_or_left_out_and_what_is_more_says_so() {
-        assert!(CORE.is_sorted(), "so that it can be read");
+        assert!(CORE.is_sorted(), "the list must be sorted");
         for name in CORE {
             let (is_here, is_left_out) = (find(name).is_some(), reason(name).is_some());
             assert!(
                 is_here != is_left_out,
-                "{name}: here {is_here}, left out {is_left_out}"
+                "{name}: implemented {is_here}, unsupported {is_left_out}"
             );
         }
         let core: BTreeSet<&str> = CORE.iter().copied().collect();
         for (name, _) in OMITTED {
-            assert!(core.contains(name), "{name} is none of Bitcoin Core's");
+            assert!(core.contains(name), "{name} is not a Bitcoin Core method");
         }
         let here = by_category().into_iter().flat_map(|(_, methods)| methods);
         for method in here.filter(|method| method.name != "rpc.discover") {

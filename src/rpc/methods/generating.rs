@@ -1,4 +1,4 @@
-//! Blocks at once, for networks on which they are easy.
+//! Methods that mine blocks on demand, for low-difficulty networks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,13 +15,13 @@ use crate::wallet::Descriptor;
 const MAXTRIES: Param = optional(
     "maxtries",
     Kind::Integer,
-    "How many nonces to try at most for all blocks together; the blocks that were found with them are returned (default: until all are found or the client is gone; Bitcoin Core's is 1000000)",
+    "Maximum number of nonces to try across all blocks; the blocks found so far are returned (default: unlimited until the client disconnects; Bitcoin Core uses 1000000)",
 );
 
 const MORE: Param = optional(
     "more",
     Kind::Integer,
-    "How many blocks will be asked for right after these: the first ones are dated back so that the last one is of the present",
+    "Number of blocks that later calls will generate. Timestamps are backdated so that the last of those blocks has the current time",
 )
 .or("0");
 
@@ -32,52 +32,52 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "output",
                 Kind::Text,
-                "The address, or the descriptor without a range, that gets the subsidy",
+                "The address or unranged descriptor that receives the block subsidy",
             )
             .such_as(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
             required(
                 "transactions",
                 Kind::List,
-                "Transactions in the order of the block, each an id of the mempool or hex-encoded; their fees go to nobody",
+                "Mempool txids or hex-encoded transactions, in block order. Their fees are not claimed",
             ),
             optional(
                 "submit",
                 Kind::Boolean,
-                "Whether to give the block to the chain, or to return it instead",
+                "Submit the block; if false, return it as hex instead",
             )
             .or("true"),
         ],
-        about: "Finds a block with the given transactions and no others, on one thread.",
-        result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, where it was not submitted)} (object)",
+        about: "Mines a block with exactly the given transactions, on one thread.",
+        result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, if submit is false)} (object)",
         run: generateblock,
     },
     Method {
         name: "generatetoaddress",
         params: &[
-            required("nblocks", Kind::Integer, "How many blocks"),
-            required("address", Kind::Text, "The address that gets the rewards"),
+            required("nblocks", Kind::Integer, "The number of blocks to mine"),
+            required("address", Kind::Text, "The address that receives the block rewards"),
             MAXTRIES,
             MORE,
         ],
-        about: "Finds blocks at once, on one thread, and pays the rewards to an address.",
-        result: "[\"hex\", ...] (array) the block hashes; where something ended it, those that were made by then",
+        about: "Mines blocks to an address immediately, on one thread.",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
         run: generatetoaddress,
     },
     Method {
         name: "generatetodescriptor",
         params: &[
-            required("num_blocks", Kind::Integer, "How many blocks"),
+            required("num_blocks", Kind::Integer, "The number of blocks to mine"),
             required(
                 "descriptor",
                 Kind::Text,
-                "The descriptor, without a range, whose key gets the rewards",
+                "The unranged descriptor that receives the block rewards",
             )
             .such_as(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
             MAXTRIES,
             MORE,
         ],
-        about: "Finds blocks at once, on one thread, and pays the rewards to a descriptor.",
-        result: "[\"hex\", ...] (array) the block hashes; where something ended it, those that were made by then",
+        about: "Mines blocks to a descriptor immediately, on one thread.",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
         run: generatetodescriptor,
     },
 ];
@@ -96,14 +96,14 @@ fn generatetodescriptor(call: &Call<'_>) -> Answer {
     generate(call, count, payout_of(&descriptor)?)
 }
 
-/// The hash that a descriptor of one address names.
+/// The public key hash of an unranged descriptor.
 fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
     if descriptor.is_ranged() {
         return Err(RpcError::invalid_parameter(
             "Ranged descriptor not accepted. Maybe pass through deriveaddresses first?",
         ));
     }
-    let no_key = || RpcError::invalid_parameter("The descriptor has no key at its path");
+    let no_key = || RpcError::invalid_parameter("Cannot derive a key from the descriptor");
     descriptor.hashes(0, 1).first().copied().ok_or_else(no_key)
 }
 
@@ -149,12 +149,12 @@ fn generateblock(call: &Call<'_>) -> Answer {
     if !submit {
         return Ok(json!({ "hash": hash, "hex": hex::encode(block.to_bytes()) }));
     }
-    // Where another block came first it is on a branch, as with Bitcoin Core.
+    // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
     context.chain.submit_block_blocking(block)?;
     Ok(json!({ "hash": hash }))
 }
 
-/// A transaction of the mempool by its id, or one that is written out.
+/// Resolves a mempool txid or decodes a hex transaction.
 fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError> {
     if let Ok(txid) = text.parse::<Txid>() {
         return call
@@ -177,10 +177,10 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
     Ok(Arc::new(tx))
 }
 
-/// Characters of a transaction that a message repeats: it may have a million.
+/// Maximum characters of a hex transaction quoted in an error message.
 const SHOWN: usize = 80;
 
-/// Runs a search that ends when the client is gone or the node stops.
+/// Runs `mine` with a flag that is set when the client disconnects or the node shuts down.
 fn while_wanted<T>(
     call: &Call<'_>,
     search: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,

@@ -7,7 +7,7 @@ use crate::rpc::error::RpcError;
 use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional};
 
 const fn argument(name: &'static str) -> Param {
-    optional(name, Kind::Any, "Anything")
+    optional(name, Kind::Any, "Any value")
 }
 
 const ARGUMENTS: &[Param] = &[
@@ -26,7 +26,7 @@ const ARGUMENTS: &[Param] = &[
 const ECHO: Method = Method {
     name: "echo",
     params: ARGUMENTS,
-    about: "Answers with its parameters, for tests of clients.",
+    about: "Returns its arguments unchanged, for testing clients.",
     result: "[*, ...] (array)",
     run: echo,
 };
@@ -40,7 +40,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getzmqnotifications",
         params: &[],
-        about: "An empty list: there is no ZMQ. `/events` on the explorer's port is a stream of server-sent events.",
+        about: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
         result: "[...] (array)",
         run: |_| Ok(json!([])),
     },
@@ -50,22 +50,22 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "include",
                 Kind::List,
-                "Parts of the node that are to tell more from now on; \"all\" for all of them",
+                "Categories to enable debug logging for, or \"all\"",
             ),
             optional(
                 "exclude",
                 Kind::List,
-                "Parts that are to tell again what `--log-level` says",
+                "Categories to reset to the `--log-level` setting",
             ),
         ],
-        about: "Which parts of the node log at the level `debug`, after changing it if asked to.",
-        result: "{\"<part>\": true|false, ...} (object)",
+        about: "Gets and sets the logging categories that log at debug level.",
+        result: "{\"<category>\": true|false, ...} (object)",
         run: logging,
     },
     Method {
         name: "syncwithvalidationinterfacequeue",
         params: &[],
-        about: "Waits until the mempool has followed the chain. Calls that read it or a wallet do so by themselves.",
+        about: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
         result: "null",
         run: syncwithvalidationinterfacequeue,
     },
@@ -75,7 +75,8 @@ fn echo(call: &Call<'_>) -> Answer {
     Ok(call.args.given().cloned().collect())
 }
 
-/// Defines the parts of the node that log, each with whether it does so at `debug`: the macro of the question takes literals alone.
+/// Defines the logging categories and a function that reports which are at `debug`. This is a macro
+/// because `tracing::enabled!` needs a literal target.
 macro_rules! parts {
     ($($name:literal),+) => {
         const PARTS: &[&str] = &[$($name),+];
@@ -112,7 +113,7 @@ fn logging(call: &Call<'_>) -> Answer {
 }
 
 fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> Answer {
-    // It answers after every event that was published before.
+    // The mempool responds only after processing all earlier events.
     call.context.mempool.info_blocking();
     Ok(Value::Null)
 }

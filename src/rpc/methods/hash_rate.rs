@@ -1,4 +1,4 @@
-//! The hash rate of the network, as its blocks show it.
+//! Network hash rate estimation from recent blocks.
 
 use serde_json::json;
 
@@ -7,9 +7,9 @@ use crate::rpc::error::RpcError;
 use crate::rpc::method::{Answer, Call, Kind, Method, optional};
 use crate::rpc::one_state::at_one_tip;
 
-/// Blocks that the estimate looks back over if nothing is said (Bitcoin Core, `getnetworkhashps`).
+/// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
 pub(super) const HASH_RATE_BLOCKS: u32 = 120;
-/// Blocks of a period of one difficulty on Bitcoin Core's regtest.
+/// Bitcoin Core's retarget interval on regtest, used for `nblocks` = -1.
 const PERIOD: u32 = 144;
 
 pub(super) static METHODS: &[Method] = &[Method {
@@ -18,13 +18,13 @@ pub(super) static METHODS: &[Method] = &[Method {
         optional(
             "nblocks",
             Kind::Integer,
-            "Over how many blocks; -1 for those since the height was last a multiple of 144",
+            "The number of blocks to average over, or -1 for the blocks since the last multiple of 144",
         )
         .or("120"),
-        optional("height", Kind::Integer, "The last of them; -1 for the tip").or("-1"),
+        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip").or("-1"),
     ],
-    about: "The estimated hashes a second of the whole network: the work of some blocks by the time between the earliest and the latest.",
-    result: "n (numeric) hashes a second",
+    about: "Returns the estimated network hash rate: the work of the last blocks divided by their time span.",
+    result: "n (numeric) hashes per second",
     run: getnetworkhashps,
 }];
 
@@ -56,7 +56,7 @@ fn getnetworkhashps(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Work of the blocks up to a height, divided by the time between the earliest and latest of them.
+/// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.
 pub(super) fn hash_rate(reader: &ChainReader, height: u32, blocks: u32) -> f64 {
     let first = height.saturating_sub(blocks);
     let infos = (first..=height).filter_map(|height| reader.header_info(&reader.hash_at(height)?));

@@ -10,9 +10,9 @@ use crate::rpc::method::{Answer, Call, Kind, Method, required};
 pub(super) static METHODS: &[Method] = &[Method {
     name: "submitheader",
     params: &[
-        required("hexdata", Kind::Text, "The header, hex-encoded: 80 bytes").such_as("\"00\""),
+        required("hexdata", Kind::Text, "The hex-encoded 80-byte block header").such_as("\"00\""),
     ],
-    about: "Gives a header to the chain, which must know the header before it. The block is then fetched from peers that have it.",
+    about: "Submits a block header whose parent is known. The block is then downloaded from peers that have it.",
     result: "null",
     run: submitheader,
 }];

@@ -1,4 +1,4 @@
-//! Transactions that wait.
+//! Mempool methods.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::rpc::describe::WEIGHT;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
 
-const VERBOSE: &str = "true for an object of details by id, false for a list of ids";
+const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
 const LISTED: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
 
 pub(super) static METHODS: &[Method] = &[
@@ -23,7 +23,7 @@ pub(super) static METHODS: &[Method] = &[
             required("txid", Kind::Text, "The transaction id"),
             optional("verbose", Kind::Boolean, VERBOSE).or("false"),
         ],
-        about: "What a waiting transaction depends on and waits too, parents before children.",
+        about: "Returns the in-mempool ancestors of a mempool transaction, parents first.",
         result: LISTED,
         run: getmempoolancestors,
     },
@@ -33,28 +33,28 @@ pub(super) static METHODS: &[Method] = &[
             required("txid", Kind::Text, "The transaction id"),
             optional("verbose", Kind::Boolean, VERBOSE).or("false"),
         ],
-        about: "What waits and depends on a waiting transaction, parents before children.",
+        about: "Returns the in-mempool descendants of a mempool transaction, parents first.",
         result: LISTED,
         run: getmempooldescendants,
     },
     Method {
         name: "getmempoolentry",
         params: &[required("txid", Kind::Text, "The transaction id")],
-        about: "What there is to know of one waiting transaction.",
+        about: "Returns the mempool entry of a transaction.",
         result: "{...} (object)",
         run: getmempoolentry,
     },
     Method {
         name: "getmempoolinfo",
         params: &[],
-        about: "Figures of the mempool. Fee rates are in coins per 1000 bytes.",
+        about: "Returns the state of the mempool. Fee rates are in coins/kvB.",
         result: "{...} (object)",
         run: getmempoolinfo,
     },
     Method {
         name: "getprioritisedtransactions",
         params: &[],
-        about: "The priorities that prioritisetransaction gave, in base units.",
+        about: "Returns the fee deltas set by prioritisetransaction, in satoshis.",
         result: "{\"<txid>\": {\"fee_delta\": n, \"in_mempool\": true|false, \"modified_fee\"?: n}, ...} (object)",
         run: getprioritisedtransactions,
     },
@@ -64,11 +64,11 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "verbosity",
                 Kind::Integer,
-                "0 for the ids, 1 for their sizes and senders, 2 for the transactions as well",
+                "0 for txids, 1 to add sizes and source peers, 2 to add the transaction hex",
             )
             .or("0"),
         ],
-        about: "The transactions that came before those they spend from, and wait for them. `from` has the sender's `id` of `getpeerinfo`, and nothing once he is gone.",
+        about: "Returns the orphan transactions, whose parents are unknown. `from` holds the sender's `id` in `getpeerinfo`, and is empty once that peer has disconnected.",
         result: "[\"txid\", ...] (array), or [{\"txid\": \"hex\", \"wtxid\": \"hex\", \"bytes\": n, \"vsize\": n, \"weight\": n, \"from\": [n, ...], \"hex\"?: \"hex\"}, ...] (array)",
         run: getorphantxs,
     },
@@ -79,11 +79,11 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "mempool_sequence",
                 Kind::Boolean,
-                "true for the ids with the number of the next change of the mempool",
+                "Return the txids together with the mempool sequence number",
             )
             .or("false"),
         ],
-        about: "The transactions in the mempool, those that a block takes first at the beginning.",
+        about: "Returns all transactions in the mempool, in the order of their priority for block inclusion.",
         result: "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object), or {\"txids\": [\"txid\", ...], \"mempool_sequence\": n} (object)",
         run: getrawmempool,
     },
@@ -93,13 +93,13 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "outputs",
                 Kind::List,
-                "Outputs, each as {\"txid\": \"hex\", \"vout\": n}",
+                "The outputs to check, each as {\"txid\": \"hex\", \"vout\": n}",
             )
             .such_as(
                 "[{\"txid\": \"0000000000000000000000000000000000000000000000000000000000000001\", \"vout\": 0}]",
             ),
         ],
-        about: "The waiting transactions that spend some outputs.",
+        about: "Returns the mempool transactions that spend the given outputs.",
         result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
     },
@@ -109,21 +109,21 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "filepath",
                 Kind::Text,
-                "A file that savemempool wrote, on the node's machine",
+                "Path on the node's host of a file written by savemempool",
             ),
             optional(
                 "options",
                 Kind::Object,
-                "How they are taken in",
+                "Import options",
             )
             .with(&[&[optional(
                 "use_current_time",
                 Kind::Boolean,
-                "Whether the transactions come now, or when they came",
+                "Use the current time as the entry time instead of the time stored in the file",
             )
             .or("true")]]),
         ],
-        about: "Takes in the transactions of a file that are still valid. The file has Quarry's form, not Bitcoin Core's.",
+        about: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat.",
         result: "{} (object)",
         run: importmempool,
     },
@@ -135,24 +135,24 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "fee_delta",
                 Kind::Integer,
-                "By how many base units its fee counts for more, or for less; adds to what was given before",
+                "Satoshis to add to the fee (negative to subtract), on top of any earlier delta",
             ),
         ],
-        about: "Lets a transaction, waiting or still to come, count as if it paid more or less: for blocks made here, and for what the mempool keeps.",
+        about: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet.",
         result: "true (boolean)",
         run: prioritisetransaction,
     },
     Method {
         name: "savemempool",
         params: &[],
-        about: "Writes the waiting transactions to the file that the next start reads, as happens when the node stops.",
+        about: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown.",
         result: "{\"filename\": \"path\"} (object)",
         run: savemempool,
     },
 ];
 
 fn getmempoolinfo(call: &Call<'_>) -> Answer {
-    let stopped = || RpcError::new(code::MISC_ERROR, "the node is stopping");
+    let stopped = || RpcError::new(code::MISC_ERROR, "the node is shutting down");
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
     Ok(json!({
         "loaded": info.is_loaded,
@@ -223,7 +223,7 @@ fn getorphantxs(call: &Call<'_>) -> Answer {
     Ok(orphans.iter().map(show).collect())
 }
 
-/// Details by id, or ids alone.
+/// Formats entries as an object keyed by txid if verbose, or else as an array of txids.
 fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> Answer {
     if !is_verbose {
         return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
@@ -288,7 +288,7 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
         },
         None => Err(RpcError::new(
             code::TYPE_ERROR,
-            "JSON value of type null is not of expected type number: an output is {\"txid\": \"hex\", \"vout\": n}",
+            "JSON value of type null is not of expected type number: each output must be {\"txid\": \"hex\", \"vout\": n}",
         )),
     }
 }
@@ -308,7 +308,7 @@ fn prioritisetransaction(call: &Call<'_>) -> Answer {
     let delta = delta.ok_or_else(|| {
         RpcError::new(
             code::MISC_ERROR,
-            "fee_delta, the third parameter, is missing",
+            "Missing fee_delta (third parameter)",
         )
     })?;
     match call.context.mempool.prioritise_blocking(txid, delta) {
@@ -377,7 +377,7 @@ fn describe(entry: &EntryInfo) -> Value {
     })
 }
 
-/// Base units as coins.
+/// Formats satoshis as coins.
 fn units(units: u64) -> Value {
     amount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }

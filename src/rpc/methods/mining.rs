@@ -1,4 +1,4 @@
-//! New blocks.
+//! Mining methods: templates, block and header submission, and miner status.
 
 use serde_json::{Value, json};
 
@@ -22,46 +22,43 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Object,
             "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
         )],
-        about: "What the next block is to be made of, for miners that make their own coinbase (BIP22, BIP23). With a longpollid the answer \
-                waits until another template is better. A proposal is a block without its proof of work, which is judged. Quarry: no \
-                rule must be supported; `mintime` and `maxtime` bound the times for which `bits` holds.",
-        result: "{...} (object) the template, or null for a proposal that would be taken, or \"str\" (string) why it would not (BIP22)",
+        about: "Returns the data needed to build a block (BIP22, BIP23). With a longpollid, waits until the template is outdated. In proposal mode, validates a block except for its proof of work. Quarry: `rules` is not required, and `mintime` and `maxtime` bound the timestamps for which `bits` is valid.",
+        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) the BIP22 reject reason of a proposal",
         run: getblocktemplate,
     },
     Method {
         name: "getmininginfo",
         params: &[],
-        about: "What the next block needs, the estimated hash rate of the network, and (Quarry) as \"miner\" what getminingstatus tells.",
+        about: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
         result: "{...} (object)",
         run: getmininginfo,
     },
     Method {
         name: "getminingstatus",
         params: &[],
-        about: "Quarry: what this node's miner does.",
-        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (for a block, on average), \"address\": \"str\"|null} (object)",
+        about: "Quarry: returns the status of the built-in CPU miner.",
+        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null} (object)",
         run: getminingstatus,
     },
     Method {
         name: "getstratuminfo",
         params: &[],
-        about: "Quarry: the external miners that are served by Stratum, all together and each worker, with hash rates from the shares of \
-                the last minutes.",
+        about: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
         result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, ...]} (object)",
         run: getstratuminfo,
     },
     Method {
         name: "submitblock",
         params: &[
-            required("hexdata", Kind::Text, "The block, hex-encoded"),
+            required("hexdata", Kind::Text, "The hex-encoded block"),
             optional(
                 "dummy",
                 Kind::Text,
-                "Without effect, as in Bitcoin Core: BIP22 reserves it",
+                "Ignored; reserved by BIP22",
             ),
         ],
-        about: "Gives a block to the chain.",
-        result: "null if it was taken, or \"str\" (string) the reason (BIP22): \"duplicate\", \"inconclusive\", \"high-hash\" …",
+        about: "Submits a new block.",
+        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \"duplicate\", \"inconclusive\" or \"high-hash\"",
         run: submitblock,
     },
 ];
@@ -163,7 +160,7 @@ fn getstratuminfo(call: &Call<'_>) -> Answer {
     }))
 }
 
-/// Bitcoin Core, `submitblock` and `BIP22ValidationResult`.
+/// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
 fn submitblock(call: &Call<'_>) -> Answer {
     let bytes = call.args.required_hex("hexdata", "Block decode failed")?;
     let block = Block::from_bytes(&bytes).map_err(|error| {

@@ -1,6 +1,7 @@
-//! The table of methods: one file a category, one row a method.
+//! The method table, with one module per help category.
 //!
-//! Names, parameters, results and error codes are Bitcoin Core's. Those marked "Quarry:" in their help have no counterpart there.
+//! Names, parameters, results and error codes follow Bitcoin Core. Extensions are marked "Quarry:"
+//! in their help.
 
 mod activity;
 mod block_template;
@@ -33,7 +34,7 @@ use super::method::{Answer, Call, Method};
 pub(super) use core_list::CORE;
 pub(super) use omitted::reason;
 
-/// All methods by category, in the order of the help. A category may have several files, and so several lines here.
+/// The method tables in help order. A category has one entry for each of its files.
 static CATEGORIES: &[(&str, &[Method])] = &[
     ("Blockchain", activity::METHODS),
     ("Blockchain", blockchain::METHODS),
@@ -60,21 +61,22 @@ static CATEGORIES: &[(&str, &[Method])] = &[
     ("Wallet", wallet::METHODS),
 ];
 
-/// The method of this name.
+/// Looks up a method by name.
 pub(super) fn find(name: &str) -> Option<&'static Method> {
     let mut all = CATEGORIES.iter().flat_map(|(_, methods)| methods.iter());
     all.find(|method| method.name == name)
 }
 
-/// Answers several calls of one method.
+/// Handles several calls of one method at once.
 pub(super) type Together = fn(&[Call<'_>]) -> Vec<Answer>;
 
-/// How neighbours of a method in a batch are answered together, where that is quicker: as if one after the other, in order.
+/// The handler for consecutive batch requests to a method, if it has a faster one. The results are
+/// the same as for sequential calls.
 pub(super) fn together(name: &str) -> Option<Together> {
     (name == "sendrawtransaction").then_some(transactions::send)
 }
 
-/// The categories, each with its methods in the order of their names.
+/// All categories, each with its methods sorted by name.
 pub(super) fn by_category() -> Vec<(&'static str, Vec<&'static Method>)> {
     let mut sorted: Vec<(&str, Vec<&Method>)> = Vec::new();
     for (category, methods) in CATEGORIES {

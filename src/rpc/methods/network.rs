@@ -1,4 +1,4 @@
-//! Peers.
+//! Network methods: P2P status, peer information and traffic.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -17,27 +17,26 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getconnectioncount",
         params: &[],
-        about: "How many peers are connected.",
+        about: "Returns the number of connected peers.",
         result: "n (numeric)",
         run: getconnectioncount,
     },
     Method {
         name: "getnetworkinfo",
         params: &[],
-        about: "What this node is on the network. `version` is that of the Bitcoin Core whose interface this is, `subversion` has it and Quarry's; peers speak a protocol of its own, so `protocolversion` is \
-                that of the formats of blocks and transactions.",
+        about: "Returns the state of P2P networking. `version` is the Bitcoin Core version whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use their own protocol, so `protocolversion` refers only to the block and transaction formats.",
         result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \"localservices\": \"hex\", \
 \"localservicesnames\": [\"str\", ...], \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
 \"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
 \"reachable\": true|false, \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \"relayfee\": n, \
 \"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \"port\": n, \"score\": n}, ...], \
-\"multiaddresses\": [\"str\", ...] (Quarry: what to give to --peer), \"warnings\": [\"str\", ...]} (object)",
+\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"warnings\": [\"str\", ...]} (object)",
         run: getnetworkinfo,
     },
     Method {
         name: "getnettotals",
         params: &[],
-        about: "Bytes to and from all peers since the start. Counted is what the streams of authenticated connections carry, without what Noise, Yamux, TCP and IP add.",
+        about: "Returns the bytes sent and received since startup. Counts stream payloads of authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
         result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \"uploadtarget\": {\"timeframe\": n, \
 \"target\": n, \"target_reached\": true|false, \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
 \"time_left_in_cycle\": n}} (object)",
@@ -46,10 +45,10 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getnodeaddresses",
         params: &[
-            optional("count", Kind::Integer, "how many at most; 0 for all").or("1"),
-            optional("network", Kind::Text, "ipv4 or ipv6; both without it"),
+            optional("count", Kind::Integer, "The maximum number of addresses to return, or 0 for all").or("1"),
+            optional("network", Kind::Text, "Return only ipv4 or only ipv6 addresses (default: both)"),
         ],
-        about: "Peers of the address book, by chance and spread over networks, connected or not. Quarry: `peerid` is the peer's id, and `multiaddress` what to give to `--peer`.",
+        about: "Returns a random sample of the address book, spread over network groups. Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
         result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \"network\": \"str\", \"peerid\": \"str\", \
 \"multiaddress\": \"str\"}, ...] (array)",
         run: getnodeaddresses,
@@ -57,8 +56,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getpeerinfo",
         params: &[],
-        about: "The connected peers. `bytessent` and `bytesrecv` count what the streams carry, see `getnettotals`. Quarry: `peerid`, `multiaddress`, `transport`, `score` (misbehaviour, 100 is banned), `gossip_score`, message counts. \
-Empty or 0, for clients that insist on them, are `addrbind`, `last_transaction`, `last_block`, `inflight`, `permissions`, `minfeefilter`, `session_id` and the bytes per message.",
+        about: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
         result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \"services\": \"hex\", \
 \"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \
 \"bytesrecv\": n, \"conntime\": n, \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \"subver\": \"str\", \
@@ -73,7 +71,7 @@ Empty or 0, for clients that insist on them, are `addrbind`, `last_transaction`,
     Method {
         name: "ping",
         params: &[],
-        about: "Does nothing more than the node does anyway: it pings every peer every few seconds, and getpeerinfo has the times.",
+        about: "Has no effect: peers are already pinged every few seconds. See getpeerinfo for the results.",
         result: "null",
         run: ping,
     },
@@ -82,10 +80,10 @@ Empty or 0, for clients that insist on them, are `addrbind`, `last_transaction`,
         params: &[required(
             "state",
             Kind::Boolean,
-            "false to end all connections and to refuse new ones, true to have them again",
+            "true to enable networking, false to close all connections and reject new ones",
         )],
-        about: "Takes the node off its network, or back. Two parts of a network that mine apart make a fork, which ends when they meet.",
-        result: "true|false (boolean) the state",
+        about: "Enables or disables all P2P activity. Partitions that mine separately fork, and reorg when they reconnect.",
+        result: "true|false (boolean) the new state",
         run: setnetworkactive,
     },
 ];
@@ -111,9 +109,9 @@ fn getconnectioncount(call: &Call<'_>) -> Answer {
     Ok(json!(peers))
 }
 
-/// The Bitcoin Core whose interface this is: clients choose by it what they send and expect.
+/// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
 const CORE_VERSION: u32 = 290_000;
-/// The version of Bitcoin's formats: headers, inventories and transactions as since 70016 (Bitcoin Core, `PROTOCOL_VERSION`).
+/// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
 const FORMAT_VERSION: u32 = 70_016;
 
 fn getnetworkinfo(call: &Call<'_>) -> Answer {
@@ -128,7 +126,7 @@ fn getnetworkinfo(call: &Call<'_>) -> Answer {
         each_once([status.external, status.listening].concat())
     });
     let sockets = reached.iter().filter_map(|address| socket(address));
-    // TCP and QUIC may share a port.
+    // TCP and QUIC may listen on the same port.
     let local: Vec<Value> = each_once(sockets)
         .into_iter()
         .map(|(address, port)| json!({ "address": address, "port": port, "score": 1 }))
@@ -167,8 +165,8 @@ fn getnetworkinfo(call: &Call<'_>) -> Answer {
     }))
 }
 
-/// The interface's version first, then Quarry's (BIP14). btcd's client, and so LND, takes a node that does not begin with
-/// `/Satoshi:` for one so old that it knows neither `maxfeerate` nor `testmempoolaccept`.
+/// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
+/// a version too old for `maxfeerate` and `testmempoolaccept`.
 fn subversion() -> String {
     let (major, minor, build) = (
         CORE_VERSION / 10_000,
@@ -179,14 +177,14 @@ fn subversion() -> String {
     format!("/Satoshi:{major}.{minor}.{build}/Quarry:{own}/")
 }
 
-/// In the order in which they come first.
+/// Removes duplicates, keeping the first occurrence.
 fn each_once<T: Eq + Hash + Clone>(all: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut seen = HashSet::new();
     let new = all.into_iter().filter(|one| seen.insert(one.clone()));
     new.collect()
 }
 
-/// Address and port of `/ip4/10.0.0.7/tcp/7667/…`.
+/// The IP address and port of a multiaddress such as `/ip4/10.0.0.7/tcp/7667`.
 pub(super) fn socket(multiaddress: &str) -> Option<(IpAddr, u16)> {
     let mut parts = multiaddress.split('/').skip(2);
     let address = parts.next()?.parse().ok()?;
@@ -194,7 +192,7 @@ pub(super) fn socket(multiaddress: &str) -> Option<(IpAddr, u16)> {
     Some((address, parts.next()?.parse().ok()?))
 }
 
-/// Address and port as Bitcoin Core writes them: `10.0.0.7:7667`.
+/// Formats a multiaddress as `IP:PORT` like Bitcoin Core, or returns it unchanged if it has none.
 pub(super) fn socket_text(multiaddress: &str) -> String {
     let socket = socket(multiaddress).map(SocketAddr::from);
     socket.map_or_else(|| multiaddress.to_owned(), |socket| socket.to_string())
@@ -248,7 +246,7 @@ fn getnettotals(call: &Call<'_>) -> Answer {
         "totalbytesrecv": bytes.received,
         "totalbytessent": bytes.sent,
         "timemillis": seconds.saturating_mul(1_000),
-        // There is no limit on what is sent.
+        // There is no upload limit.
         "uploadtarget": {
             "timeframe": 86_400,
             "target": 0,
@@ -311,8 +309,8 @@ fn describe(peer: &PeerInfo, now: u64) -> Value {
     shown
 }
 
-/// What clients insist on that read the answer into types of their own (`bitcoincore-rpc`, `corepc-types`). Most of it the network
-/// layer does not keep by peer.
+/// Fields that typed clients (`bitcoincore-rpc`, `corepc-types`) require. Most are placeholders,
+/// because the network layer does not track them per peer.
 fn for_typed_clients(peer: &PeerInfo) -> Value {
     json!({
         "multiaddress": peer.address,
@@ -331,10 +329,10 @@ fn for_typed_clients(peer: &PeerInfo) -> Value {
     })
 }
 
-/// Begins the multiaddresses of IPv6.
+/// Prefix of IPv6 multiaddresses.
 const IPV6: &str = "/ip6/";
 
-/// Bitcoin Core's name of the kind of address.
+/// Bitcoin Core's network name for a multiaddress.
 pub(super) fn network_name(multiaddress: &str) -> &'static str {
     if multiaddress.starts_with(IPV6) {
         "ipv6"
@@ -374,7 +372,7 @@ mod tests {
     fn the_version_is_one_that_clients_can_compare() {
         let version = subversion();
         let bare = version.trim_end_matches('/').strip_prefix("/Satoshi:");
-        // As btcd's client does it.
+        // The same string comparison as in btcd's RPC client.
         assert!(bare.is_some_and(|bare| bare > "25.0.0"), "{version}");
         assert!(version.contains("/Quarry:"));
     }

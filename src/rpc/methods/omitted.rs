@@ -1,26 +1,26 @@
 //! Bitcoin Core's methods that are left out, with the reason: what a caller is told instead of "method not found".
 
 const FILTERS: &str =
-    "there are no block filters (BIP157); every address is indexed: `getaddressbalance`";
-const PRUNING: &str = "all blocks are kept; the chain is small";
-const SNAPSHOTS: &str = "the set of coins comes from the blocks alone; `quarry export-blocks` and `import-blocks` carry a chain";
-const OLD_WALLETS: &str = "wallets have one form, made from a recovery phrase";
+    "BIP157 block filters are not implemented; all addresses are indexed, so use `getaddressbalance`";
+const PRUNING: &str = "blocks are never pruned";
+const SNAPSHOTS: &str = "UTXO snapshots are not implemented; use `quarry export-blocks` and `import-blocks` to copy a chain";
+const OLD_WALLETS: &str = "there is only one wallet type, derived from a recovery phrase";
 const OLD_IMPORTS: &str =
-    "removed from Bitcoin Core too; `importdescriptors` and `listdescriptors true` do it";
-const INDEXED: &str = "what a wallet's addresses have is found by an index of the chain, so nothing is told by proofs and nothing is forgotten";
+    "also removed from Bitcoin Core; use `importdescriptors` or `listdescriptors true`";
+const INDEXED: &str = "wallet history comes from the address index, so it is never imported or removed manually";
 const RESCANS: &str =
-    "a rescan reads only the blocks that touch the wallet, and is over when the call returns";
-const HD_KEYS: &str = "a wallet has the keys of its recovery phrase; `gethdkeys` shows them";
-const SCRIPTS: &str = "the chain has pay-to-public-key-hash only, no scripts of several keys";
-const SIGNER: &str = "no program for external signers is run; hardware signers take PSBT from `walletcreatefundedpsbt`";
-const PRIVATE_BROADCAST: &str = "there are no private connections to send a transaction by";
+    "rescans read only the wallet's blocks and finish before the call returns";
+const HD_KEYS: &str = "a wallet's HD keys come from its recovery phrase; see `gethdkeys`";
+const SCRIPTS: &str = "the chain supports only P2PKH, not multisig";
+const SIGNER: &str = "external signers are not run by the node; give them a PSBT from `walletcreatefundedpsbt`";
+const PRIVATE_BROADCAST: &str = "private broadcast is not implemented";
 const CLUSTERS: &str =
-    "the mempool is ordered by packages and not by clusters; `getmempoolentry` tells their sums";
+    "the mempool uses ancestor packages, not clusters; see `getmempoolentry`";
 const ADDRESS_TABLES: &str =
-    "the address book has no tables of buckets; `getnodeaddresses 0` shows who is in it";
-const INTERNAL: &str = "a call for Bitcoin Core's own tests";
+    "the address book has no bucket tables; use `getnodeaddresses 0`";
+const INTERNAL: &str = "used only by Bitcoin Core's own tests";
 
-/// Name and reason, in the order of names.
+/// Each unsupported method and the reason, sorted by name.
 pub(in crate::rpc) static OMITTED: &[(&str, &str)] = &[
     ("abortprivatebroadcast", PRIVATE_BROADCAST),
     ("abortrescan", RESCANS),
@@ -36,21 +36,21 @@ pub(in crate::rpc) static OMITTED: &[(&str, &str)] = &[
     ("enumeratesigners", SIGNER),
     (
         "estimaterawfee",
-        "the estimator has no horizons to look into; `estimatesmartfee` answers",
+        "the fee estimator has no separate horizons; use `estimatesmartfee`",
     ),
     (
         "exportwatchonlywallet",
-        "`listdescriptors` of the one wallet and `importdescriptors` of another that watches do it",
+        "use `listdescriptors`, then `importdescriptors` in a watch-only wallet",
     ),
     (
         "generate",
-        "removed from Bitcoin Core too; `generatetoaddress` finds blocks",
+        "also removed from Bitcoin Core; use `generatetoaddress`",
     ),
     ("getaddrmaninfo", ADDRESS_TABLES),
     ("getblockfilter", FILTERS),
     (
         "getblockfrompeer",
-        "missing blocks are fetched from every peer that has them, and none is ever thrown away",
+        "missing blocks are downloaded automatically and never pruned",
     ),
     ("getchainstates", SNAPSHOTS),
     ("getmempoolcluster", CLUSTERS),
@@ -59,7 +59,7 @@ pub(in crate::rpc) static OMITTED: &[(&str, &str)] = &[
     ("getrawaddrman", ADDRESS_TABLES),
     (
         "getunconfirmedbalance",
-        "removed from Bitcoin Core too; `getbalances` tells it",
+        "also removed from Bitcoin Core; use `getbalances`",
     ),
     ("importmulti", OLD_IMPORTS),
     ("importprunedfunds", INDEXED),
@@ -75,17 +75,17 @@ pub(in crate::rpc) static OMITTED: &[(&str, &str)] = &[
     ("sethdseed", OLD_WALLETS),
     (
         "settxfee",
-        "removed from Bitcoin Core too; each payment has `fee_rate`",
+        "also removed from Bitcoin Core; pass `fee_rate` with each transaction",
     ),
     (
         "setwalletflag",
-        "no flag of a wallet can be changed; `getwalletinfo` tells what it is",
+        "wallet flags cannot be changed; see `getwalletinfo`",
     ),
     ("upgradewallet", OLD_WALLETS),
     ("walletdisplayaddress", SIGNER),
 ];
 
-/// Why a method is left out.
+/// Why a Bitcoin Core method is unsupported; `None` for any other name.
 pub(in crate::rpc) fn reason(name: &str) -> Option<&'static str> {
     let found = OMITTED.iter().find(|(omitted, _)| *omitted == name);
     found.map(|(_, reason)| *reason)

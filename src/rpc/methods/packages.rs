@@ -1,4 +1,4 @@
-//! Transactions that are tried out, or sent together.
+//! Package methods: `testmempoolaccept` and `submitpackage`.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
 
 use super::transactions::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
 
-/// The most transactions that are judged together (Bitcoin Core, `MAX_PACKAGE_COUNT`).
+/// Maximum transactions per package (Bitcoin Core, `MAX_PACKAGE_COUNT`).
 const MAX_COUNT: usize = 25;
-/// The most bytes of them (Bitcoin Core, `MAX_PACKAGE_WEIGHT`).
+/// Maximum package size in bytes (Bitcoin Core, `MAX_PACKAGE_WEIGHT` / 4).
 const MAX_BYTES: usize = 101_000;
 
 pub(super) static METHODS: &[Method] = &[
@@ -25,12 +25,12 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "package",
                 Kind::List,
-                "Signed transactions, hex-encoded: the unconfirmed parents of a child, and last the child",
+                "Hex-encoded signed transactions: the unconfirmed parents, followed by their child",
             ),
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
-        about: "Gives a child and its parents to the mempool. Parents that pay too little alone are taken if the child pays for them.",
+        about: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
         result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \"replaced-transactions\": [\"txid\", ...]} (object)",
         run: submitpackage,
     },
@@ -40,16 +40,16 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "rawtxs",
                 Kind::List,
-                "Signed transactions, hex-encoded, each after those it depends on",
+                "Hex-encoded signed transactions, parents before children",
             ),
             optional(
                 "maxfeerate",
                 Kind::Amount,
-                "The highest fee rate to allow, in coins per 1000 bytes; 0 for any",
+                "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
             )
             .or("0.1"),
         ],
-        about: "Says whether the mempool would take transactions, each as if those before it were there, and takes none.",
+        about: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
         result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
         run: testmempoolaccept,
     },
@@ -69,7 +69,8 @@ fn testmempoolaccept(call: &Call<'_>) -> Answer {
         let mut line = Map::new();
         line.insert("txid".into(), json!(txid));
         line.insert("wtxid".into(), json!(txid));
-        // What comes after a refusal may depend on it: Bitcoin Core says nothing of it.
+        // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
+        // on it.
         if !failed {
             failed = answer.is_err();
             verdict(&mut line, txid, &answer);
@@ -160,13 +161,14 @@ fn result(txid: &Txid, answer: &Result<Accepted, RejectError>, outcome: &Package
             let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
             fees(accepted.fee, rate, &[*txid])
         }
-        // Of what was here before Bitcoin Core tells the fee alone.
+        // For a transaction that was already in the mempool, Bitcoin Core reports only the base
+        // fee.
         Some(_) | None => json!({ "base": amount(accepted.fee) }),
     };
     json!({ "txid": txid, "vsize": accepted.size, "fees": fees })
 }
 
-/// The transactions of a parameter, each with the highest fee that is meant.
+/// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.
 fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
     let max_fee_rate = max_fee_rate(call)?;
     let list = call.args.list(name).unwrap_or_default();
@@ -177,7 +179,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
     }
     let decode = |value: &Value| {
         let Some(text) = value.as_str() else {
-            let message = format!("{name}: a transaction is a string of hexadecimal digits");
+            let message = format!("{name}: each transaction must be a hex string");
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
         let failed = || {
@@ -196,7 +198,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
     list.iter().map(decode).collect()
 }
 
-/// What is wrong with several transactions as a package (Bitcoin Core, `IsWellFormedPackage`).
+/// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject reason.
 fn package_error(offers: &[Offer], txids: &[Txid]) -> Option<&'static str> {
     if offers.len() < 2 {
         return None;
@@ -228,7 +230,7 @@ fn package_error(offers: &[Offer], txids: &[Txid]) -> Option<&'static str> {
     None
 }
 
-/// Whether the last spends from each of the others, and none of these from another.
+/// Whether the last transaction spends from all the others, and no parent spends from another.
 fn is_child_with_parents(offers: &[Offer], txids: &[Txid]) -> bool {
     let Some(((child, parents), (_, parent_ids))) = offers.split_last().zip(txids.split_last())
     else {

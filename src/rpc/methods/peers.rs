@@ -1,4 +1,4 @@
-//! Peers that are kept, disconnected, banned.
+//! Manual peers, disconnection and bans.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::network::BanTarget;
 use crate::rpc::error::{RpcError, code, shown};
 use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
 
-/// How long a ban by hand lasts if nothing else is said, seconds: as in Bitcoin Core.
+/// Default duration of a manual ban in seconds, as in Bitcoin Core.
 const BAN_TIME: u64 = 86_400;
 
 pub(super) static METHODS: &[Method] = &[
@@ -23,23 +23,23 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "command",
                 Kind::Text,
-                "'add' to keep a connection to the node, 'remove' to forget it, 'onetry' to dial it once",
+                "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
             )
             .such_as(r#""add""#),
             optional(
                 "v2transport",
                 Kind::Boolean,
-                "Without effect: every connection is encrypted",
+                "Ignored: all connections are encrypted",
             ),
         ],
-        about: "Adds a peer that is always kept, removes one, or dials one now. What is added is kept until the node stops; `--peer` keeps it for longer.",
+        about: "Adds or removes a manual peer, which is always kept connected, or tries one connection. Added peers last until shutdown; use `--peer` to keep one across restarts.",
         result: "null",
         run: addnode,
     },
     Method {
         name: "clearbanned",
         params: &[],
-        about: "Ends all bans, those for misbehaviour too.",
+        about: "Clears all bans, including those for misbehavior.",
         result: "null",
         run: clearbanned,
     },
@@ -49,11 +49,11 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "address",
                 Kind::Text,
-                "the peer's address as getpeerinfo shows it, its IP and port, or its `peerid`",
+                "The peer's address from getpeerinfo, its IP and port, or its `peerid`",
             ),
-            optional("nodeid", Kind::Integer, "its `id` in getpeerinfo"),
+            optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
         ],
-        about: "Disconnects from a peer, given by one of the two. It may come back, and one that is kept is dialled again: `setban` keeps a peer away.",
+        about: "Disconnects the peer given by either address or nodeid. The peer may reconnect, and a manual peer is redialed; use `setban` to keep it away.",
         result: "null",
         run: disconnectnode,
     },
@@ -62,9 +62,9 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "node",
             Kind::Text,
-            "one of them, as it was given; all without it",
+            "Return only this peer, as passed to addnode (default: all)",
         )],
-        about: "The peers that are kept, and whether they are connected.",
+        about: "Returns the manual peers and their connection status.",
         result: "[{\"addednode\": \"str\", \"connected\": true|false, \"addresses\": [{\"address\": \"str\", \
 \"connected\": \"str\" (inbound or outbound)}, ...]}, ...] (array)",
         run: getaddednodeinfo,
@@ -72,7 +72,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "listbanned",
         params: &[],
-        about: "The bans. Quarry: `address` is a peer's id where a peer is banned and not its address.",
+        about: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
         result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \"ban_duration\": n, \
 \"time_remaining\": n}, ...] (array)",
         run: listbanned,
@@ -83,19 +83,19 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "subnet",
                 Kind::Text,
-                "an address, addresses such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) the `peerid` of a peer",
+                "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) a peer ID",
             )
             .such_as(r#""10.0.0.7""#),
-            required("command", Kind::Text, "'add' or 'remove'").such_as(r#""add""#),
-            optional("bantime", Kind::Integer, "seconds; 0 is a day").or("0"),
+            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban").such_as(r#""add""#),
+            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours").or("0"),
             optional(
                 "absolute",
                 Kind::Boolean,
-                "bantime is when the ban ends, Unix seconds",
+                "Interpret bantime as the Unix time at which the ban expires",
             )
             .or("false"),
         ],
-        about: "Bans whoever has such an address, or ends the ban. Bans are kept over restarts. A peer that is kept must be removed with `addnode` before it can be banned.",
+        about: "Adds or removes a ban. Bans persist across restarts. A manual peer must be removed with `addnode` before it can be banned.",
         result: "null",
         run: setban,
     },
@@ -122,20 +122,20 @@ fn addnode(call: &Call<'_>) -> Answer {
             let tried = call.runtime.block_on(network.try_peer(node));
             tried.map_err(|error| RpcError::invalid_parameter(error.to_string()))?;
         }
-        other => return Err(unknown_command(other, "'add', 'remove' and 'onetry'")),
+        other => return Err(unknown_command(other, "'add', 'remove' or 'onetry'")),
     }
     Ok(Value::Null)
 }
 
 fn unknown_command(command: &str, right: &str) -> RpcError {
     let command: String = command.chars().take(40).collect();
-    RpcError::invalid_parameter(format!("command is '{command}'; right are {right}"))
+    RpcError::invalid_parameter(format!("Invalid command '{command}': expected {right}"))
 }
 
 fn disconnectnode(call: &Call<'_>) -> Answer {
     let network = network(call)?;
     let number: Option<u64> = call.args.integer("nodeid")?;
-    // Core takes an empty address together with a number.
+    // Bitcoin Core accepts an empty address together with a node ID.
     let address = call.args.text("address").filter(|text| !text.is_empty());
     let found = match (address, number) {
         (Some(address), None) => call.runtime.block_on(network.disconnect(address)),
@@ -219,7 +219,7 @@ fn setban(call: &Call<'_>) -> Answer {
                 return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
             }
             if !call.runtime.block_on(network.ban(target, until)) {
-                let message = "it is a peer that is kept: remove it first (addnode, `quarry peers remove`), then ban it by its id";
+                let message = "Cannot ban a manual peer: remove it first (addnode or `quarry peers remove`), then ban it by peer ID";
                 return Err(RpcError::invalid_parameter(message));
             }
         }
@@ -229,7 +229,7 @@ fn setban(call: &Call<'_>) -> Answer {
                 return Err(invalid(message.into()));
             }
         }
-        other => return Err(unknown_command(other, "'add' and 'remove'")),
+        other => return Err(unknown_command(other, "'add' or 'remove'")),
     }
     Ok(Value::Null)
 }
@@ -237,7 +237,7 @@ fn setban(call: &Call<'_>) -> Answer {
 fn no_ban_target(text: &str) -> String {
     let shown = shown(text);
     format!(
-        "Error: Invalid IP/Subnet: '{shown}' is neither an IP such as 10.0.0.7, nor a subnet such as 10.0.0.0/8, nor the id of a peer"
+        "Error: Invalid IP/Subnet: '{shown}'; expected an IP such as 10.0.0.7, a subnet such as 10.0.0.0/8, or a peer ID"
     )
 }
 

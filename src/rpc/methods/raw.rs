@@ -1,4 +1,4 @@
-//! Transactions as bytes: made, read and put together, without wallet or chain.
+//! Creating, decoding and combining raw transactions.
 
 use serde_json::{Value, json};
 
@@ -12,40 +12,40 @@ use crate::rpc::raw_transaction::{
     ISWITNESS, PARTS, assemble, check_size, decode, decode_unfunded, is_signed,
 };
 
-/// A payment of one input and one output.
+/// An example transaction with one input and one output.
 const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000""#;
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "combinerawtransaction",
-        params: &[required("txs", Kind::List, "The transactions, hex-encoded")],
-        about: "Puts the signatures of partly signed copies of one transaction together.",
+        params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
+        about: "Combines partially signed copies of one transaction into a single transaction.",
         result: "\"hex\" (string) the transaction",
         run: combinerawtransaction,
     },
     Method {
         name: "createrawtransaction",
         params: PARTS,
-        about: "An unsigned transaction. Nothing is looked up, kept or sent.",
+        about: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
         result: "\"hex\" (string) the transaction",
         run: createrawtransaction,
     },
     Method {
         name: "decoderawtransaction",
         params: &[
-            required("hexstring", Kind::Text, "The transaction, hex-encoded").such_as(SAMPLE_TX),
+            required("hexstring", Kind::Text, "The hex-encoded transaction").such_as(SAMPLE_TX),
             ISWITNESS,
         ],
-        about: "What a transaction says.",
+        about: "Decodes a hex-encoded transaction.",
         result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \
 \"vin\": [{...}, ...], \"vout\": [{\"value\": *, \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
         run: decoderawtransaction,
     },
     Method {
         name: "decodescript",
-        params: &[required("hexstring", Kind::Text, "The script, hex-encoded")
+        params: &[required("hexstring", Kind::Text, "The hex-encoded script")
             .such_as(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
-        about: "What an output script says. There are no scripts behind a script hash on this chain.",
+        about: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
         result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} (object)",
         run: decodescript,
     },
@@ -75,7 +75,7 @@ fn decodescript(call: &Call<'_>) -> Answer {
     let mut shown =
         describe::script_pubkey(&Script::from(bytes), call.context.spec().address_version);
     if let Some(fields) = shown.as_object_mut() {
-        // The caller has the bytes.
+        // `decodescript` does not echo its input.
         fields.remove("hex");
     }
     Ok(shown)
@@ -87,7 +87,7 @@ fn combinerawtransaction(call: &Call<'_>) -> Answer {
         let text = value.as_str().ok_or_else(|| {
             RpcError::new(
                 code::TYPE_ERROR,
-                "txs: each is a string of hexadecimal digits",
+                "txs: each transaction must be a hex string",
             )
         })?;
         copies.push(decode(text)?);
@@ -98,7 +98,7 @@ fn combinerawtransaction(call: &Call<'_>) -> Answer {
     };
     if copies.iter().any(|copy| unsigned(copy) != combined) {
         return Err(RpcError::invalid_parameter(
-            "Transactions are not copies of one",
+            "Transactions must differ only in their signatures",
         ));
     }
     check_size(&combined, call.context.spec())?;
@@ -108,7 +108,7 @@ fn combinerawtransaction(call: &Call<'_>) -> Answer {
         .map(|input| input.previous_output)
         .collect();
     let coins = payments::coins_at(call.context, &outpoints)?;
-    // The scripts are no part of what is signed.
+    // The signature hash excludes scriptSigs, so one cache serves every copy.
     let digests = SighashCache::new(&combined);
     for (index, coin) in coins.iter().enumerate() {
         call.check_running()?;
@@ -126,7 +126,7 @@ fn combinerawtransaction(call: &Call<'_>) -> Answer {
     Ok(json!(hex::encode(combined.to_bytes())))
 }
 
-/// The same without its input scripts.
+/// A copy of the transaction with empty scriptSigs.
 fn unsigned(tx: &Transaction) -> Transaction {
     let mut bare = tx.clone();
     for input in &mut bare.inputs {

@@ -1,4 +1,4 @@
-//! The coins of descriptors.
+//! `scantxoutset`, served from the address index.
 
 use std::collections::HashMap;
 
@@ -19,18 +19,18 @@ pub(super) static METHODS: &[Method] = &[Method {
         required(
             "action",
             Kind::Text,
-            "\"start\"; or \"abort\" or \"status\", which find no scan: the coins come from the index of addresses, so there is nothing to wait for",
+            "\"start\" to scan. \"abort\" and \"status\" never find a scan in progress, because results come from the address index",
         )
         .such_as("\"start\""),
         optional(
             "scanobjects",
             Kind::List,
-            "With \"start\": at most 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)), or objects {\"desc\": \"str\", \"range\": n or [n, n]} of at most 20000 indexes",
+            "Required for \"start\": up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
         .such_as(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
     ],
-    about: "The unspent outputs of descriptors in the chain, whatever waits in the mempool.",
-    result: "{\"success\": true|false, \"txouts\": n (in the whole set), \"height\": n, \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": n} (object), or true|false for \"abort\", or null for \"status\"",
+    about: "Returns the UTXOs that match the given descriptors. The mempool is ignored.",
+    result: "{\"success\": true|false, \"txouts\": n (size of the UTXO set), \"height\": n, \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": n} (object), or true|false for \"abort\", or null for \"status\"",
     run: scantxoutset,
 }];
 
@@ -103,17 +103,17 @@ fn start(call: &Call<'_>) -> Answer {
     }))
 }
 
-/// The addresses of some descriptors. Deriving one takes some 50 µs, so each is derived once; what is shown of it is worked out
-/// where it has coins.
+/// The addresses to scan for. Derivation takes about 50 µs, so each is derived once, and its
+/// descriptor string is built only if it has coins.
 #[derive(Default)]
 struct Wanted {
     descriptors: Vec<Descriptor>,
-    /// The number of the first descriptor that an address is of, and its index there.
+    /// For each address, the index of the first descriptor that has it, and its derivation index.
     places: HashMap<PubkeyHash, (usize, u32)>,
 }
 
 impl Wanted {
-    /// Adds the addresses of one object of the request.
+    /// Adds the addresses of one scan object.
     fn add(&mut self, call: &Call<'_>, object: &Value) -> Result<(), RpcError> {
         let (descriptors, first, end) = scan_objects::read(call, object)?;
         for descriptor in descriptors {
@@ -126,7 +126,7 @@ impl Wanted {
         Ok(())
     }
 
-    /// The descriptor of an address alone.
+    /// The descriptor of a single address.
     fn text(&self, hash: &PubkeyHash, spec: &ChainSpec) -> Option<String> {
         let (number, index) = self.places.get(hash)?;
         Some(self.descriptors.get(*number)?.text_at(*index, spec))

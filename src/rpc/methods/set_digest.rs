@@ -1,24 +1,24 @@
-//! What `gettxoutsetinfo` adds up over a set of coins, as Bitcoin Core does (`kernel/coinstats.cpp`).
+//! UTXO set hashes and totals for `gettxoutsetinfo` (Bitcoin Core, `kernel/coinstats.cpp`).
 
 use sha2::{Digest, Sha256};
 
 use crate::primitives::{BlockHash, Coin, Encode, MuHash, OutPoint, Script, TxOut, Txid, sha256};
 
-/// What Bitcoin Core counts for a coin in `bogosize`, beside its script: a figure that does not depend on how the set is stored.
+/// Per-UTXO overhead in `bogosize`, Bitcoin Core's database-independent size metric.
 const BOGO_OVERHEAD: u64 = 32 + 4 + 4 + 8 + 2;
 
-/// The hash of the set that is asked for, as far as it is.
+/// The running state of the requested UTXO set hash.
 pub(super) enum SetHash {
-    /// `hash_serialized_3`: SHA-256 twice over all coins in the order of their outpoints.
+    /// `hash_serialized_3`: double SHA-256 of all coins in outpoint order.
     Serialized(Sha256),
-    /// `muhash`: of the coins in any order.
+    /// `muhash`: independent of order.
     MuHash(Box<MuHash>),
-    /// None.
+    /// No hash was requested.
     None,
 }
 
 impl SetHash {
-    /// The one of this name, of no coins; `None` where there is no such name.
+    /// The empty hash state for a `hash_type`; `None` if the type is unknown.
     pub(super) fn named(name: &str) -> Option<Self> {
         match name {
             "hash_serialized_3" => Some(Self::Serialized(Sha256::new())),
@@ -47,13 +47,13 @@ impl SetHash {
     }
 }
 
-/// What is added up over a set of coins in the order of their outpoints.
+/// Accumulates the hash and totals. Coins must be added in outpoint order.
 pub(super) struct SetDigest {
     hash: SetHash,
     last: Option<Txid>,
-    /// What the coins would take if each were stored as it is in a transaction.
+    /// Database-independent size of the UTXO set.
     pub(super) bogosize: u64,
-    /// How many transactions have coins.
+    /// Number of transactions with unspent outputs.
     pub(super) transactions: u64,
 }
 
@@ -75,7 +75,7 @@ impl SetDigest {
         self.hash.add(outpoint, coin, script_pubkey);
     }
 
-    /// Name and value of the hash that was asked for, to be shown byte-reversed, as block hashes are.
+    /// The result key and value of the hash. It is typed as a block hash to display byte-reversed.
     pub(super) fn hash(self) -> Option<(&'static str, BlockHash)> {
         let (name, hash) = match self.hash {
             SetHash::Serialized(once) => ("hash_serialized_3", sha256(&once.finalize())),
@@ -105,8 +105,8 @@ mod tests {
         (point, coin)
     }
 
-    /// The expected values were worked out apart, in Python with its long numbers, from the layout of Bitcoin Core's `TxOutSer`:
-    /// outpoint, twice the height and 1 for a coinbase, output.
+    /// The expected values were computed independently in Python from Bitcoin Core's `TxOutSer`
+    /// layout: outpoint, `height * 2 + is_coinbase`, output.
     #[test]
     fn both_hashes_are_of_the_layout_of_bitcoin_core() {
         let (first, mut second) = (coin(0x11, 1, 0x22, 50 * COIN), coin(0x33, 0, 0x44, 1));

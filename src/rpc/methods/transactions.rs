@@ -1,4 +1,4 @@
-//! Single transactions.
+//! `getrawtransaction` and `sendrawtransaction`.
 
 use std::sync::Arc;
 
@@ -11,20 +11,19 @@ use crate::rpc::describe::{self, Shown};
 use crate::rpc::error::{RpcError, code, stored};
 use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 
-/// The highest fee rate that is sent without being asked for, in base units per 1000 bytes (Bitcoin Core,
-/// `DEFAULT_MAX_RAW_TX_FEE_RATE`: 0.1 coins).
+/// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`: 0.1 coins/kvB).
 const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
 
 pub(super) const MAX_FEE_RATE: Param = optional(
     "maxfeerate",
     Kind::Amount,
-    "The highest fee rate to send, in coins per 1000 bytes; 0 for any",
+    "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
 )
 .or("0.1");
 pub(super) const MAX_BURN_AMOUNT: Param = optional(
     "maxburnamount",
     Kind::Amount,
-    "The most that an output may hold which nobody can ever spend; there are none on this chain, so every amount is kept to",
+    "The maximum value of provably unspendable outputs. Has no effect, as this chain allows none",
 )
 .or("0");
 
@@ -36,17 +35,17 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "verbosity",
                 Kind::Verbosity,
-                "0 for hex-encoded data, 1 for an object, 2 for one with fee and spent outputs",
+                "0 for hex-encoded data, 1 for an object, 2 to add the fee and prevouts",
             )
             .or("0")
             .also("verbose"),
             optional(
                 "blockhash",
                 Kind::Text,
-                "The block in which to look, of any branch",
+                "The block to search, on the active chain or a fork",
             ),
         ],
-        about: "A transaction of the mempool, of the active chain, or of a given block. Quarry: also the one of the first block, which Bitcoin Core does not give.",
+        about: "Returns a transaction from the mempool, the active chain or the given block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
         result: "\"hex\" (string), or {...} (object)",
         run: getrawtransaction,
     },
@@ -56,21 +55,21 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "hexstring",
                 Kind::Text,
-                "The signed transaction, hex-encoded",
+                "The hex-encoded signed transaction",
             ),
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
-        about: "Gives a signed transaction to the mempool, from where it goes to the peers.",
+        about: "Submits a signed transaction to the mempool and relays it to peers.",
         result: "\"hex\" (string) the transaction id",
         run: sendrawtransaction,
     },
 ];
 
-/// Where a transaction was found.
+/// A transaction and its location.
 struct Found {
     tx: Transaction,
-    /// Its block and its place there; `None` in the mempool.
+    /// The containing block and the index in it; `None` for a mempool transaction.
     place: Option<(BlockHash, usize)>,
 }
 
@@ -111,8 +110,9 @@ fn getrawtransaction(call: &Call<'_>) -> Answer {
     Ok(Value::Object(fields))
 }
 
-/// In the chain, in the mempool. What is in neither may be on the way from one to the other, so the mempool's thread is asked too:
-/// it answers after every change of the chain that was told.
+/// Searches the chain, then the mempool. A transaction can be in neither while it moves between
+/// them, so a miss is retried through the mempool task, which first processes all published chain
+/// events, and then in the chain again.
 fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
     let mempool = &call.context.mempool;
     if let Some(found) = find_in_chain(call, txid)? {
@@ -162,7 +162,8 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
     })
 }
 
-/// The coins that a transaction spent, where they are still known: of the active chain, from the undo data of its block.
+/// The coins that a transaction spent, from its block's undo data. Only available on the active
+/// chain.
 fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
     let Some((hash, index)) = found.place.filter(|_| !found.tx.is_coinbase()) else {
         return Ok(None);
@@ -172,7 +173,7 @@ fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcE
     else {
         return Ok(None);
     };
-    // Undo data has the coins of all transactions but the coinbase, in block order.
+    // Undo data lists the spent coins of all non-coinbase transactions in block order.
     let before = block
         .transactions
         .iter()
@@ -194,7 +195,8 @@ fn sendrawtransaction(call: &Call<'_>) -> Answer {
         .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
 }
 
-/// Sends the transactions of some calls, in order. Judged at once, their signatures are verified on all cores.
+/// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
+/// their signatures are verified in parallel.
 pub(super) fn send(calls: &[Call<'_>]) -> Vec<Answer> {
     let Some(first) = calls.first() else {
         return Vec::new();
@@ -228,11 +230,11 @@ fn offer(call: &Call<'_>) -> Result<Offer, RpcError> {
     })
 }
 
-/// The highest fee rate that a call means to pay; `None` for any.
+/// The call's `maxfeerate` in sat/kvB; `None` for no limit.
 pub(super) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
     let given = call.args.amount(MAX_FEE_RATE.name)?;
     let rate = given.map_or(DEFAULT_MAX_FEE_RATE, Amount::units);
-    // A fee in place of a rate, most likely (Bitcoin Core, `ParseFeeRate`).
+    // Such a value is probably an absolute fee passed by mistake (Bitcoin Core, `ParseFeeRate`).
     if rate >= COIN {
         return Err(RpcError::invalid_parameter(
             "Fee rates larger than or equal to 1BTC/kvB are not accepted",
@@ -241,7 +243,8 @@ pub(super) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
     Ok((rate > 0).then_some(rate))
 }
 
-/// Bitcoin Core, `JSONRPCTransactionError` and `TransactionErrorString`.
+/// Maps a mempool rejection like Bitcoin Core's `JSONRPCTransactionError` and
+/// `TransactionErrorString`.
 fn rejected(error: &RejectError) -> RpcError {
     let code = match error.class() {
         RejectClass::MissingInputs => {

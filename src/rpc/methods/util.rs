@@ -1,4 +1,4 @@
-//! Questions that concern no single part.
+//! Utility methods: fee estimation, address validation, index status and mock time.
 
 use serde_json::{Map, Value, json};
 
@@ -12,7 +12,7 @@ use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 pub(super) const ESTIMATE_MODE: Param = optional(
     "estimate_mode",
     Kind::Text,
-    "\"unset\", \"economical\" or \"conservative\"; there is one estimate, which all three give",
+    "\"unset\", \"economical\" or \"conservative\"; all modes give the same estimate",
 )
 .or(r#""unset""#);
 
@@ -23,19 +23,18 @@ pub(super) static METHODS: &[Method] = &[
             required(
                 "conf_target",
                 Kind::Integer,
-                "In how many blocks it should be confirmed, 1 to 1008; beyond 48 the answer is that for 48",
+                "The confirmation target in blocks (1 to 1008); targets above 48 are treated as 48",
             ),
             ESTIMATE_MODE,
         ],
-        about: "The fee rate, in coins per 1000 bytes, with which a transaction is expected to be confirmed in time, or as soon as any was where none was in time.",
+        about: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met.",
         result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
         run: estimatesmartfee,
     },
     Method {
         name: "getindexinfo",
-        params: &[optional("index_name", Kind::Text, "One index alone")],
-        about: "The indexes. They are written together with each block, so they never lag behind. Quarry: `addressindex` holds the \
-                coins and the history of each address.",
+        params: &[optional("index_name", Kind::Text, "Return only this index")],
+        about: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address.",
         result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
         run: getindexinfo,
     },
@@ -44,23 +43,23 @@ pub(super) static METHODS: &[Method] = &[
         params: &[required(
             "timestamp",
             Kind::Integer,
-            "Seconds since 1970, or 0 for the computer's clock",
+            "Unix time, or 0 to return to the system clock",
         )],
-        about: "Sets the node's clock to a time, at which it then stands (regtest only).",
+        about: "Freezes the node's clock at the given time (regtest only).",
         result: "null",
         run: setmocktime,
     },
     Method {
         name: "validateaddress",
-        params: &[required("address", Kind::Text, "The address")],
-        about: "Judges an address. `error` says what is wrong with it.",
+        params: &[required("address", Kind::Text, "The address to validate")],
+        about: "Validates an address. If it is invalid, `error` gives the reason.",
         result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \"isscript\"?: true|false, \
 \"iswitness\"?: true|false, \"error\"?: \"str\", \"error_locations\"?: [n, ...]} (object)",
         run: validateaddress,
     },
 ];
 
-/// The longest wait that may be asked for (Bitcoin Core, the horizon of its estimator).
+/// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
 const MAX_CONF_TARGET: u32 = 1008;
 
 fn estimatesmartfee(call: &Call<'_>) -> Answer {
@@ -80,10 +79,10 @@ fn estimatesmartfee(call: &Call<'_>) -> Answer {
     }
 }
 
-/// In how many blocks something should be confirmed; beyond the last for which there is an estimate, that one.
+/// Validates a confirmation target and clamps it to the estimator's horizon.
 ///
 /// # Errors
-/// -8 for what may not be asked for.
+/// -8 if the target is out of range.
 pub(super) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
     let blocks = asked.and_then(|blocks| u32::try_from(blocks).ok());
     match blocks.filter(|blocks| (1..=MAX_CONF_TARGET).contains(blocks)) {
@@ -94,7 +93,7 @@ pub(super) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
     }
 }
 
-/// Fails for what is no mode of an estimate.
+/// Rejects an unknown `estimate_mode`.
 pub(super) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> {
     const MODES: [&str; 3] = ["unset", "economical", "conservative"];
     let is_known = |mode: &str| MODES.contains(&mode.to_lowercase().as_str());

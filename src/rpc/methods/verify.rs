@@ -1,4 +1,4 @@
-//! `verifychain`: blocks of the active chain, read back from the disk and judged again.
+//! `verifychain`: reads active-chain blocks back from disk and revalidates them.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::primitives::{BlockUndo, Coin, OutPoint, Txid};
 use crate::rpc::method::{Answer, Call, Kind, Method, optional};
 use crate::rpc::one_state::at_one_tip;
 
-/// How many blocks are looked at unless it is said (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
+/// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
 const DEFAULT_BLOCKS: u32 = 6;
-/// The most thorough level.
+/// The most thorough `checklevel`.
 const HIGHEST_LEVEL: u8 = 4;
 
 pub(super) static METHODS: &[Method] = &[Method {
@@ -25,14 +25,13 @@ pub(super) static METHODS: &[Method] = &[Method {
         optional(
             "checklevel",
             Kind::Integer,
-            "0: the blocks can be read; 1: and obey the rules of a block alone; 2: and their undo data can be read; 3: and fit to \
-             each other and to the coins; 4: and obey every rule in their place, signatures too",
+            "How thorough the check is; each level includes the previous ones. 0: read the blocks; 1: context-free checks; 2: read the undo data; 3: contextual checks and reconnection against the undo data; 4: signatures",
         )
         .or("3"),
-        optional("nblocks", Kind::Integer, "How many of the latest blocks; 0 for all").or("6"),
+        optional("nblocks", Kind::Integer, "The number of most recent blocks to check, or 0 for all").or("6"),
     ],
-    about: "Reads blocks of the active chain back and judges them again. `quarry verify-chain` does more while the node is stopped.",
-    result: "true|false whether they are sound; the node's log says what is not",
+    about: "Revalidates the most recent blocks of the active chain. For a full database check, stop the node and run `quarry verify-chain`.",
+    result: "true|false whether verification succeeded; failures are detailed in the node's log",
     run: verifychain,
 }];
 
@@ -53,7 +52,8 @@ fn verifychain(call: &Call<'_>) -> Answer {
     for height in (tip - blocks + 1..=tip).rev() {
         call.check_running()?;
         let found = match verify(reader, height, level) {
-            // The disk changes a moment before the tree of headers does, and the chain may have gone to and fro.
+            // Retry at a stable tip: the database is updated just before the block index, and the
+            // chain may have reorged away and back.
             Err(Fault::Unsound(_)) => at_one_tip(reader, |_| Ok(verify(reader, height, level)))?,
             found => found,
         };
@@ -61,7 +61,7 @@ fn verifychain(call: &Call<'_>) -> Answer {
             Ok(()) => {}
             Err(Fault::Moved) => break,
             Err(Fault::Unsound(reason)) => {
-                tracing::error!(height, reason, "verifychain found an unsound block");
+                tracing::error!(height, reason, "verifychain: block failed verification");
                 return Ok(json!(false));
             }
         }
@@ -69,11 +69,11 @@ fn verifychain(call: &Call<'_>) -> Answer {
     Ok(json!(true))
 }
 
-/// Why a block was not found sound.
+/// Why a block did not pass verification.
 enum Fault {
-    /// It left the active chain meanwhile, with all above it.
+    /// A reorg disconnected the block and its descendants during the check.
     Moved,
-    /// What is wrong with it.
+    /// The block or its undo data is corrupt or invalid, for this reason.
     Unsound(String),
 }
 
@@ -107,7 +107,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
     check_block_in_parent_context(&checked, height, median_time_past)
         .map_err(|error| broken(&error))?;
     let coins = spent_coins(&checked, &undo)
-        .ok_or_else(|| unsound("the undo data is not of this block".to_owned()))?;
+        .ok_or_else(|| unsound("the undo data does not match the block".to_owned()))?;
     let context = ConnectContext {
         height,
         median_time_past,
@@ -117,7 +117,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
         .map_err(|error| broken(&error))?;
     if effect.undo != undo {
         return Err(unsound(
-            "the undo data is not what the block spent".to_owned(),
+            "the undo data differs from the coins that the block spent".to_owned(),
         ));
     }
     if level < HIGHEST_LEVEL {
@@ -129,7 +129,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
     Ok(())
 }
 
-/// The coins of older blocks that a block spent, by outpoint.
+/// The coins from earlier blocks that a block spent, keyed by outpoint.
 fn spent_coins(block: &CheckedBlock, undo: &BlockUndo) -> Option<HashMap<OutPoint, Coin>> {
     let own: HashSet<&Txid> = block.txids().iter().collect();
     let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();

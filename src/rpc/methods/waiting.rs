@@ -12,28 +12,28 @@ use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 const TIMEOUT: Param = optional(
     "timeout",
     Kind::Integer,
-    "For how many milliseconds to wait; 0 waits for ever",
+    "The time to wait in milliseconds, or 0 for no timeout",
 )
 .or("0");
 
 const RESULT: &str =
-    "{\"hash\": \"hex\", \"height\": n} (object) the tip, also when the time is over";
+    "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "waitforblock",
         params: &[required("blockhash", Kind::Text, "The block hash"), TIMEOUT],
-        about: "Waits until a block is the tip.",
+        about: "Waits until the given block is the chain tip.",
         result: RESULT,
         run: waitforblock,
     },
     Method {
         name: "waitforblockheight",
         params: &[
-            required("height", Kind::Integer, "The height").such_as("0"),
+            required("height", Kind::Integer, "The block height to wait for").such_as("0"),
             TIMEOUT,
         ],
-        about: "Waits until the chain has at least a height.",
+        about: "Waits until the chain reaches at least the given height.",
         result: RESULT,
         run: waitforblockheight,
     },
@@ -44,10 +44,10 @@ pub(super) static METHODS: &[Method] = &[
             optional(
                 "current_tip",
                 Kind::Text,
-                "Wait until the tip is another than this; without it, than the tip now",
+                "Wait until the tip differs from this hash (default: the current tip)",
             ),
         ],
-        about: "Waits until the tip is another one.",
+        about: "Waits until the chain tip changes.",
         result: RESULT,
         run: waitfornewblock,
     },
@@ -69,18 +69,18 @@ fn waitforblockheight(call: &Call<'_>) -> Answer {
     wait_for_tip(call, |tip| i64::from(tip.height) >= height)
 }
 
-/// Answers with the tip once it is as wanted, or when the time is over.
+/// Returns the tip once it satisfies `is_wanted` or the timeout expires.
 fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> Answer {
     let milliseconds: i64 = call.args.integer("timeout")?.unwrap_or(0);
     let milliseconds = u64::try_from(milliseconds)
         .map_err(|_| RpcError::new(code::MISC_ERROR, "Negative timeout"))?;
     let limit = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
     let reader = call.context.reader();
-    // Before the first look at the tip, so that no change falls between.
+    // Subscribe before the first check, so that no tip change is missed.
     let mut events = call.context.chain.subscribe();
     let changed = async {
         while !is_wanted(&reader.tip()) {
-            // Whatever was missed, the tip is looked at again.
+            // Missed events do not matter, as the tip is checked again.
             let _ = events.next().await;
         }
     };

@@ -1,4 +1,4 @@
-//! The chain's methods.
+//! Chain queries, block submission and invalidation.
 
 use serde_json::{Value, json};
 
@@ -133,7 +133,7 @@ fn a_precious_block_wins_a_tie_and_no_more() {
     let third = node.chain.block_on(second.hash(), Vec::new(), 9);
     node.chain.submit(&third).expect("a valid block");
     let tip = |node: &Node| node.call("getbestblockhash", json!([]));
-    assert_eq!(tip(&node), json!(blocks[2].hash()), "it came first");
+    assert_eq!(tip(&node), json!(blocks[2].hash()), "the first-seen tip wins");
     for (hash, winner) in [
         (second.hash(), blocks[2].hash()),
         (third.hash(), third.hash()),

@@ -1,4 +1,4 @@
-//! Blocks in figures, coins, proofs, waiting, raw transactions.
+//! Block statistics, UTXO queries, Merkle proofs, waiting for blocks, and raw transactions.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::chain::testing::{coinbase_coin, key, key_hash, pay};
 use crate::keys::Address;
 use crate::primitives::{Block, COIN, Encode, Transaction};
 
-/// Calls and compares the answer with the method's description.
+/// Calls a method and checks the result against its schema.
 fn call(node: &Node, method: &str, params: Value) -> Value {
     let answer = node.call(method, params);
     assert_as_described(method, &answer);
@@ -21,7 +21,7 @@ fn hex_of(tx: &Transaction) -> String {
     hex::encode(tx.to_bytes())
 }
 
-/// Three blocks, and a fourth with payments of 1,000 and 5,000 units of fee.
+/// Three empty blocks, then one with two transactions that pay fees of 1,000 and 5,000 satoshis.
 fn with_payments() -> (Node, Block) {
     let node = Node::new();
     let blocks = node.chain.extend(3);
@@ -61,7 +61,7 @@ fn a_block_has_figures() {
         ("subsidy", json!(50 * COIN)),
         ("utxo_increase", json!(3)),
         ("utxo_increase_actual", json!(3)),
-        // An output of P2PKH has 34 bytes, and Core counts 41 more for a coin.
+        // A P2PKH output has 34 bytes, and Bitcoin Core adds 41 per UTXO.
         ("utxo_size_inc", json!(3 * 75)),
         ("swtxs", json!(0)),
     ] {
@@ -208,7 +208,7 @@ fn transactions_are_proven() {
             call(&node, "gettxoutproof", json!([wanted, block.hash()])),
             proof
         );
-        // More transactions than the block has: an inner node could pass for one.
+        // Overstate the transaction count, which could let an inner Merkle node pass as a txid.
         let mut bytes = hex::decode(proof.as_str().expect("a text")).expect("hex");
         bytes[80] += 1;
         let changed = node.call("verifytxoutproof", json!([hex::encode(&bytes)]));
@@ -233,7 +233,7 @@ fn transactions_are_proven() {
     assert_eq!(
         node.code("verifytxoutproof", json!([proof])),
         -5,
-        "it is not in the chain"
+        "the block is not on the active chain"
     );
     assert_eq!(node.code("verifytxoutproof", json!(["00"])), -22);
 }
@@ -304,7 +304,7 @@ fn raw_transactions_are_made_and_read() {
         (&json!(0xffff_fffe_u32), &json!(7), &json!(1))
     );
 
-    // Each of two holders signs one input.
+    // Two signers sign one input each.
     let bytes = hex::decode(made.as_str().expect("a text")).expect("hex");
     let unsigned =
         <Transaction as crate::primitives::Decode>::from_bytes(&bytes).expect("it was just made");
@@ -418,13 +418,13 @@ fn the_node_tells_of_itself() {
     let refused = node.request("pruneblockchain", json!([1]));
     let message = refused["error"]["message"].as_str().expect("a message");
     assert!(
-        message.contains("left out: all blocks are kept"),
+        message.contains("not supported: blocks are never pruned"),
         "{message}"
     );
     assert_eq!(node.code("pruneblockchain", json!([1])), -32601);
-    // A text and no error, as clients expect it that look for a method.
+    // `help` returns text rather than an error, as clients that probe for methods expect.
     for (name, says) in [
-        ("pruneblockchain", "(left out: all blocks are kept"),
+        ("pruneblockchain", "(not supported: blocks are never pruned"),
         ("nonsense", "help: unknown command: nonsense"),
     ] {
         let help = node.call("help", json!([name]));

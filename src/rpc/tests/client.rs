@@ -1,4 +1,4 @@
-//! The client against a node that runs, has gone, or is another one.
+//! The client against a running node, a stopped node, and a different node on the same port.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
     let missing = Client::find(empty.path());
     assert!(matches!(&missing, Err(error @ ClientError::NotRunning(_)) if error.is_offline()));
 
-    // A copy of the whole folder.
+    // A copy of the data directory.
     for name in ["node.json", ".cookie"] {
         let copy = empty.path().join(name);
         fs::copy(node.folder.path().join(name), &copy).expect("a writable folder");
@@ -46,7 +46,7 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
     assert!(matches!(copied, Err(ClientError::NotRunning(_))));
     fs::remove_file(empty.path().join(".cookie")).expect("a writable folder");
 
-    // Another cookie, as of another node at the same address.
+    // A different cookie, as if another node were listening at the address.
     let theirs = NodeFile::read(node.folder.path())
         .expect("readable")
         .expect("written at the start");
@@ -61,7 +61,7 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
         Err(ClientError::Unauthorized(_))
     ));
 
-    // A killed node's file, and its port taken by another node since.
+    // The `node.json` of a killed node whose port another node now uses.
     let dead = NodeFile {
         pid: u32::MAX,
         ..theirs.clone()
@@ -93,7 +93,7 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
             Err(error @ ClientError::File { .. }) if error.is_offline() => {
                 let text = error.to_string();
                 assert!(
-                    text.contains("node.json") && text.contains("anew"),
+                    text.contains("node.json") && text.contains("recreates"),
                     "{text}"
                 );
             }

@@ -1,5 +1,5 @@
-//! What programs for Bitcoin Core look for in answers: fields that they insist on, and the sentences of errors. The cases are
-//! those of Core's functional tests that apply to pay-to-public-key-hash.
+//! Compatibility with Bitcoin Core clients: required result fields and error wording. The cases
+//! come from Core's functional tests that apply to P2PKH.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::wallet::{KdfParams, Wallet};
 
 const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
-/// Asserts that a call is refused with this code, and says this.
+/// Asserts that a call fails with `code` and a message containing `expected`.
 fn assert_refused(node: &Node, method: &str, params: Value, code: i32, says: &str) {
     let answer = node.request(method, params);
     let (found, message) = (&answer["error"]["code"], &answer["error"]["message"]);
@@ -185,14 +185,14 @@ fn a_locked_wallet_says_what_to_call() {
     assert_refused(&node, "walletpassphrase", json!(["x", 1]), -14, wrong);
 }
 
-/// Harnesses and clients name what is without effect here, and were refused.
+/// Harnesses and clients pass parameters that have no effect in Quarry.
 #[test]
 fn parameters_without_effect_are_taken() {
     let node = Node::new();
     let raw = node.call("createrawtransaction", json!([[], { STRANGER: 1 }]));
     node.call("decoderawtransaction", json!([raw, true]));
     let dial = json!({ "node": "10.0.0.7:7667", "command": "onetry", "v2transport": true });
-    assert_eq!(node.code("addnode", dial), -31, "there is no network");
+    assert_eq!(node.code("addnode", dial), -31, "networking is disabled");
     node.call("stop", json!({ "wait": 0 }));
 }
 
@@ -204,7 +204,7 @@ fn a_wallet_without_keys_says_so() {
     assert_refused(&node, "getnewaddress", json!([]), -4, none);
 }
 
-/// Sparrow asks for `avoid_reuse` where it is of no use, and goes no further if that is refused.
+/// Sparrow sets `avoid_reuse` on its watch-only wallet and gives up if that is rejected.
 #[test]
 fn a_wallet_that_watches_is_made_as_sparrow_does_it() {
     let node = Node::new();
@@ -242,7 +242,7 @@ fn answers_have_the_fields_that_clients_insist_on() {
         (&told["descriptor"], &told["descriptor"])
     );
 
-    // Whoever labels an address for change has told it to somebody.
+    // Labelling a change address makes it a receiving address.
     let change = node.ask("", "getrawchangeaddress", json!([]));
     for (label, is_change) in [(None, true), (Some("told"), false)] {
         if let Some(label) = label {

@@ -1,4 +1,4 @@
-//! Descriptors that sign, find, and are paid, with and without a wallet; the extended keys in them.
+//! Signing, scanning and mining with descriptors, with and without a wallet, and `gethdkeys`.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::primitives::{COIN, Encode, OutPoint, Transaction};
 const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const RANGED: &str = "pkh(tprv8ZgxMBicQKsPd7Uf69XL1XwhmjHopUGep8GuEiJDZmbQz6o58LninorQAfcKZWARbtRtfnLcJ5MQ2AtHcQJCCRUcMRvmDUjyEmNUWwx8UbK/0/*)";
 
-/// The address of a small number's key, as a descriptor.
+/// The `addr()` descriptor of test key `number`.
 fn owner(node: &Node, number: u8) -> String {
     let version = node.chain.reader().spec().address_version;
     let hash = key(number).public_key().pubkey_hash();
@@ -74,7 +74,8 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
     }
 }
 
-/// Each input holds the whole transaction that it spends: a request of a few hundred kB made gigabytes.
+/// Each input embeds its whole previous transaction, so a request of a few hundred kB could expand
+/// to gigabytes.
 #[test]
 fn what_a_psbt_spends_is_bounded() {
     let node = Node::without_wallet();
@@ -92,7 +93,7 @@ fn what_a_psbt_spends_is_bounded() {
     assert_eq!(node.code("descriptorprocesspsbt", json!([many, []])), -8);
 }
 
-/// To what is complete they would be of no use.
+/// Finalized inputs have no use for key origins.
 #[test]
 fn keys_of_descriptors_are_put_to_inputs_that_lack_a_signature_and_to_outputs() {
     let node = Node::without_wallet();
@@ -119,7 +120,7 @@ fn keys_of_descriptors_are_put_to_inputs_that_lack_a_signature_and_to_outputs() 
     assert_eq!(keys(&filled), [false, true]);
 }
 
-/// What the wallet would sign, its descriptors sign, and they tell which output is the change.
+/// The wallet's private descriptors can sign its PSBT and identify its change output.
 #[test]
 fn a_wallets_descriptors_sign_its_payment() {
     let node = Node::new();
@@ -148,7 +149,7 @@ fn a_wallets_descriptors_sign_its_payment() {
 }
 
 /// ```text
-/// 1 ─ 2 ─ 3 ─ 4 (the payment) ┄ the mempool: of what was paid, and of that again
+/// 1 ─ 2 ─ 3 ─ 4 (transaction) ┄ mempool: child, grandchild
 ///       └ 3'
 /// ```
 #[test]
@@ -321,7 +322,7 @@ fn extended_keys_are_listed_with_their_descriptors() {
     }
 }
 
-/// Programs for Bitcoin Core import a key, and look for its coins, by `combo`.
+/// Bitcoin Core clients import and scan for a key with `combo()`.
 #[test]
 fn all_that_pays_a_key_is_what_pays_its_hash() {
     let node = Node::new();
@@ -344,8 +345,8 @@ fn all_that_pays_a_key_is_what_pays_its_hash() {
     assert_eq!(imported, json!([{ "success": true }]));
 }
 
-/// Wallets write one descriptor for what they are paid and for change (BIP389). They were refused the checksum that
-/// `importdescriptors` asks for, and the search for their coins, as was every client that gives a range with each descriptor.
+/// Wallets use one multipath descriptor for receiving and change (BIP389). It must work for
+/// checksums, derivation and scans. A range on an unranged descriptor must be accepted too.
 #[test]
 fn a_list_of_steps_is_as_many_descriptors_everywhere() {
     let node = Node::new();

@@ -1,4 +1,4 @@
-//! Calls whose client has gone, and calls that nobody should wait for.
+//! Cancellation when the client disconnects, and limits on expensive calls.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::rpc::methods;
 
 const SOMEBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
-/// Asserts that a call, which answers, ends without an answer where its client has gone.
+/// Asserts that a call that normally succeeds aborts if its client has disconnected.
 fn assert_left(node: &Node, name: &str, params: &Value) {
     node.call(name, params.clone());
     let places = Places::new(1, Duration::from_secs(20));
@@ -37,7 +37,8 @@ fn assert_left(node: &Node, name: &str, params: &Value) {
     assert_eq!(answer, Err("Shutting down".to_owned()), "{name}");
 }
 
-/// Four PSBTs of 13,000 signed inputs, whose sender had hung up, kept everybody else waiting for more than a minute.
+/// Without cancellation, four abandoned PSBTs of 13,000 signed inputs block the server for over a
+/// minute.
 #[test]
 fn psbts_that_nobody_waits_for_are_left() {
     let node = Node::new();
@@ -48,7 +49,7 @@ fn psbts_that_nobody_waits_for_are_left() {
     }
 }
 
-/// Each input signs all others, so that the 120,000 of a request took a core many minutes, whether or not somebody waited.
+/// Signature hashing is quadratic, so the 120,000 inputs that fit in a request would take minutes.
 #[test]
 fn inputs_are_signed_for_those_who_wait_and_for_blocks_that_take_them() {
     let node = Node::new();
@@ -65,7 +66,7 @@ fn inputs_are_signed_for_those_who_wait_and_for_blocks_that_take_them() {
     let name = "signrawtransactionwithkey";
     assert_left(&node, name, &json!([made(2), keys, [coin]]));
 
-    // As many as fit a block of 1,000,000 bytes without their signatures.
+    // This many inputs fit in a 1,000,000-byte block only while unsigned.
     let many = made(24_000);
     assert_eq!(node.code(name, json!([many, keys, [coin]])), -26);
     assert_eq!(node.code("combinerawtransaction", json!([[many]])), -26);

@@ -1,4 +1,5 @@
-//! Wallets that keep up: with events that were missed, with payments that others sent or nobody has, with chains of payments.
+//! Wallet sync: missed events, externally broadcast and evicted transactions, and unconfirmed
+//! chains.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,13 +16,14 @@ use crate::primitives::{COIN, Encode, OutPoint};
 use crate::rpc::follow_wallets;
 use crate::wallet::Wallet;
 
-/// How long each of two branches is the best one: long enough to look up where the blocks of a wallet are, not to read them all.
+/// How long each of two branches stays active: enough to look up a wallet's blocks, but not to read
+/// them all.
 const STAY: Duration = Duration::from_millis(3);
 
 const SOMEBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 impl Node {
-    /// So much happens that whoever has not read the events up to here never will.
+    /// Overflows the event log, so that every subscriber misses events.
     fn bury_events(&self) {
         for _ in 0..9_000 {
             let event = ChainEvent::HeadersAdvanced { height: 0 };
@@ -29,7 +31,7 @@ impl Node {
         }
     }
 
-    /// The payments that the default wallet's log notes.
+    /// The txids in the default wallet's journal.
     fn noted(&self) -> Vec<Value> {
         let wallet = Wallet::open(self.folder.path().join("wallet.json")).expect("it is whole");
         let chain = self.chain.reader().spec().chain_id();
@@ -37,7 +39,7 @@ impl Node {
         noted.map(|sent| json!(sent.txid)).collect()
     }
 
-    /// A signed payment that was not sent.
+    /// A signed transaction that has not been broadcast.
     fn unsent(&self, coins: u32) -> Value {
         let options = json!({ "add_to_wallet": false });
         let to = json!([{ SOMEBODY: coins }]);
@@ -45,7 +47,7 @@ impl Node {
         made["hex"].clone()
     }
 
-    /// Drops all that waits: two weeks go by.
+    /// Expires all mempool transactions by advancing the clock two weeks.
     fn empty_mempool(&self) {
         self.chain.clock.fetch_add(337 * 3600, Ordering::Relaxed);
         self.chain.extend(1);
@@ -53,7 +55,7 @@ impl Node {
     }
 }
 
-/// Who restored the wallet elsewhere too, and spent the same coin there, saw no reason why this payment was refused.
+/// A double spend by another copy of the wallet must appear in `walletconflicts`.
 #[test]
 fn a_payment_names_what_spent_its_coins_wherever_that_was_made() {
     let node = Node::new();
@@ -69,7 +71,8 @@ fn a_payment_names_what_spent_its_coins_wherever_that_was_made() {
     }
 }
 
-/// The other payer spent his coin otherwise, in a block that does not touch the wallet. Ours stayed reserved for ever.
+/// The foreign input is double-spent in a block that involves no wallet address. The wallet's own
+/// input must not stay reserved.
 #[test]
 fn w06_a_joint_payment_frees_its_coin_when_the_other_is_spent() {
     let node = Node::new();
@@ -100,10 +103,10 @@ fn w06_a_joint_payment_frees_its_coin_when_the_other_is_spent() {
     let shown = node.ask("", "gettransaction", json!([txid]));
     assert_eq!(shown["confirmations"], json!(-1));
     node.call("invalidateblock", json!([block.hash().to_string()]));
-    assert_eq!(balance(), "0.00000000", "it can be mined again");
+    assert_eq!(balance(), "0.00000000", "the transaction is pending again");
 }
 
-/// A book that is read anew has the time of the block in place of the time at which a payment was seen.
+/// A full rescan would replace the first-seen time with the block time, which this test detects.
 #[test]
 fn w06_a_book_that_missed_events_goes_on_from_where_it_was() {
     let node = Node::new();
@@ -131,11 +134,11 @@ fn w06_a_book_that_missed_events_goes_on_from_where_it_was() {
     assert_eq!(mined["timereceived"], waiting["timereceived"]);
 }
 
-/// Two branches take turns, and the wallet misses most of it:
+/// Two branches alternate as the active chain while the wallet misses most events:
 ///
 /// ```text
 /// 0 ─ 1 ─ 2 ─ 3      all pay the wallet
-///      └─ 2' ─ 3'    pay somebody else
+///      └─ 2' ─ 3'    pay another address
 /// ```
 #[test]
 fn w06_a_book_reads_on_while_the_chain_goes_to_and_fro() {
@@ -181,8 +184,8 @@ fn w06_a_book_reads_on_while_the_chain_goes_to_and_fro() {
     assert_eq!(node.ask("", "getbalances", json!([])), followed);
 }
 
-/// A payment that was signed by the wallet and sent as a raw transaction is the wallet's: when mempools have dropped it, peers
-/// may still have it, so that its coins must not be spent by another one.
+/// A transaction signed by the wallet and broadcast as raw belongs to the wallet. Peers may still
+/// have it after eviction, so its inputs must stay reserved.
 #[test]
 fn w04_the_coins_of_a_raw_payment_stay_reserved_when_it_is_dropped() {
     let node = Node::new();
@@ -198,7 +201,7 @@ fn w04_the_coins_of_a_raw_payment_stay_reserved_when_it_is_dropped() {
 
     node.context.wallet.follow(&node.context, true);
     let waiting = node.call("getrawmempool", json!([]));
-    assert_eq!(waiting, json!([txid]), "it was sent again");
+    assert_eq!(waiting, json!([txid]), "the transaction was rebroadcast");
     node.empty_mempool();
     node.ask("", "abandontransaction", json!([txid]));
     node.context.wallet.follow(&node.context, true);
@@ -210,14 +213,14 @@ fn w04_the_coins_of_a_raw_payment_stay_reserved_when_it_is_dropped() {
 fn w04_what_cannot_be_noted_is_not_sent_and_what_is_refused_is_not_noted() {
     let node = Node::new();
     node.rich("", 3);
-    // A folder in the temporary file's place makes the write fail, for root too.
+    // A directory at the temporary file's path makes the write fail, even for root.
     let obstacle = unfinished(&node.folder.path().join("wallet.json.sent"));
     std::fs::create_dir(&obstacle).expect("a writable folder");
     assert_eq!(node.refusal("", "sendtoaddress", json!([SOMEBODY, 1])), -4);
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     std::fs::remove_dir(&obstacle).expect("it is empty");
 
-    // The mempool takes 25 payments on top of each other.
+    // The mempool accepts a chain of at most 25 transactions.
     let mut noted = Vec::new();
     let mut coin = node.ask("", "listunspent", json!([]))[0].clone();
     loop {
@@ -239,7 +242,8 @@ fn w04_what_cannot_be_noted_is_not_sent_and_what_is_refused_is_not_noted() {
     assert!(free.iter().any(|one| one["txid"] == coin["txid"]));
 }
 
-/// The smallest coin that suffices would be the end of the longest chain, time and again. Each of three coins carries 25 payments.
+/// The smallest sufficient coin is always the change at the end of the longest unconfirmed chain.
+/// Each of the three coins supports a chain of 25.
 #[test]
 fn change_that_too_many_payments_depend_on_is_left_for_other_change() {
     let node = Node::new();
@@ -253,8 +257,8 @@ fn change_that_too_many_payments_depend_on_is_left_for_other_change() {
     node.ask("", "sendtoaddress", pays(0.1));
 }
 
-/// A payment that the mempool had dropped was sent again although its coin was spent otherwise since, and took the place of that
-/// one.
+/// An evicted transaction whose input has since been respent must not be rebroadcast, as it would
+/// replace the newer one.
 #[test]
 fn w04_an_old_payment_does_not_come_back_over_a_newer_one() {
     let node = Node::new();
@@ -272,13 +276,13 @@ fn w04_an_old_payment_does_not_come_back_over_a_newer_one() {
     for _ in 0..2 {
         node.context.wallet.follow(&node.context, true);
         assert_eq!(node.call("getrawmempool", json!([])), json!([new]));
-        // The next time both are nowhere.
+        // In the second round both transactions have been evicted.
         node.empty_mempool();
     }
 }
 
-/// Each payment that was built and not sent took a new address for change. After 20 of them the change of the next one that was
-/// sent lay beyond what is looked for when a wallet is restored from its phrase.
+/// If every unsent transaction used a new change address, 20 of them would push real change beyond
+/// the gap limit of a restored wallet.
 #[test]
 fn w07_the_phrase_finds_change_however_many_payments_were_not_sent() {
     let node = Node::new();
@@ -299,14 +303,15 @@ fn w07_the_phrase_finds_change_however_many_payments_were_not_sent() {
     assert_eq!(balance(""), "149.00000000");
 }
 
-/// The search for addresses that a lost log had asked the chain alone, and change that waited stayed unseen.
+/// After the journal is lost, address discovery must check the mempool as well as the chain.
 #[test]
 fn w07_change_that_waits_is_found_without_the_log() {
     let node = Node::new();
     node.rich("", 1);
     let folder = node.folder.path().join("wallets");
     let mut large = Wallet::create(folder.join("large.json"), None).expect("a writable folder");
-    // No address to be paid to was used, and 2,000 for change were: the log has room for 31.
+    // No receiving address is used, and 2,000 change addresses are. The journal then holds up to 31
+    // new ones.
     let mut asked = 0;
     let found = large.discover(1, |_| {
         asked += 1;
@@ -327,8 +332,8 @@ fn w07_change_that_waits_is_found_without_the_log() {
     assert_eq!(sums["mine"]["untrusted_pending"].to_string(), "1.00000000");
 }
 
-/// A wallet that is restored from its phrase has no keys of a network before an address is asked for. The first one was not
-/// looked up.
+/// A restored wallet has no account for a network until an address is requested. That first address
+/// must be checked for history too.
 #[test]
 fn w07_the_phrase_finds_what_its_first_address_was_paid() {
     let node = Node::new();
@@ -344,8 +349,8 @@ fn w07_the_phrase_finds_what_its_first_address_was_paid() {
     assert_eq!(balance(), "150.00000000");
 }
 
-/// 690 small coins would do, but no mempool takes a payment of so many. The wallet said so, although its own unconfirmed change
-/// suffices.
+/// 690 small confirmed coins would cover the amount but exceed the size limit, so the wallet must
+/// fall back to its unconfirmed change.
 #[test]
 fn unconfirmed_change_pays_where_too_many_coins_would_have_to() {
     let node = Node::new();
@@ -363,8 +368,8 @@ fn unconfirmed_change_pays_where_too_many_coins_would_have_to() {
     assert_eq!(spent["vin"].as_array().map(Vec::len), Some(1));
 }
 
-/// A book that is read anew has the time of the block in place of that at which a payment was seen. That was done for each new
-/// address once the range was handed out.
+/// Revealing addresses beyond an imported range must not trigger a full rescan, which would replace
+/// first-seen times with block times.
 #[test]
 fn a_new_address_of_an_imported_range_is_no_reason_to_read_anew() {
     let node = Node::new();
@@ -409,7 +414,7 @@ fn wallets_follow_while_nobody_asks_them() {
     let txid = node.call("sendrawtransaction", json!([raw]));
     let start = Instant::now();
     while node.noted() != [txid.clone()] {
-        assert!(start.elapsed() < Duration::from_secs(60), "it is not noted");
+        assert!(start.elapsed() < Duration::from_secs(60), "the transaction was not recorded");
         std::thread::sleep(Duration::from_millis(10));
     }
     node.stop.cancel();

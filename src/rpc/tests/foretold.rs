@@ -1,11 +1,11 @@
-//! What transactions would do to a balance, before and after they have inputs; by the cases of Bitcoin Core's
+//! `simulaterawtransaction` on funded and unfunded transactions, after Bitcoin Core's
 //! `wallet_simulaterawtx.py`.
 
 use serde_json::{Value, json};
 
 use super::Node;
 
-/// By how much a wallet's balance would change.
+/// The simulated change in a wallet's balance.
 fn change(node: &Node, wallet: &str, transactions: &[&Value]) -> f64 {
     let answer = node.ask(wallet, "simulaterawtransaction", json!([transactions]));
     answer["balance_change"].as_f64().expect("a number")
@@ -48,7 +48,7 @@ fn the_change_of_a_balance_is_foretold() {
     assert_near(change(&node, "shop", &[&first]), 5.0);
     assert_near(change(&node, "watch", &[&first]), 5.0);
 
-    // The unsigned payment's output, on its way back.
+    // Spend the unsigned transaction's output back to the sender.
     let txid = node.call("decoderawtransaction", json!([first]))["txid"].clone();
     let at = 1 - funded["changepos"].as_i64().expect("there is change");
     let coin = json!([{ "txid": txid, "vout": at }]);
@@ -79,10 +79,10 @@ fn the_change_of_a_balance_is_foretold() {
     node.call("sendrawtransaction", json!([signed["hex"]]));
     assert_near(change(&node, "", &[&first]), -5.0 - fee);
     node.call("generatetoaddress", json!([1, mine]));
-    assert_eq!(refused(json!([[first]])), -8, "it is in a block");
+    assert_eq!(refused(json!([[first]])), -8, "the transaction is confirmed");
 }
 
-/// Before `fundrawtransaction` a transaction has no inputs, which elsewhere is the mark of a witness.
+/// Before `fundrawtransaction` a transaction has no inputs, which looks like the segwit marker.
 #[test]
 fn a_transaction_without_inputs_is_read_and_funded() {
     let node = Node::new();

@@ -1,4 +1,4 @@
-//! `generateblock` and `generatetoaddress`, by the cases of Bitcoin Core's `rpc_generate.py`.
+//! `generateblock` and `generatetoaddress`, after Bitcoin Core's `rpc_generate.py`.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ fn hex(tx: &Transaction) -> Value {
     json!(hex::encode(tx.to_bytes()))
 }
 
-/// The code and message of a call that must fail.
+/// The error code and message of a call that must fail.
 fn refusal(node: &Node, method: &str, params: Value) -> (i64, String) {
     let answer = node.request(method, params);
     let error = &answer["error"];
@@ -27,13 +27,13 @@ fn a_block_is_generated_with_the_given_transactions() {
     let (waiting, other, raw) = (payment(0), payment(1), payment(2));
     let txids = [&waiting, &other].map(|tx| node.call("sendrawtransaction", json!([hex(tx)])));
 
-    // Not submitted: the chain is as it was, and takes the block when it is handed in.
+    // With `submit=false` the chain is unchanged, and the block can be submitted later.
     let made = node.call("generateblock", json!([address, [], false]));
     assert_eq!(node.call("getblockcount", json!([])), json!(4));
     assert_eq!(node.call("submitblock", json!([made["hex"]])), Value::Null);
     assert_eq!(node.call("getbestblockhash", json!([])), made["hash"]);
 
-    // By id, and written out; the other one that waits goes on waiting.
+    // One transaction by hex and one by txid. The other mempool transaction is left out.
     let params = json!({ "output": address, "transactions": [hex(&raw), txids[0]] });
     let made = node.call("generateblock", params);
     assert_eq!(made.get("hex"), None);
@@ -106,7 +106,7 @@ fn what_makes_no_block_is_refused_and_changes_nothing() {
     assert_eq!(node.code("generateblock", json!([address])), -1);
     assert_eq!(node.call("getblockcount", json!([])), json!(3));
     assert_eq!(node.call("getrawmempool", json!([])), json!([txid]));
-    // In their order they make one.
+    // In topological order the same transactions form a valid block.
     let params = json!([address, [txid, hex(&child)], false]);
     let made = node.call("generateblock", params);
     let bytes = hex::decode(made["hex"].as_str().expect("text")).expect("hex");
@@ -128,7 +128,8 @@ fn blocks_are_generated_from_several_sides_at_a_time() {
             });
         }
     });
-    // Of the single blocks some may have come too late; each other call has made its two.
+    // A `generateblock` block may lose a race and go stale, but `generatetoaddress` always adds
+    // two.
     let height = node
         .call("getblockcount", json!([]))
         .as_u64()

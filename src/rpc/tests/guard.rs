@@ -1,4 +1,4 @@
-//! Who is let in, and with what.
+//! HTTP authentication, browser protections and resource limits.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -51,7 +51,8 @@ fn r01_only_the_cookie_opens_the_door_and_knocking_is_slow() {
     }
 }
 
-/// Sixteen at a time wait for their refusal, the rest are refused at once: whoever has the cookie finds the door free.
+/// Only sixteen failed logins are delayed at a time and the rest are rejected immediately, so an
+/// authenticated client still gets through.
 #[test]
 fn r01_many_who_knock_keep_nobody_out() {
     let node = Node::new();
@@ -72,7 +73,7 @@ fn r01_many_who_knock_keep_nobody_out() {
     });
 }
 
-/// A user's password is as good as the cookie, and the node knows its salted hash alone.
+/// A password grants the same access as the cookie, and the node holds only its salted hash.
 #[test]
 fn r01_a_user_is_let_in_by_password() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");
@@ -92,7 +93,7 @@ fn r01_a_user_is_let_in_by_password() {
     assert_eq!(
         node.call("getblockcount", serde_json::json!([])),
         0,
-        "the cookie still opens"
+        "the cookie still works"
     );
 }
 
@@ -107,7 +108,7 @@ fn r02_pages_of_other_sites_are_turned_away() {
         ("Host: localhost\r\nOrigin: null\r\n", 403),
         ("Origin: http://localhost\r\n", 403),
         ("Host: node:7668\r\nOrigin: http://node:7668\r\n", 200),
-        // No browser: a program in another container, or one that says nothing.
+        // Non-browser clients: one in another container, and one that sends no `Host`.
         ("Host: bitcoind:18443\r\n", 200),
         ("", 200),
         ("Host: 127.0.0.1:1\r\nOrigin: http://127.0.0.1:1\r\n", 200),
@@ -152,8 +153,9 @@ fn r02_other_methods_paths_and_types_are_refused() {
     }
 }
 
-/// The indexers of Esplora and mempool.space write and read HTTP themselves: bare line feeds, neither `Host` nor type, one
-/// connection for all requests, and answers of one line whose length stands behind `Content-Length`, in these letters.
+/// The Esplora and mempool.space indexers implement HTTP by hand. They send bare line feeds and no
+/// `Host` or content type, reuse one connection, and expect a one-line body and a `Content-Length`
+/// header in exactly this case.
 #[test]
 fn programs_with_an_http_of_their_own_are_answered() {
     let node = Node::new();
@@ -203,21 +205,21 @@ fn r03_too_much_is_refused_while_it_comes() {
     );
     assert_eq!(exchange(node.address, chunked.as_bytes()).status, 413);
 
-    // What comes after a body of the announced length is another request, and none.
+    // Bytes beyond `Content-Length` are not part of the body.
     let lying = format!("{head}Content-Length: 2\r\n\r\n{BODY}");
     let answer = exchange(node.address, lying.as_bytes());
-    assert_eq!(answer.status, 500, "two bytes are no JSON: {answer:?}");
+    assert_eq!(answer.status, 500, "the two-byte body is invalid JSON: {answer:?}");
 
     let long = format!("{head}X-Long: {}\r\n\r\n", "a".repeat(20_000));
     assert_eq!(exchange(node.address, long.as_bytes()).status, 431);
     let many = format!("{head}{}\r\n", "X: y\r\n".repeat(200));
     assert_eq!(exchange(node.address, many.as_bytes()).status, 431);
 
-    // None of it did any harm.
+    // The server is still healthy.
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 0);
 }
 
-/// Clients that go away at every byte of a request, all at once.
+/// Clients disconnect after every possible prefix of a request.
 #[test]
 fn r07_clients_that_hang_up_do_no_harm() {
     let node = Node::new();
@@ -235,7 +237,7 @@ fn r07_clients_that_hang_up_do_no_harm() {
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 0);
 }
 
-/// A client that asks and then reads nothing of a long answer keeps nobody else waiting.
+/// A client that never reads its large response must not block other clients.
 #[test]
 fn r07_a_slow_reader_keeps_nobody_waiting() {
     let node = Node::new();
@@ -258,7 +260,8 @@ fn r07_a_slow_reader_keeps_nobody_waiting() {
     drop(slow);
 }
 
-/// Whoever waits for a block holds no place: more of them than there are places leave room for others.
+/// A call that waits for a block releases its permit, so more calls can wait than there are
+/// permits.
 #[test]
 fn r07_waiting_calls_leave_room() {
     let node = Node::new();
@@ -274,7 +277,7 @@ fn r07_waiting_calls_leave_room() {
         while !all_wait() {
             assert!(
                 begun.elapsed() < Duration::from_secs(60),
-                "they keep each other out"
+                "waiting calls block each other"
             );
         }
         node.chain.extend(1);
@@ -285,9 +288,9 @@ fn r07_waiting_calls_leave_room() {
     });
 }
 
-/// A thousand connections that ask nothing: the server keeps as many as it may and nobody else waits. When they are gone, all
-/// places are free: as many connections as there may be are at work at once, and only the next one is told that the server is
-/// full.
+/// With 1,000 idle connections, the server closes the excess and still serves requests. After they
+/// are gone every connection slot is free again: the maximum number can be busy at once, and only
+/// the next one gets a 503.
 #[test]
 fn r07_idle_connections_make_way_and_leave_nothing_behind() {
     allow_many_connections();
@@ -307,7 +310,7 @@ fn r07_idle_connections_make_way_and_leave_nothing_behind() {
         let peeked = stream.peek(&mut [0]);
         peeked.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     };
-    until("those that are too many are closed", || {
+    until("excess connections are closed", || {
         idle.iter().filter(is_open).count() <= MAX_CONNECTIONS
     });
     drop(idle);
@@ -326,14 +329,15 @@ fn r07_idle_connections_make_way_and_leave_nothing_behind() {
     for stream in &mut busy {
         send(stream, format!("{}\r\n{body}", head(body.len())));
     }
-    until("all are at work, with the one that asks", || {
+    until("every connection is busy, including this one", || {
         let info = node.call("getrpcinfo", serde_json::json!([]));
         let active = info["active_commands"].as_array();
         active.is_some_and(|active| active.len() == MAX_CONNECTIONS)
     });
-    // The last place: once the server asks for the body, it is taken. The place of the call above may be free a moment later.
+    // Occupy the last slot; `100 Continue` confirms it. Retry, because the previous call's slot may
+    // be released slightly later.
     let mut last = connect();
-    until("the last place is taken", || {
+    until("the last slot is occupied", || {
         last = connect();
         let expecting = format!("{}Expect: 100-continue\r\n\r\n", head(BODY.len()));
         let mut asked = [0; 25];
@@ -358,7 +362,7 @@ fn r07_idle_connections_make_way_and_leave_nothing_behind() {
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 1);
 }
 
-/// Waits for what must come.
+/// Polls until `condition` holds, failing after 60 seconds.
 fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !is_so() {
@@ -367,7 +371,7 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// What the cookie and the users' hashes open is in no answer, whatever is asked.
+/// No method's response may contain the cookie secret, a password or a password hash.
 #[test]
 fn r13_no_answer_tells_a_secret() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");

@@ -1,4 +1,4 @@
-//! Calls that test harnesses and tools make on their way.
+//! Methods that test harnesses and tools call incidentally.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -55,12 +55,12 @@ fn a_transaction_that_waits_for_its_parent_is_listed() {
     };
     let child = pay(2, &[coin], &[(3, 50 * COIN)]);
     let mempool = node._mempool.handle();
-    let peer = TxSource::Peer("somebody".into());
+    let peer = TxSource::Peer("peer".into());
     let refused = mempool.submit_blocking(Arc::new(child.clone()), peer);
     assert!(refused.is_err());
     let list = |verbosity: u8| node.ask("", "getorphantxs", json!([verbosity]));
     assert_eq!(list(0), json!([child.txid()]));
-    // Typed clients read the numbers of peers here, and nobody with that name is connected.
+    // Typed clients expect numeric peer IDs here, and the sender is not connected.
     assert_eq!(list(1)[0]["from"], json!([]));
     assert_eq!(list(2)[0]["hex"], json!(hex::encode(child.to_bytes())));
     assert_eq!(node.code("getorphantxs", json!([3])), -8);
@@ -75,7 +75,7 @@ fn a_transaction_that_waits_for_its_parent_is_listed() {
     };
     let begun = Instant::now();
     while waiting() != Some(2) {
-        assert!(begun.elapsed() < Duration::from_secs(60), "it is not taken");
+        assert!(begun.elapsed() < Duration::from_secs(60), "the orphan was not accepted");
     }
     assert_eq!(list(0), json!([]));
 }

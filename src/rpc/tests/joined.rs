@@ -31,7 +31,7 @@ fn payments_are_joined_and_signed_anew() {
         let input = &shown["inputs"][at];
         assert_eq!(
             input["non_witness_utxo"]["txid"], shown["tx"]["vin"][at]["txid"],
-            "each with its own"
+            "each input keeps its previous transaction"
         );
         assert_eq!(input.get("final_scriptSig"), None);
     }

@@ -1,4 +1,4 @@
-//! Calls about what waits: packages, trials, relatives, priorities, and batches of payments.
+//! Mempool methods: packages, test acceptance, ancestors, fee deltas and batched submission.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ fn output(tx: &Transaction, vout: u32) -> OutPoint {
     }
 }
 
-/// A parent of two outputs and a child of the first.
+/// A parent with two outputs, and a child that spends the first.
 fn family(node: &Node) -> (Transaction, Transaction) {
     let blocks = node.chain.extend(3);
     let parent = pay(
@@ -116,7 +116,7 @@ fn priorities_are_told_apart_from_fees() {
     let listed = node.call("getprioritisedtransactions", json!([]));
     let line = &listed[txid.as_str().expect("an id")];
     assert_eq!(*line, json!({ "fee_delta": -700, "in_mempool": false }));
-    // It counts as less than nothing, and no fee is asked for.
+    // The modified fee would be negative, so raise it. The mempool's minimum fee is zero.
     node.call(
         "prioritisetransaction",
         json!({ "txid": txid, "fee_delta": 300 }),
@@ -135,7 +135,8 @@ fn priorities_are_told_apart_from_fees() {
     assert_eq!(node.code("importmempool", json!(["/nowhere/at/all"])), -1);
 }
 
-/// Neighbours in a batch are judged together, and each still gets the answer that it would get alone.
+/// Consecutive submissions in a batch are validated together, but each gets the same response as on
+/// its own.
 #[test]
 fn a_batch_of_payments_is_answered_one_by_one() {
     let node = Node::new();
@@ -154,14 +155,14 @@ fn a_batch_of_payments_is_answered_one_by_one() {
     ]);
     let answers = parsed(&node.post(batch.to_string()).body);
     let answers = answers.as_array().expect("a list");
-    assert_eq!(answers.len(), 7, "a notification has no answer");
+    assert_eq!(answers.len(), 7, "a notification gets no response");
     assert_eq!(answers[0]["result"], json!(parent.txid()));
     assert_eq!(answers[1]["result"], json!(child.txid()));
     assert_eq!(answers[2]["error"]["code"], -22);
     assert_eq!(
         answers[3]["result"],
         json!(child.txid()),
-        "it is there already"
+        "already in the mempool"
     );
     assert_eq!(answers[4]["error"]["code"], -26);
     assert_eq!(answers[5]["result"].as_array().expect("a list").len(), 2);

@@ -1,4 +1,4 @@
-//! A whole server on a loopback socket, over a chain in a temporary folder.
+//! RPC integration tests, against a full server on loopback with a chain in a temporary directory.
 
 mod calls;
 mod chain_calls;
@@ -47,10 +47,10 @@ use crate::http::testing::{Answer, exchange};
 use crate::mempool::testing::Running;
 use crate::wallet::Wallet;
 
-/// A node without network and miner. Everything ends when it is dropped.
+/// A test node without networking or miner. Shuts down on drop.
 pub(super) struct Node {
     pub context: Arc<RpcContext>,
-    /// Held for its drop, which is to be before the chain's.
+    /// Declared before `chain` so that it is dropped first.
     _mempool: Running,
     pub chain: TestChain,
     pub folder: TempDir,
@@ -61,7 +61,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// With an unencrypted wallet.
+    /// A node with an unencrypted default wallet.
     pub fn new() -> Self {
         let node = Self::without_wallet();
         Wallet::create(node.folder.path().join("wallet.json"), None).expect("the folder is empty");
@@ -72,7 +72,7 @@ impl Node {
         Self::start(Vec::new())
     }
 
-    /// A node without wallet that lets these users in.
+    /// A node without a wallet that accepts these RPC users.
     pub fn with_users(users: Vec<RpcUser>) -> Self {
         Self::start(users)
     }
@@ -133,7 +133,7 @@ impl Node {
         }
     }
 
-    /// The header that opens the door.
+    /// A valid `Authorization` header line.
     pub fn authorization(&self) -> String {
         let text = Cookie::read(self.folder.path()).expect("it was written at the start");
         format!(
@@ -142,12 +142,12 @@ impl Node {
         )
     }
 
-    /// Posts a body with all the right headers.
+    /// POSTs a body to `/` with valid headers.
     pub fn post(&self, body: impl AsRef<[u8]>) -> Answer {
         self.post_to("/", body)
     }
 
-    /// The same to another path.
+    /// POSTs a body to `path` with valid headers.
     pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Answer {
         let body = body.as_ref();
         let head = format!(
@@ -159,12 +159,12 @@ impl Node {
         exchange(self.address, &[head.as_bytes(), body].concat())
     }
 
-    /// The answer to one request of version 2.
+    /// Sends one JSON-RPC 2.0 request and returns the response object.
     pub fn request(&self, method: &str, params: Value) -> Value {
         self.request_at("/", method, params)
     }
 
-    /// The same at a path, which may name a wallet.
+    /// Like `request`, but to a path that may select a wallet.
     pub fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
         let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
         let answer = self.post_to(path, body.to_string());
@@ -181,7 +181,7 @@ impl Node {
         answer["result"].take()
     }
 
-    /// The code of a call that must fail.
+    /// The error code of a call that must fail.
     pub fn code(&self, method: &str, params: Value) -> i64 {
         let answer = self.request(method, params);
         answer["error"]["code"]

@@ -1,4 +1,4 @@
-//! The wallet and transactions.
+//! Basic wallet spending and raw transaction submission.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ fn generate(node: &Node, count: u32, address: &Value) -> Value {
     node.call("generatetoaddress", json!([count, address]))
 }
 
-/// Coinbases mature after one block, so the tip's own is immature.
+/// Coinbases mature after one block here, so only the tip's coinbase is immature.
 #[test]
 fn money_is_earned_sent_and_confirmed() {
     let node = Node::new();
@@ -134,7 +134,7 @@ fn w04_payments_one_after_the_other_never_share_a_coin() {
         let threads: Vec<_> = (0..3).map(|_| scope.spawn(pay)).collect();
         threads
             .into_iter()
-            .map(|thread| thread.join().expect("every payment is taken"))
+            .map(|thread| thread.join().expect("every spend succeeds"))
             .collect()
     });
     let mut spent: Vec<String> = Vec::new();
@@ -165,7 +165,7 @@ fn raw_transactions_are_judged() {
     assert_eq!(
         node.code("sendrawtransaction", json!([hex(&greedy)])),
         -25,
-        "a fee of a whole coin"
+        "a fee of one coin exceeds maxfeerate"
     );
     assert_eq!(
         node.code(
@@ -173,7 +173,7 @@ fn raw_transactions_are_judged() {
             json!([hex(&pay(2, &[coin], &[(2, COIN)]))])
         ),
         -26,
-        "not the owner"
+        "signed with the wrong key"
     );
     assert_eq!(
         node.call("sendrawtransaction", json!([hex(&good)])),
@@ -182,13 +182,13 @@ fn raw_transactions_are_judged() {
     assert_eq!(
         node.call("sendrawtransaction", json!([hex(&good)])),
         json!(good.txid()),
-        "again is no error"
+        "resubmission is not an error"
     );
     let other = pay(1, &[coin], &[(3, 50 * COIN)]);
     assert_eq!(
         node.code("sendrawtransaction", json!([hex(&other)])),
         -26,
-        "its coin is spent, and it pays no more"
+        "a double spend without a higher fee"
     );
     assert_eq!(
         node.call("sendrawtransaction", json!([hex(&greedy), 0])),
@@ -218,7 +218,7 @@ fn fees_are_estimated_from_the_tenth_block_on() {
     for target in [0, 1009] {
         assert_eq!(node.code("estimatesmartfee", json!([target])), -8);
     }
-    assert_eq!(node.code("savemempool", json!([])), -1, "it has no file");
+    assert_eq!(node.code("savemempool", json!([])), -1, "no mempool file is configured");
 }
 
 #[test]

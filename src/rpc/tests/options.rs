@@ -1,4 +1,4 @@
-//! Options of payments: what is not understood sends nothing, and what is chosen is kept to.
+//! Spending options: invalid ones send nothing, and valid ones are honoured.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::Node;
 const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const OTHER: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 
-/// The wallet's coins as options name them, the oldest first.
+/// The wallet's coins as `{"txid", "vout"}` objects, oldest first.
 fn coins(node: &Node, wallet: &str) -> Vec<Value> {
     let listed = node.ask(wallet, "listunspent", json!([]));
     let listed = listed.as_array().expect("a list");
@@ -20,7 +20,8 @@ fn inputs(node: &Node, psbt: &Value) -> usize {
     shown["tx"]["vin"].as_array().map_or(0, Vec::len)
 }
 
-/// `{"inputs": {"txid": …}}` without its brackets counted as no inputs, so that `sendall` sent every coin.
+/// If `{"inputs": {"txid": …}}` (missing its array) counted as omitted, `sendall` would sweep the
+/// wallet.
 #[test]
 fn r04_an_option_in_the_wrong_form_sends_nothing() {
     let node = Node::new();
@@ -48,7 +49,7 @@ fn r04_an_option_in_the_wrong_form_sends_nothing() {
         let params = json!({ "outputs": { STRANGER: 1 }, "options": options });
         assert_eq!(node.refusal("", "send", params), -3, "{options}");
     }
-    // Options may stand beside the parameters.
+    // Options may also be passed as top-level named parameters.
     let beside = json!({ "recipients": [STRANGER], "inputs": coin });
     assert_eq!(node.refusal("", "sendall", beside), -3);
     let both = json!({ "recipients": [STRANGER], "inputs": [coin], "options": {} });
@@ -64,7 +65,7 @@ fn r04_an_option_in_the_wrong_form_sends_nothing() {
     assert_eq!(shown["vin"][0]["txid"], coin["txid"]);
 }
 
-/// `walletcreatefundedpsbt` added coins to those that were named; only `fundrawtransaction` does.
+/// Only `fundrawtransaction` adds to preselected inputs by default.
 #[test]
 fn named_coins_are_used_alone() {
     let node = Node::new();
@@ -90,7 +91,8 @@ fn named_coins_are_used_alone() {
     assert_eq!(node.refusal("", "fundrawtransaction", alone), -4);
 }
 
-/// After some 400,000 payments their change had filled the wallet's file, and no more could be made.
+/// Without a cap, the change addresses of about 400,000 transactions would fill the wallet file and
+/// block further spending.
 #[test]
 fn payments_go_on_where_change_has_all_addresses_that_it_may_take() {
     let node = Node::new();
@@ -144,7 +146,7 @@ fn a_wallet_that_watches_prepares_what_another_signs() {
     assert_eq!(left.to_string(), "0.00000000");
 }
 
-/// A payment that is to wait for its coins' age did not: their sequence numbers were taken for nothing.
+/// Ignoring the sequence numbers of preselected inputs would drop relative lock times.
 #[test]
 fn named_coins_have_the_sequence_numbers_that_are_asked_for() {
     let node = Node::new();
@@ -166,8 +168,8 @@ fn named_coins_have_the_sequence_numbers_that_are_asked_for() {
     assert_eq!(node.refusal("", "sendall", nobody_gets_the_rest), -8);
 }
 
-/// A machine that signs and has no chain knows of no address that the one which watches has handed out. What was paid to these,
-/// change included, was left unsigned.
+/// An offline signer does not know which addresses its watch-only copy has revealed, so it must
+/// derive keys from the origins in the PSBT.
 #[test]
 fn a_wallet_signs_for_addresses_that_the_psbt_alone_names() {
     let node = Node::new();
@@ -213,7 +215,7 @@ fn everything_is_sent_or_handed_back_with_or_without_what_costs_more_than_it_bri
     assert_eq!(
         inputs(&node, &worth["psbt"]),
         all - 1,
-        "the small one stays"
+        "the uneconomical coin is skipped"
     );
     assert_eq!(kept(), json!([]));
     sendall(json!({ "psbt": true, "lock_unspents": true }));
@@ -256,7 +258,6 @@ fn whoever_pays_the_fee_is_named_by_address_or_position() {
     }
 }
 
-/// They were refused as unknown.
 #[test]
 fn options_of_bitcoin_core_are_taken_and_kept_to() {
     let node = Node::new();
@@ -269,7 +270,7 @@ fn options_of_bitcoin_core_are_taken_and_kept_to() {
         let options = json!({ "add_to_wallet": false, "solving_data": {}, "max_tx_weight": most });
         json!({ "outputs": { STRANGER: coins }, "version": version, "options": options })
     };
-    // One input and two outputs weigh 904.
+    // One input and two outputs have a weight of 904.
     assert_eq!(version(&node.ask("", "send", send(1, 1, 904))), json!(1));
     assert_eq!(version(&node.ask("", "send", send(60, 2, 2_000))), json!(2));
     for (params, code) in [

@@ -1,4 +1,4 @@
-//! Parameters that older versions took and did not look at: each is kept to, or refused.
+//! Every declared parameter is either honoured or rejected, never silently ignored.
 
 use serde_json::{Value, json};
 
@@ -57,7 +57,7 @@ fn nonces_are_tried_as_often_as_is_said() {
         node.call("generatetoaddress", json!([5, STRANGER, 0])),
         json!([])
     );
-    // With sixteen versions nearly every nonce makes a block.
+    // With sixteen block versions tried per nonce, nearly every nonce yields a block.
     let found = node.call("generatetoaddress", json!([1_000, STRANGER, 200]));
     let found = found.as_array().expect("a list").len();
     assert!((20..=200).contains(&found), "{found}");
@@ -94,13 +94,13 @@ fn payments_say_whether_they_may_be_replaced_and_how_old_their_coins_are() {
     assert_eq!(sequence(&txid), u64::from(u32::MAX));
     let txid = node.ask("", "sendmany", many(-1));
     assert_eq!(sequence(&txid), u64::from(u32::MAX));
-    // It was refused as an option that there is not.
+    // `sendall` accepts the option too.
     let all = json!({ "recipients": [STRANGER], "replaceable": true });
     let txid = node.ask("", "sendall", all)["txid"].clone();
     assert_eq!(sequence(&txid), u64::from(u32::MAX - 2));
 }
 
-/// A `maxconf` below 0 was taken for 0, so that what waits was listed.
+/// A negative `maxconf` must not be treated as 0, which would match unconfirmed coins.
 #[test]
 fn confirmations_below_none_are_no_coins_or_a_mistake() {
     let node = Node::new();
@@ -111,7 +111,7 @@ fn confirmations_below_none_are_no_coins_or_a_mistake() {
         listed.as_array().map(Vec::len)
     };
     let all = count(-5, 9_999_999);
-    assert!(all > count(1, 9_999_999), "what waits has none");
+    assert!(all > count(1, 9_999_999), "unconfirmed coins have zero confirmations");
     assert_eq!((count(0, 0), count(-5, -1)), (Some(2), Some(0)));
     let young = json!({ "outputs": { STRANGER: 1 }, "options": { "maxconf": 0 } });
     let made = node.ask("", "send", young);
@@ -131,7 +131,7 @@ fn confirmations_below_none_are_no_coins_or_a_mistake() {
     }
 }
 
-/// `add_to_wallet` and `psbt` of `send` were taken and not looked at: what was not to be sent was sent.
+/// `send` must not broadcast with `add_to_wallet=false` or `psbt=true`.
 #[test]
 fn what_is_not_to_be_sent_is_not_sent() {
     let node = Node::new();
@@ -155,10 +155,10 @@ fn what_is_not_to_be_sent_is_not_sent() {
         made["txid"]
     );
     let kept = node.ask("", "listlockunspent", json!([]));
-    assert_eq!(kept, json!([]), "it is spent");
+    assert_eq!(kept, json!([]), "the coin is spent");
 }
 
-/// A coin that was spent was kept back for ever, in the file, too.
+/// Spending a locked coin must also remove its persistent lock.
 #[test]
 fn coins_that_are_spent_are_kept_back_no_more() {
     let node = Node::new();
@@ -175,7 +175,7 @@ fn coins_that_are_spent_are_kept_back_no_more() {
     assert_eq!(kept(), json!([point(1)]));
     node.call("unloadwallet", json!(["shop"]));
     node.call("loadwallet", json!(["shop"]));
-    assert_eq!(kept(), json!([point(1)]), "so says the file");
+    assert_eq!(kept(), json!([point(1)]), "the change is persisted");
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn coins_are_kept_back_beyond_a_restart_where_that_is_asked_for() {
     assert_eq!(
         node.refusal("shop", "lockunspent", json!([false, [point(1)]])),
         -8,
-        "it is kept back"
+        "the coin is already locked"
     );
     let again = || {
         node.call("unloadwallet", json!(["shop"]));
@@ -200,7 +200,7 @@ fn coins_are_kept_back_beyond_a_restart_where_that_is_asked_for() {
     assert_eq!(
         again(),
         json!([point(0)]),
-        "the other one was kept in memory"
+        "the other lock was not persistent"
     );
     let left = node.ask("shop", "listunspent", json!([]));
     assert_eq!(left.as_array().map(Vec::len), Some(2));
@@ -224,16 +224,16 @@ fn wallets_are_loaded_at_the_start_where_that_is_asked_for() {
     };
     assert_eq!(loaded(), ["", "shop"]);
     node.call("unloadwallet", json!(["shop"]));
-    assert_eq!(loaded(), ["", "shop"], "nothing was said");
+    assert_eq!(loaded(), ["", "shop"], "the startup list is unchanged");
     node.call("loadwallet", json!(["shop", false]));
     assert_eq!(loaded(), [""]);
-    // One that is gone is told in the log.
+    // A missing startup wallet is only logged.
     node.call("unloadwallet", json!(["till", true]));
     std::fs::remove_file(node.folder.path().join("wallets/till.json")).expect("it is there");
     assert_eq!(loaded(), [""]);
 }
 
-/// The wallet was made, and the answer said that it was not.
+/// The call must not create the wallet and then report failure.
 #[test]
 fn a_damaged_list_of_wallets_to_load_is_told_before_anything_is_done() {
     let node = Node::new();
@@ -322,7 +322,7 @@ fn headers_are_taken_in_their_order() {
     }
     let info = node.call("getblockchaininfo", json!([]));
     assert_eq!((&info["blocks"], &info["headers"]), (&json!(1), &json!(3)));
-    // Two may be on their way; seven are an initial download.
+    // Two missing blocks may just be in flight; seven count as IBD.
     assert_eq!(info["initialblockdownload"], json!(false));
     let mut last = second.hash();
     for _ in 0..5 {
@@ -339,7 +339,7 @@ fn headers_are_taken_in_their_order() {
         -25
     );
     assert_eq!(node.code("submitheader", json!(["00"])), -22);
-    // The most that an output may hold which nobody can spend: none here can be such.
+    // `maxburnamount` is accepted, although no output on this chain is unspendable.
     let tx = pay(1, &[coinbase_coin(&node.chain.extend(2)[0])], &[(2, COIN)]);
     let sent = json!([hex::encode(tx.to_bytes()), 0, "0.5"]);
     assert_eq!(node.call("sendrawtransaction", sent), json!(tx.txid()));

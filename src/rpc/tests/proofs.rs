@@ -1,4 +1,4 @@
-//! Proofs of another depth than the block's tree (row B25).
+//! Merkle proofs whose depth differs from the block's tree (B25 in `tests/faults.md`).
 
 use serde_json::json;
 
@@ -6,8 +6,8 @@ use super::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::primitives::{COIN, Encode, Txid, sha256d, write_compact_size};
 
-/// B25: a node of the tree shown as a transaction, in a proof that fits the header of a block of the chain: it proves nothing
-/// (CVE-2017-12842).
+/// B25: a proof that matches a block's Merkle root but presents an inner node as a txid proves
+/// nothing (CVE-2017-12842).
 #[test]
 fn b25_a_node_of_the_tree_is_proven_by_nothing() {
     let node = Node::without_wallet();
@@ -30,10 +30,11 @@ fn b25_a_node_of_the_tree_is_proven_by_nothing() {
         json!([hex::encode(bytes)])
     };
     let leaf = |at: usize| *txids[at].as_bytes();
-    // Root, left node, first transaction are on the way (the low bits first); then come the second, and the right node.
+    // Flag bits, least significant first: the root, left node and first leaf are on the path; the
+    // second leaf and right node are not.
     let honest = proof(4, &[leaf(0), leaf(1), pair(2)], 0b0_0111);
     assert_eq!(node.call("verifytxoutproof", honest), json!([txids[0]]));
-    // The same root over two leaves, of which the first is shown.
+    // The same root as a tree of two leaves, with the first one matched.
     let lie = proof(2, &[pair(0), pair(2)], 0b011);
     assert_eq!(node.call("verifytxoutproof", lie), json!([]));
 }

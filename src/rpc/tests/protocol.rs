@@ -1,4 +1,4 @@
-//! Requests, batches and notifications.
+//! JSON-RPC framing, argument binding and help.
 
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ fn r05_batches_are_answered_in_order_and_within_limits() {
 
     let notifications = json!([{ "jsonrpc": "2.0", "method": "uptime" }]);
     assert_eq!(node.post(notifications.to_string()).status, 204);
-    // Clients that have nothing to ask at the moment count on a list, as Bitcoin Core answers it.
+    // Clients that send an empty batch expect an empty array, as from Bitcoin Core.
     let empty = node.post("[]");
     assert_eq!((empty.status, empty.body.trim_end()), (200, "[]"));
     let too_long = node.post(Value::Array(vec![json!(1); MAX_BATCH + 1]).to_string());
@@ -104,7 +104,7 @@ fn r05_batches_are_answered_in_order_and_within_limits() {
     );
 }
 
-/// An indexer asks for the hashes of all heights at once, 50,000 at a time.
+/// Indexers request block hashes in batches of 50,000.
 #[test]
 fn r05_a_batch_may_be_as_long_as_those_of_indexers() {
     let node = Node::new();
@@ -118,7 +118,7 @@ fn r05_a_batch_may_be_as_long_as_those_of_indexers() {
     assert!(answers.iter().all(|answer| answer["result"] == genesis));
 }
 
-/// What is above the limit is read to its end, but not kept.
+/// Elements beyond the limit are parsed and counted, but not stored.
 #[test]
 fn r05_a_batch_that_is_much_too_long_is_counted_only() {
     let node = Node::new();
@@ -137,7 +137,7 @@ fn r05_a_batch_that_is_much_too_long_is_counted_only() {
     );
 }
 
-/// What nobody waits for any more is not run: the same token is cancelled when the client goes away.
+/// The rest of a batch is skipped on shutdown. A client disconnect cancels the same token.
 #[test]
 fn a_batch_ends_with_the_node() {
     let node = Node::new();
@@ -182,8 +182,8 @@ fn parameters_have_names_too() {
     }
 }
 
-/// Every method with every kind of junk in every place, options included: an error of the table or a result, never our own fault.
-/// An option of the wrong type is refused, and so is one that nobody knows.
+/// Passes junk for every parameter and option of every method, which must never cause an internal
+/// error. Unknown and wrongly typed options must be rejected.
 #[test]
 fn r04_no_parameter_brings_a_method_down() {
     let node = Node::new();
@@ -207,7 +207,7 @@ fn r04_no_parameter_brings_a_method_down() {
     let mut bodies = Vec::new();
     for (_, methods) in by_category() {
         for method in methods {
-            // Any number ends the node.
+            // Any valid argument would stop the node.
             if method.name == "stop" {
                 continue;
             }
@@ -218,7 +218,7 @@ fn r04_no_parameter_brings_a_method_down() {
                     .map(|param| junk_options(param, &junk));
                 let whole = junk.iter().map(|value| ((*value).to_owned(), false));
                 for (value, is_wrong) in whole.chain(options.into_iter().flatten()) {
-                    // What stands around the junk is of the right type, the address is a real one, and nobody waits for long.
+                    // The other arguments are well-typed, with a real address and a short timeout.
                     let sound = |param: &Param| match param.name {
                         "address" | "from" | "to" => address.to_string(),
                         "timeout" => "1".to_owned(),
@@ -263,8 +263,8 @@ fn r04_no_parameter_brings_a_method_down() {
     }
 }
 
-/// Objects with junk as one of the options that a parameter has, and with an option that it has not; each with whether it must be
-/// refused for its type.
+/// Options objects with junk for each declared option, plus one with an unknown key. The flag says
+/// whether a type error is expected.
 fn junk_options(param: &Param, junk: &[&str]) -> Vec<(String, bool)> {
     let mut objects = Vec::new();
     for option in param.all_options() {
@@ -284,7 +284,8 @@ fn junk_options(param: &Param, junk: &[&str]) -> Vec<(String, bool)> {
     objects
 }
 
-/// Objects without a table of their members are those whose members are names of the caller's, or that miners may extend (BIP22).
+/// Only objects with caller-defined keys, or that miners may extend (BIP22), have undeclared
+/// members.
 #[test]
 fn r04_options_are_in_the_table() {
     let methods = by_category().into_iter().flat_map(|(_, methods)| methods);

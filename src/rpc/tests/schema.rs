@@ -1,11 +1,12 @@
-//! What methods answer has the form that the OpenRPC document promises.
+//! Results match the schemas in the OpenRPC document.
 
 use serde_json::{Map, Value, json};
 
 use super::Node;
 use crate::rpc::openrpc;
 
-/// Whether a value fits a schema of those that `shape` makes; else where it does not.
+/// Validates a value against the subset of JSON Schema that result descriptions produce. The error
+/// names the mismatch.
 fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     if let Some(schemas) = schema["anyOf"].as_array() {
         let mut fits = schemas.iter().map(|one| check(one, value, at));
@@ -25,7 +26,7 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
         Some(other) => panic!("unknown type {other}"),
     };
     if !is_right {
-        return Err(format!("{at}: {value} is no {}", schema["type"]));
+        return Err(format!("{at}: {value} is not of type {}", schema["type"]));
     }
     if let (Some(items), Some(values)) = (schema.get("items"), value.as_array()) {
         for (index, value) in values.iter().enumerate() {
@@ -54,7 +55,7 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Asserts that a result has the form which the document says that the method's results have.
+/// Asserts that a result matches its method's schema in the OpenRPC document.
 pub(super) fn assert_as_described(method: &str, result: &Value) {
     let document = openrpc();
     let methods = document["methods"].as_array().expect("a list");
@@ -65,7 +66,8 @@ pub(super) fn assert_as_described(method: &str, result: &Value) {
     }
 }
 
-/// What the examples of the document call is answered as described, or refused for a reason that is not the call's form.
+/// Each example in the document either returns a result that matches its schema, or fails for a
+/// reason other than a malformed call.
 #[test]
 fn every_example_can_be_called() {
     let node = Node::new();
@@ -98,7 +100,7 @@ fn every_example_can_be_called() {
                 assert_as_described(name, &answer["result"]);
                 answered += 1;
             }
-            // The wrong number of parameters is answered with the help.
+            // A wrong argument count returns the help text, which starts with the method name.
             Some(error) => {
                 let message = error["message"].as_str().expect("a message");
                 assert!(!message.starts_with(name), "{name}: {message}");

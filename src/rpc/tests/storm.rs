@@ -1,4 +1,4 @@
-//! Answers while the chain goes back and forth between two branches.
+//! Consistency of results during continuous reorgs.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,14 +8,15 @@ use super::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::primitives::COIN;
 
-/// Two branches take turns being the active one, because one after the other is invalidated and reconsidered:
+/// Two branches alternate as the active chain, as the longer one is repeatedly invalidated and
+/// reconsidered:
 ///
 /// ```text
 /// 0 - 1 - 2 - 3 - 4
 ///       \ 2'- 3'
 /// ```
 ///
-/// Whatever is asked meanwhile, what one answer says fits together.
+/// Every result must be consistent with a single tip.
 #[test]
 fn r10_every_answer_is_of_one_tip() {
     let node = Node::new();
@@ -26,7 +27,7 @@ fn r10_every_answer_is_of_one_tip() {
             .block_on(first[0].hash(), vec![payment.clone()], 7),
     ];
     node.chain.submit(&side[0]).expect("a valid block");
-    // Later than the other blocks, which come every second.
+    // A later timestamp than the other blocks, which are one second apart.
     side.push(
         node.chain
             .block_with(side[0].hash(), Vec::new(), 8, |block| {
@@ -79,16 +80,16 @@ fn r10_every_answer_is_of_one_tip() {
                 "gettxout",
                 json!([first[0].transactions[0].txid(), 0, false]),
             );
-            // The coin is there on one branch and spent on the other.
+            // The coin is unspent on one branch and spent on the other.
             if !coin.is_null() {
                 assert_eq!(coin["confirmations"], json!(4), "{coin}");
                 assert_eq!(coin["bestblock"], json!(main[2].hash()));
             }
-            // A block whose undo data has just gone with it is not unsound.
+            // A block whose undo data was just removed by a reorg is not a failure.
             assert_eq!(node.call("verifychain", json!([3, 0])), json!(true));
             let set = node.call("gettxoutsetinfo", json!([]));
             let height = set["height"].as_u64().expect("a height");
-            // On the side branch one coin more is made and one is spent.
+            // The side branch creates one extra coin and spends one.
             let coins = if height == 4 { 4 } else { 3 };
             assert_eq!(
                 (&set["txouts"], &set["transactions"]),
@@ -101,7 +102,7 @@ fn r10_every_answer_is_of_one_tip() {
     });
 }
 
-/// Ends the storm when the questions have ended, also by a failure: the scope waits for it.
+/// Stops the reorg thread on drop, so that the scope can join it after a failed assertion.
 struct Ends<'s>(&'s AtomicBool);
 
 impl Drop for Ends<'_> {
@@ -114,7 +115,7 @@ fn judge_block(block: &Value) {
     let confirmations = block["confirmations"].as_i64().expect("a number");
     let height = block["height"].as_i64().expect("a number");
     let has_next = block.get("nextblockhash").is_some();
-    // The tips are at height 3 and 4.
+    // The two tips are at heights 3 and 4.
     match confirmations {
         -1 => assert!(!has_next, "{block}"),
         1 => assert!(!has_next && (3..=4).contains(&height), "{block}"),
@@ -134,7 +135,7 @@ fn judge_block(block: &Value) {
 }
 
 fn judge_info(node: &Node, info: &Value, tips: [Value; 2]) {
-    // While a branch is being left, the chain may end at the fork for a moment.
+    // The tip must be that of one of the two branches.
     let [long, short] = tips;
     match info["blocks"].as_u64() {
         Some(4) => assert_eq!(info["bestblockhash"], long),
@@ -147,7 +148,7 @@ fn judge_info(node: &Node, info: &Value, tips: [Value; 2]) {
     }
 }
 
-/// Every block takes two hashes: eight in four seconds, or six in thirteen.
+/// Each block has a work of two hashes: eight in four seconds, or six in thirteen.
 fn judge_mining(info: &Value) {
     let expected = match info["blocks"].as_u64() {
         Some(4) => 8.0 / 4.0,

@@ -1,4 +1,4 @@
-//! `getblocktemplate`: what a template says, proposals, long polls.
+//! `getblocktemplate`: template contents, proposals and long polls.
 
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -14,7 +14,7 @@ use crate::primitives::{
     OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
 
-/// The block that a miner makes of a template, without its proof of work.
+/// Builds a block from a template as a miner would, without the proof of work.
 fn assemble(template: &Value) -> Block {
     let number = |name: &str| template[name].as_u64().expect("a number");
     let height = u32::try_from(number("height")).expect("it is small");
@@ -54,7 +54,7 @@ fn assemble(template: &Value) -> Block {
     })
 }
 
-/// With the right commitment to its transactions.
+/// Recomputes the block's Merkle root.
 fn seal(mut block: Block) -> Block {
     block.header.merkle_root = block.compute_merkle_root().0;
     block
@@ -66,7 +66,7 @@ fn propose(node: &Node, block: &Block) -> Value {
     node.call("getblocktemplate", request)
 }
 
-/// A node with a payment in its mempool, and a payment that spends it.
+/// A node with a parent and a child transaction in its mempool.
 fn node_with_payments() -> Node {
     let node = Node::new();
     let blocks = node.chain.extend(1);
@@ -87,7 +87,7 @@ fn a_template_makes_a_block_that_is_taken() {
     let node = node_with_payments();
     let template = node.call("getblocktemplate", json!([{ "rules": ["segwit"] }]));
     let mut plain = node.call("getblocktemplate", json!([]));
-    // The mempool counts a change after it has answered for it.
+    // The mempool increments its change counter after responding, so the IDs may differ.
     plain["longpollid"] = template["longpollid"].clone();
     assert_eq!(template, plain);
     let first = node.call("getblockhash", json!([1]));
@@ -190,7 +190,7 @@ fn proposals_are_judged_by_every_rule_but_the_proof_of_work() {
     ] {
         assert_eq!(found, expected);
     }
-    // Nothing was remembered against anything.
+    // Rejected proposals mark nothing as invalid.
     assert_eq!(propose(&node, &good), Value::Null);
     assert_eq!(
         node.code("getblocktemplate", json!([{ "mode": "proposal" }])),
@@ -217,7 +217,7 @@ fn a_long_poll_ends_with_the_tip_and_with_the_node() {
         let template = waiting.join().expect("it is answered");
         assert_eq!(template["previousblockhash"], json!(block.hash()));
         assert_ne!(template["longpollid"], id);
-        // The id of an older tip does not wait.
+        // The ID of an older tip returns immediately.
         assert_eq!(node.call("getblocktemplate", poll(&id))["height"], 2);
     });
     let id = node.call("getblocktemplate", json!([]))["longpollid"].clone();
@@ -225,11 +225,12 @@ fn a_long_poll_ends_with_the_tip_and_with_the_node() {
         let polls: Vec<_> = (0..9)
             .map(|_| scope.spawn(|| node.request("getblocktemplate", poll(&id))))
             .collect();
-        // One of nine finds no place, and the other calls go on meanwhile.
+        // The ninth long poll gets no permit, and other calls keep working.
         while !polls.iter().any(thread::ScopedJoinHandle::is_finished) {
             node.call("getblockcount", json!([]));
         }
-        // A body that does not say its length may need more places than eight polls once left, and everybody waited behind it.
+        // A chunked body needs more request permits than would remain if the eight long polls held
+        // theirs.
         let body = r#"{"method":"getblockcount","id":1}"#;
         let request = format!(
             "POST / HTTP/1.1\r\n{}Transfer-Encoding: chunked\r\nConnection: close\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n",
@@ -246,7 +247,7 @@ fn a_long_poll_ends_with_the_tip_and_with_the_node() {
     });
 }
 
-// The clock decides what a template says, and by how far a miner may go ahead of it.
+// `mintime` and `maxtime` must be exactly the limits that validation enforces.
 #[test]
 fn the_times_of_a_template_are_those_that_would_be_taken() {
     let node = Node::new();

@@ -1,4 +1,4 @@
-//! What a wallet tells of its past, also after reorganisations and replacements.
+//! Wallet history, including after reorgs and replacements.
 
 use std::sync::atomic::Ordering;
 
@@ -97,7 +97,7 @@ fn history_has_categories_fees_labels_and_comments() {
 }
 
 /// ```text
-/// 1 ─ 2 ─ 3 ─ 4 (the payment)
+/// 1 ─ 2 ─ 3 ─ 4 (transaction)
 ///           └ 4' ─ 5'
 /// ```
 #[test]
@@ -117,7 +117,7 @@ fn w06_the_books_follow_reorganisations() {
     assert_eq!(
         text(&node.ask("", "getbalance", json!([]))),
         "150.00000000",
-        "its own change counts"
+        "unconfirmed change is trusted"
     );
     let removed = node.ask("", "listsinceblock", json!([block]));
     assert_eq!(
@@ -142,8 +142,8 @@ fn w06_the_books_follow_reorganisations() {
     );
 }
 
-/// Payments had the computer's time, whatever the node's clock said, so that tests with a set clock saw them years apart from
-/// blocks.
+/// Wallet timestamps must use the node's clock, or mock-time tests would see them years apart from
+/// block times.
 #[test]
 fn a_payment_has_the_time_of_the_node() {
     let node = Node::new();
@@ -161,7 +161,7 @@ fn a_payment_has_the_time_of_the_node() {
     }
 }
 
-/// A deposit is credited to a customer, and then a longer branch has another payment in its place.
+/// A deposit confirms, and then a reorg replaces it with a conflicting transaction.
 #[test]
 fn a_deposit_that_left_the_chain_for_good_is_listed_as_removed() {
     let node = Node::new();
@@ -190,7 +190,8 @@ fn a_deposit_that_left_the_chain_for_good_is_listed_as_removed() {
     assert_eq!(listed["lastblock"], tip);
 }
 
-/// They stood after all later ones, so that the last ten had no new deposit.
+/// If replaced transactions sorted last, they would push new deposits out of the default ten
+/// entries.
 #[test]
 fn a_payment_that_was_replaced_keeps_its_place_in_the_list() {
     let node = Node::new();

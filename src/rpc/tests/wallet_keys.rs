@@ -1,4 +1,4 @@
-//! What needs a wallet's keys: partially signed transactions, keys that come and go, locking.
+//! Methods that need wallet keys: PSBT signing, key import and export, and locking.
 
 use serde_json::{Value, json};
 
@@ -8,13 +8,13 @@ use crate::chain::testing::{coinbase_coin, key, pay};
 use crate::keys::Address;
 use crate::primitives::{COIN, Encode};
 
-/// A wallet without keys prepares, one with keys and no coins of its own knowledge signs, and anybody sends.
+/// A watch-only wallet funds a PSBT, an offline wallet signs it, and the node broadcasts it.
 #[test]
 fn psbts_go_from_a_watching_wallet_to_a_signer_and_back() {
     let node = Node::new();
     node.call("createwallet", json!(["cold"]));
     node.call("createwallet", json!(["watch", true]));
-    // What is listed can be imported as it is.
+    // The output of `listdescriptors` can be imported unchanged.
     let requests = node.ask("cold", "listdescriptors", json!([]))["descriptors"].clone();
     let imported = node.ask("watch", "importdescriptors", json!([requests]));
     assert_eq!(imported, json!([{ "success": true }, { "success": true }]));
@@ -60,7 +60,7 @@ fn psbts_go_from_a_watching_wallet_to_a_signer_and_back() {
         "walletprocesspsbt",
         json!([psbt, true, "ALL", true, false]),
     );
-    // Clients take a complete one for one with the transaction.
+    // Clients expect `hex` whenever `complete` is true.
     assert_eq!(
         (&signed["complete"], signed.get("hex")),
         (&json!(false), None)
@@ -117,7 +117,7 @@ fn keys_come_in_and_go_out_and_sign() {
     assert_eq!(
         node.refusal("", "importaddress", json!([address])),
         -4,
-        "it has keys"
+        "the wallet is not watch-only"
     );
 
     let signature = node.ask("", "signmessage", json!([address, "hello"]));
@@ -176,7 +176,8 @@ fn keys_come_in_and_go_out_and_sign() {
     assert_eq!(seen[0]["label"], json!("theirs"));
 }
 
-/// Everything that needs a key is refused while the wallet is locked; a later unlocking is not cut short by an earlier one's end.
+/// Every method that needs a private key fails while the wallet is locked. An earlier unlock's
+/// timeout does not cut a later unlock short.
 #[test]
 fn r12_a_locked_wallet_refuses_what_needs_its_keys() {
     let node = Node::new();
@@ -262,7 +263,7 @@ fn r12_a_locked_wallet_refuses_what_needs_its_keys() {
     }
 }
 
-/// The new address was taken, and what was imported stayed, before the label was looked at.
+/// The label must be validated before an address is revealed or a key is imported.
 #[test]
 fn a_label_that_is_refused_leaves_nothing_behind() {
     let node = Node::new();
@@ -295,7 +296,7 @@ fn a_label_that_is_refused_leaves_nothing_behind() {
 }
 
 impl Node {
-    /// Waits until the default wallet, which owns the address, is locked.
+    /// Waits until the default wallet, which must own `address`, is locked.
     pub(super) fn until_locked(&self, address: &Value) {
         let start = std::time::Instant::now();
         while self
@@ -303,7 +304,7 @@ impl Node {
             .get("error")
             .is_none()
         {
-            assert!(start.elapsed().as_secs() < 30, "it stays unlocked");
+            assert!(start.elapsed().as_secs() < 30, "the wallet did not relock");
             std::thread::yield_now();
         }
     }

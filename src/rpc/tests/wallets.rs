@@ -1,4 +1,4 @@
-//! Wallets: several of them, and their payments.
+//! Multiple wallets, spending and fee bumping.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::Node;
 use super::schema::assert_as_described;
 
 impl Node {
-    /// The result of a call to a wallet that must succeed; it has the form that the document promises.
+    /// Calls a wallet method that must succeed, and checks the result against its schema.
     pub(super) fn ask(&self, wallet: &str, method: &str, params: Value) -> Value {
         let mut answer = self.request_at(&format!("/wallet/{wallet}"), method, params);
         assert_eq!(answer.get("error"), None, "{wallet} {method}");
@@ -20,7 +20,7 @@ impl Node {
         code.unwrap_or_else(|| panic!("{method} succeeded: {answer}"))
     }
 
-    /// A wallet with an address that was paid `blocks` block rewards.
+    /// Mines `blocks` blocks to a new address of the wallet, and returns the address.
     pub(super) fn rich(&self, wallet: &str, blocks: u32) -> Value {
         let address = self.ask(wallet, "getnewaddress", json!([]));
         self.call("generatetoaddress", json!([blocks, address]));
@@ -43,7 +43,7 @@ fn wallets_are_made_loaded_and_told_apart() {
     assert_eq!(node.code("loadwallet", json!(["shop"])), -35);
     assert_eq!(node.code("loadwallet", json!(["none"])), -18);
     assert_eq!(node.call("listwallets", json!([])), json!(["", "shop"]));
-    assert_eq!(node.code("getbalance", json!([])), -19, "which one?");
+    assert_eq!(node.code("getbalance", json!([])), -19, "no wallet is selected");
     let mine = node.rich("shop", 2);
     assert_eq!(
         text(&node.ask("shop", "getbalance", json!([]))),
@@ -140,7 +140,7 @@ fn payments_to_many_from_chosen_coins_and_of_everything() {
     assert_eq!(
         text(&node.ask("", "getbalance", json!([]))),
         "50.00000000",
-        "what is kept back"
+        "the locked coin remains"
     );
     node.ask("", "lockunspent", json!([true]));
     assert_eq!(node.refusal("", "sendtoaddress", json!([one, 51])), -6);
@@ -187,7 +187,7 @@ fn fees_are_raised_by_replacement_and_by_a_child() {
     assert_eq!(
         node.refusal("", "abandontransaction", json!([first])),
         -5,
-        "it waits"
+        "the transaction is in the mempool"
     );
     assert_eq!(
         node.refusal("", "bumpfee", json!([first, { "fee_rate": "0.5" }])),
@@ -222,7 +222,7 @@ fn fees_are_raised_by_replacement_and_by_a_child() {
     assert_eq!(
         node.refusal("", "bumpfee", json!([raised["txid"]])),
         -8,
-        "it has a child"
+        "the transaction has a descendant"
     );
     let block = node.call("generatetoaddress", json!([1, stranger]));
     assert_eq!(block.as_array().map(Vec::len), Some(1));
@@ -233,7 +233,7 @@ fn fees_are_raised_by_replacement_and_by_a_child() {
     );
 }
 
-/// What a list of outputs named as the change was paid beside the new change.
+/// A change address listed in `outputs` must become the change, not a second output beside it.
 #[test]
 fn a_raised_payment_has_one_change_whatever_outputs_are_named() {
     let node = Node::new();
@@ -247,7 +247,7 @@ fn a_raised_payment_has_one_change_whatever_outputs_are_named() {
     let raised = node.ask("", "bumpfee", json!([first, options]));
     let made = node.call("getrawtransaction", json!([raised["txid"], 1]));
     assert_eq!(made["vout"].as_array().map(Vec::len), Some(2));
-    // All of it back, less the fee.
+    // Everything returns to the wallet, minus the fee.
     let options = json!({ "fee_rate": 40, "outputs": [{ (&change): 50 }] });
     let raised = node.ask("", "bumpfee", json!([raised["txid"], options]));
     let made = node.call("getrawtransaction", json!([raised["txid"], 1]));
@@ -255,7 +255,7 @@ fn a_raised_payment_has_one_change_whatever_outputs_are_named() {
     assert_eq!(made["vout"][0]["scriptPubKey"]["address"], change);
 }
 
-/// The fee of the first payment came back as an output of its own.
+/// The original fee must not come back as an extra output.
 #[test]
 fn a_payment_to_the_wallet_itself_is_raised_from_what_it_pays() {
     let node = Node::new();
@@ -276,7 +276,7 @@ fn what_the_mempool_dropped_is_sent_again_or_given_up() {
     let node = Node::new();
     let mine = node.rich("", 2);
     let stranger = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
-    // Spends the last reward, which its block takes along when it is left.
+    // Spend the latest coinbase, which disappears when its block is disconnected.
     let coins = node.ask("", "listunspent", json!([1, 1]));
     let options = json!({ "inputs": [{ "txid": coins[0]["txid"], "vout": 0 }] });
     let sent = node.ask(
@@ -303,7 +303,7 @@ fn what_the_mempool_dropped_is_sent_again_or_given_up() {
     assert!(mine.is_string());
 }
 
-/// The funds did not suffice although the balance did, and nobody was told why.
+/// If a stuck transaction reserves coins, the insufficient-funds error must name it.
 #[test]
 fn a_payment_that_holds_coins_and_cannot_be_mined_is_named() {
     let node = Node::new();
@@ -320,8 +320,8 @@ fn a_payment_that_holds_coins_and_cannot_be_mined_is_named() {
     node.ask("", "sendtoaddress", json!([stranger, 20]));
 }
 
-/// One with a passphrase gave no address before it was unlocked. A copy of one that had given none found nothing of what it was paid
-/// since, until it was asked for an address, which was one that had been paid.
+/// A new encrypted wallet must give addresses while locked. A backup made before the first address
+/// must find later payments, and must not reveal a used address.
 #[test]
 fn a_new_wallet_has_addresses_and_its_copy_finds_what_they_were_paid() {
     let node = Node::new();

@@ -1,7 +1,4 @@
-//! The task that keeps the wallets' books in step while nobody asks them.
-//!
-//! Without it a wallet that nobody uses for a while would miss events and have to read blocks while somebody waits, and a payment
-//! that left the mempool would be sent again only at the next use.
+//! Background task that keeps idle wallets in sync.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,9 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::rpc::context::RpcContext;
 
-/// The least pause between two looks: what happens in it is taken in at once.
+/// Minimum interval between sync passes, so that events are processed in batches.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often payments that wait nowhere are sent again.
+/// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
+/// mempool.
 const SEND_AGAIN_EVERY: Duration = Duration::from_secs(60);
 
 /// Follows the chain and the mempool with every loaded wallet until `cancel`.
@@ -27,7 +25,7 @@ pub async fn follow_wallets(
 ) -> Result<(), JoinError> {
     let mut last_sent = Instant::now();
     loop {
-        // Before the look: what happens during it is seen by the next one.
+        // Subscribe before syncing, so that an event during the pass triggers the next one.
         let mut events = context.chain.subscribe();
         let sends_again = last_sent.elapsed() >= SEND_AGAIN_EVERY;
         if sends_again {

@@ -1,4 +1,9 @@
-//! A wallet's book, made from the blocks that touch its addresses and kept in step by the node's events.
+//! Wallet sync: builds a wallet's transaction store by rescanning, then keeps it current from chain
+//! and mempool events.
+//!
+//! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
+//! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
+//! would not be rebroadcast until the next use.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
@@ -15,23 +20,25 @@ use super::joint::rule_out_joint;
 use super::reading;
 use super::sent::{note_outgoing, send_again};
 
-/// How often a book is brought on when so much happens meanwhile that the events are gone, or when it shows that the wallet has
-/// more addresses. Each time less is left to read.
+/// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
+/// were discovered, and each one leaves less to scan.
 const TRIES: u32 = 100;
 
-/// The book and what keeps it in step.
+/// A wallet's transaction store and the state needed to keep it in sync.
 pub(super) struct Following {
     pub(super) book: Book,
     events: EventReader,
-    /// Events since the last end of a change of the chain: a change is taken in as a whole or not at all.
+    /// Events buffered until the next `TipChanged`, so that each tip change is applied atomically.
     unfinished: Vec<Arc<Event>>,
-    /// Whether blocks were read since the events were last taken in: the book may have ended below what its waiting payments spend.
+    /// Whether a rescan ran since events were last processed. If so, the store's tip may be below
+    /// the blocks that created the inputs of its mempool transactions.
     was_read: bool,
-    /// How far the wallet's addresses went when `ahead` was made.
+    /// The wallet's revealed address counts when `lookahead` was computed.
     extent: Extent,
-    /// Addresses that will be the wallet's next, and are watched already.
+    /// Addresses that are watched but not yet revealed.
     ahead: HashSet<PubkeyHash>,
-    /// Payments of the wallet's coins that its log may lack: they were sent by another call, or by another copy of the wallet.
+    /// Transactions that spend the wallet's coins but may be missing from its journal, because they
+    /// were broadcast as raw transactions or by another copy of the wallet.
     found: Vec<(Txid, Arc<Transaction>)>,
 }
 
@@ -44,19 +51,19 @@ impl fmt::Debug for Following {
     }
 }
 
-/// What a look at the events found.
+/// Outcome of processing the pending events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     UpToDate,
-    /// Events are missing: the blocks must be read.
+    /// Events were missed, so blocks must be rescanned.
     Lost,
 }
 
 impl Following {
-    /// The book as of now, made if there is none.
+    /// Brings the sync state up to date, creating it with a full rescan if it is `None`.
     ///
     /// # Errors
-    /// A failure of a disk, or a chain that changes faster than the wallet's blocks can be read.
+    /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
     pub(super) fn up_to_date<'a>(
         following: &'a mut Option<Self>,
         context: &RpcContext,
@@ -82,7 +89,7 @@ impl Following {
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
             let has_more = !paid.is_empty() && wallet.take_up(coin_type, &paid)?;
             if has_more || is_lost {
-                // What is ahead now may have been paid before.
+                // The new lookahead addresses may already have a history.
                 let is_whole = current.look_ahead(context, wallet)?;
                 *following = is_whole.then_some(current);
                 continue;
@@ -94,7 +101,8 @@ impl Following {
         Err(RpcError::new(code::WALLET_ERROR, message))
     }
 
-    /// Makes the book; `None` if the chain went back meanwhile, or shows that the wallet has more addresses.
+    /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
+    /// discovered addresses.
     fn begin(
         context: &RpcContext,
         wallet: &mut Wallet,
@@ -116,7 +124,8 @@ impl Following {
         if has_more {
             wallet.discover(coin_type, |hash| more.contains(hash))?;
         }
-        // All at once: a look at the blocks finds no more than a gap of them, and there may be thousands.
+        // Discover imported ranges up front: each rescan finds only one gap limit of addresses, and
+        // there may be thousands.
         wallet.discover_imported(coin_type, &mut is_used)?;
         if let Some(error) = failure {
             return Err(error);
@@ -137,7 +146,8 @@ impl Following {
         Ok(is_whole.then_some(made))
     }
 
-    /// Goes on from the book's last block that is still in the chain; `false` if the book must be made anew.
+    /// Rewinds the store to the active chain and rescans from there. Returns `false` if a full
+    /// rescan is needed.
     fn catch_up(
         &mut self,
         context: &RpcContext,
@@ -157,8 +167,8 @@ impl Following {
         }
     }
 
-    /// Reads the blocks from a height on that touch the wallet, and what waits. The events tell what happens from then on.
-    /// `false` if the chain went back before the first block was read.
+    /// Rescans from `height`, loads the mempool, and resubscribes to events. Returns `false` if a
+    /// reorg went below the starting block.
     fn read_from(
         &mut self,
         height: u32,
@@ -166,7 +176,7 @@ impl Following {
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<bool, RpcError> {
-        // Before the chain is read: what happens meanwhile is seen twice and not missed.
+        // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
         self.events = context.chain.subscribe();
         self.unfinished.clear();
         let coin_type = context.spec().coin_type;
@@ -181,13 +191,14 @@ impl Following {
             return Ok(false);
         }
         self.was_read = true;
-        // First what waits: the wallet's own payments may depend on it.
+        // Load the mempool first, as the wallet's own transactions may depend on it.
         self.take_in_waiting(context, wallet, paid);
         self.take_in_sent(context, wallet);
         Ok(true)
     }
 
-    /// The wallet's own payments; those that wait nowhere are sent again.
+    /// Loads the wallet's outgoing transactions and rebroadcasts those that are neither confirmed
+    /// nor in the mempool.
     fn take_in_sent(&mut self, context: &RpcContext, wallet: &Wallet) {
         let coin_type = context.spec().coin_type;
         let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
@@ -199,7 +210,8 @@ impl Following {
         send_again(context, wallet, &self.book);
     }
 
-    /// Notes the payments that were found, so that their coins stay reserved when they leave the mempool.
+    /// Records externally broadcast spends in the journal, so that their inputs stay reserved if
+    /// they leave the mempool.
     fn note_found(&mut self, context: &RpcContext, wallet: &mut Wallet) {
         let chain = context.spec().chain_id();
         let coin_type = context.spec().coin_type;
@@ -216,7 +228,7 @@ impl Following {
             .map(|(_, tx)| Outgoing::new((**tx).clone(), now))
             .collect();
         if let Err(error) = note_outgoing(context, wallet, &self.book, &found) {
-            tracing::warn!(%error, "payments of the wallet's coins could not be noted; the next use tries again");
+            tracing::warn!(%error, "cannot record transactions that spend wallet coins; will retry at the next sync");
             return;
         }
         self.found.clear();
@@ -226,7 +238,8 @@ impl Following {
         }
     }
 
-    /// Remembers a transaction that spends coins of the wallet and was not sent by it here.
+    /// Queues a transaction for recording if it spends wallet coins but was not sent by this
+    /// wallet.
     fn find(&mut self, txid: &Txid, tx: &Arc<Transaction>) {
         let known = self.book.transaction(txid);
         if known.is_some_and(|known| !known.is_own && !known.debits.is_empty()) {
@@ -234,7 +247,7 @@ impl Following {
         }
     }
 
-    /// Everything in the mempool that touches the wallet, in place of what was known of it.
+    /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
     fn take_in_waiting(
         &mut self,
         context: &RpcContext,
@@ -250,7 +263,8 @@ impl Following {
         }
     }
 
-    /// Watches the addresses that come next; `false` if one of them has a history, which the book lacks.
+    /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
+    /// address may have history that the store lacks, which requires a full rescan.
     fn look_ahead(&mut self, context: &RpcContext, wallet: &Wallet) -> Result<bool, RpcError> {
         let coin_type = context.spec().coin_type;
         let extent = wallet.extent(coin_type);
@@ -260,8 +274,9 @@ impl Following {
         let Some(imported) = wallet.imported_since(coin_type, &self.extent) else {
             return Ok(false);
         };
-        // What was handed out must have been watched. Nothing was where the wallet had no keys of this network yet: those of a
-        // phrase that was restored may have been paid long ago.
+        // Every newly revealed address must have been in the lookahead. The lookahead is empty if
+        // the wallet had no account for this network, and a restored phrase may have old history
+        // there.
         let (reach, ahead) = match self.ahead.is_empty() {
             true => (0, wallet.ahead(coin_type)),
             false => (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent)),
@@ -284,7 +299,7 @@ impl Following {
         Ok(true)
     }
 
-    /// Takes in what has happened.
+    /// Applies all pending chain and mempool events.
     fn take_in(
         &mut self,
         context: &RpcContext,
@@ -314,10 +329,11 @@ impl Following {
                 for event in std::mem::take(&mut self.unfinished) {
                     reorganised |= self.apply(context, wallet, &event, paid);
                 }
-                // A book that was read before the change was told is ahead of it.
+                // A rescan that ran before these events were published leaves the store ahead of
+                // them.
                 let tip = self.book.tip();
                 let is_ahead = tip.1 >= new_tip.1 && context.reader().hash_at(tip.1) == Some(tip.0);
-                // One that was read while the chain went back fits only a later change.
+                // After a rescan during a reorg, the store may only match a later tip change.
                 is_in_step = tip == new_tip || is_ahead;
                 reorganised |= !is_in_step;
             }
@@ -327,13 +343,13 @@ impl Following {
         }
         let was_behind = std::mem::take(&mut self.was_read) && self.book.tip() != before;
         if reorganised || was_behind {
-            // The mempool has taken in the change when it answers.
+            // The mempool processes the tip change before it responds to this query.
             self.take_in_waiting(context, wallet, paid);
         }
         State::UpToDate
     }
 
-    /// Takes in one event; `true` if blocks were taken back.
+    /// Applies one event. Returns `true` if it disconnected a block.
     fn apply(
         &mut self,
         context: &RpcContext,
@@ -350,7 +366,7 @@ impl Following {
                 height,
                 block,
             }) => {
-                // What does not follow was there when the book was made.
+                // A block that does not extend the store's tip was already covered by the rescan.
                 if block.header.prev_block == self.book.tip().0 {
                     self.book.connect(*hash, *height, block, &owns);
                 }
@@ -387,7 +403,7 @@ impl Following {
     }
 }
 
-/// Whether a hash is the wallet's or will be next; what was paid without having been handed out is noted.
+/// Whether `hash` is a wallet or lookahead address. Unrevealed addresses are added to `paid`.
 fn owns(
     wallet: &Wallet,
     coin_type: u32,
@@ -410,7 +426,7 @@ mod tests {
     use super::*;
     use crate::rpc::tests::Node;
 
-    /// The node's wallet, with a book that has just been read.
+    /// Opens the node's wallet and runs a full rescan.
     fn just_read(node: &Node) -> (Wallet, Following) {
         let mut wallet = Wallet::open(node.folder.path().join("wallet.json")).expect("it is there");
         let made = Following::begin(&node.context, &mut wallet, &RefCell::default());
@@ -418,7 +434,8 @@ mod tests {
         (wallet, made.expect("the chain stands still"))
     }
 
-    /// The mempool is asked after the blocks are read, and the chain goes on meanwhile. The spent coin counted as free.
+    /// The chain can advance between the rescan and the mempool query. A coin confirmed in that
+    /// window must still be seen as spent by its mempool transaction.
     #[test]
     fn w06_what_waits_holds_a_coin_that_came_while_blocks_were_read() {
         let node = Node::new();

@@ -1,4 +1,5 @@
-//! Payments that spend coins of others, too. A block that spends such a coin otherwise need not touch the wallet, so no book sees it.
+//! Conflict detection for wallet transactions with foreign inputs. A block can double-spend such an
+//! input without touching any wallet address, so normal sync would miss the conflict.
 
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
 use crate::rpc::context::RpcContext;
@@ -7,7 +8,8 @@ use crate::wallet::{Book, Place, Wallet};
 
 use super::reading::check_is_running;
 
-/// Tells the book which of the payments that wait nowhere such a block rules out: their coins are free then.
+/// Marks outgoing transactions that are neither confirmed nor in the mempool as conflicted if a
+/// block spent one of their foreign inputs. This frees their wallet inputs.
 pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut Book) {
     let (reader, chain) = (context.reader(), context.spec().chain_id());
     for sent in wallet.outgoing(&chain) {
@@ -19,20 +21,21 @@ pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut B
                 continue;
             }
             match rival_block(context, input.previous_output, sent.txid) {
-                // A block of the book's own chain: the book is told when that is left.
+                // Only use blocks on the store's own chain, so that it sees their disconnection.
                 Ok(Some((hash, height)))
                     if reader.ancestor(&book.tip().0, height) == Some(hash) =>
                 {
                     book.rule_out(&sent.txid, (hash, height));
                 }
                 Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "a coin of a payment cannot be looked up"),
+                Err(error) => tracing::debug!(%error, "cannot look up an input of a wallet transaction"),
             }
         }
     }
 }
 
-/// The block of the chain in which a transaction other than `payment` spends a coin, and its height.
+/// The hash and height of the active-chain block in which a transaction other than `wallet_txid`
+/// spends `point`.
 fn rival_block(
     context: &RpcContext,
     point: OutPoint,
@@ -50,7 +53,8 @@ fn rival_block(
         return Ok(None);
     };
     let history = stored(reader.address_history(&owner, parent.height))?;
-    // The newest first: the coin was there when the payment was sent. A block is read once, however often it names the address.
+    // Search newest first, as the coin was unspent when the wallet transaction was sent. Grouping
+    // by height reads each block once.
     for rows in history.chunk_by(|one, next| one.0 == next.0).rev() {
         check_is_running(context)?;
         let height = rows[0].0;

@@ -1,17 +1,19 @@
-//! The wallets of a node: each has one owner, asked from any thread that may block.
+//! The loaded wallets of a running node: sync, rescan, spending and rebroadcast.
 //!
-//! The default wallet is `wallet.json` of the data folder and there as soon as its file is; its name is empty, as in
-//! Bitcoin Core. Others are files in the folder `wallets` beside it and must be loaded. Which one a request means is said by
-//! its path, `/wallet/<name>`; without one it is the only one that is loaded.
+//! The default wallet is `wallet.json` in the data directory. Its name is empty, as in Bitcoin
+//! Core, and it counts as loaded whenever its file exists. Named wallets live in `wallets/` and
+//! must be loaded explicitly. Each wallet has its own lock, so call its methods only from blocking
+//! threads.
 //!
-//! | where | what |
+//! | module | contents |
 //! |---|---|
-//! | `open` | one wallet in memory |
-//! | `following`, `reading` | its book, made from blocks and kept in step by events |
-//! | `follower` | the task that sees to it while nobody asks |
-//! | `sent` | payments that were sent and still need care |
-//! | `shown` | how its addresses are shown |
-//! | `startup` | which wallets are loaded when the node starts |
+//! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
+//! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
+//! | `rebroadcast`, `foreign_inputs` | outgoing transactions that are not yet confirmed |
+//! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `startup` | the list of wallets to load at startup |
+//! | `context`, `error` | the node services that wallets use; errors |
 
 mod follower;
 mod following;
@@ -39,9 +41,10 @@ pub(super) use sent::note_outgoing;
 pub(super) use shown::ShownAddress;
 pub use startup::check_startup_wallets;
 
-/// The wallets of a data folder. Clones share them.
+/// The wallets of a data directory. Clones share the same wallets.
 ///
-/// The default wallet's file may appear later, and other processes may add addresses to the files; both are noticed at each use.
+/// The default wallet's file may be created later, and other processes may add addresses to wallet
+/// files. Both are detected on each use.
 #[derive(Debug, Clone)]
 pub struct WalletService {
     inner: Arc<Inner>,
@@ -50,16 +53,16 @@ pub struct WalletService {
 #[derive(Debug)]
 struct Inner {
     data_folder: PathBuf,
-    /// By name; the default's is empty.
+    /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
 }
 
 impl WalletService {
-    /// The wallets of this data folder. Nothing is read yet.
+    /// Creates the service for a data directory without reading any file.
     pub fn new(data_folder: impl Into<PathBuf>) -> Self {
         let data_folder = data_folder.into();
         let default =
-            wallet::wallet_file(&data_folder, "").expect("the empty name is the default wallet's");
+            wallet::wallet_file(&data_folder, "").expect("the empty wallet name is valid");
         let default = LoadedWallet::new(String::new(), default);
         Self {
             inner: Arc::new(Inner {
@@ -69,15 +72,15 @@ impl WalletService {
         }
     }
 
-    /// The folder of the named wallets.
+    /// The directory of the named wallets.
     pub(super) fn folder(&self) -> PathBuf {
         wallet::named_folder(&self.inner.data_folder)
     }
 
-    /// The wallet that a request means: the named one, else the only one.
+    /// Returns the named wallet, or the only loaded wallet if no name is given.
     ///
     /// # Errors
-    /// -18 if it is not loaded, -19 if there are several to choose from.
+    /// The wallet is not loaded, or several are loaded and no name is given.
     pub(super) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, RpcError> {
         let loaded = self.loaded();
         if let Some(name) = name {
@@ -90,7 +93,7 @@ impl WalletService {
                 code::WALLET_NOT_SPECIFIED,
                 "Multiple wallets are loaded. Please select which wallet to use by requesting the RPC through the /wallet/<walletname> URI path.",
             )),
-            // The default one, if it was not unloaded, says how to make it.
+            // Fall back to the default wallet, whose "not found" error explains how to create it.
             (None, _) => loaded.get("").cloned().ok_or_else(|| {
                 RpcError::new(
                     code::WALLET_NOT_FOUND,
@@ -100,17 +103,17 @@ impl WalletService {
         }
     }
 
-    /// The names of those that are loaded.
+    /// The names of the loaded wallets.
     pub(super) fn names(&self) -> Vec<String> {
         let loaded = self.loaded();
         let there = loaded.iter().filter(|(_, wallet)| wallet.is_there());
         there.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The names of those that have a file.
+    /// The names of all wallets on disk.
     ///
     /// # Errors
-    /// The folder cannot be listed.
+    /// The wallet directory cannot be listed.
     pub(super) fn names_on_disk(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         if self.path_of("").is_ok_and(|path| path.exists()) {
@@ -127,22 +130,22 @@ impl WalletService {
         Ok(names)
     }
 
-    /// Where the file of a wallet of this name is or would be.
+    /// The path of the named wallet's file, whether or not it exists.
     ///
     /// # Errors
-    /// -8 for a name that no file may have.
+    /// The name is not a valid wallet name.
     pub(super) fn path_of(&self, name: &str) -> Result<PathBuf, RpcError> {
         let path = wallet::wallet_file(&self.inner.data_folder, name);
         path.map_err(|error| RpcError::invalid_parameter(error.to_string()))
     }
 
-    /// Loads what was just made or is on the disk.
+    /// Registers an opened or newly created wallet.
     ///
     /// # Errors
-    /// -35 if it is loaded already.
+    /// A wallet with this name is already loaded.
     pub(super) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, RpcError> {
         let mut loaded = self.loaded();
-        // The default one is there before it is made.
+        // The default wallet has an entry even before its file is created.
         if !name.is_empty() && loaded.contains_key(name) {
             return Err(RpcError::new(
                 code::WALLET_ALREADY_LOADED,
@@ -155,10 +158,10 @@ impl WalletService {
         Ok(made)
     }
 
-    /// Loads a wallet from its file.
+    /// Opens and registers a wallet file.
     ///
     /// # Errors
-    /// -18 if there is none, -35 if it is loaded already, and those of opening it.
+    /// The file does not exist or cannot be opened, or the wallet is already loaded.
     pub(super) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, RpcError> {
         let path = self.path_of(name)?;
         let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::is_there);
@@ -175,47 +178,47 @@ impl WalletService {
             other => other?,
         };
         if is_loaded && name.is_empty() {
-            // It is there without being asked for, so asking for it is no mistake.
+            // The default wallet is loaded implicitly, so loading it again is not an error.
             return self.select(Some(name));
         }
         self.load(name, wallet)
     }
 
-    /// Loads those that are to be loaded when the node starts. One that cannot be is told in the log, and so is the default one,
-    /// which is opened when it is needed: the node is of use without it. Blocks.
+    /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
+    /// Failures are only logged, because the node works without wallets. Blocking.
     pub fn load_at_the_start(&self) {
         match self.path_of("").map(Wallet::open) {
             Ok(Err(WalletError::NotFound { .. }) | Ok(_)) | Err(_) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "the wallet cannot be opened"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot open the default wallet"),
         }
         let names = startup::names(&self.inner.data_folder).unwrap_or_else(|error| {
-            tracing::warn!(%error, "the list of wallets to load cannot be read");
+            tracing::warn!(%error, "cannot read the list of startup wallets");
             Vec::new()
         });
         for name in names {
             if let Err(error) = self.load_from_disk(&name) {
-                tracing::warn!(wallet = name, %error, "a wallet cannot be loaded");
+                tracing::warn!(wallet = name, %error, "cannot load wallet");
             }
         }
     }
 
-    /// Brings the books of all wallets up to date, and sends again what waits nowhere if that is asked for. Blocks.
+    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Blocking.
     pub(super) fn follow(&self, context: &RpcContext, sends_again: bool) {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
         for wallet in wallets {
             if let Err(error) = wallet.follow(context, sends_again) {
-                // Whoever uses the wallet is told.
-                tracing::debug!(wallet = wallet.name(), %error, "a wallet cannot follow the chain");
+                // The next call that uses the wallet reports the error to the user.
+                tracing::debug!(wallet = wallet.name(), %error, "wallet sync failed");
             }
         }
     }
 
-    /// Says whether a wallet is to be loaded when the node starts.
+    /// Adds a wallet to the startup list or removes it.
     ///
     /// # Errors
-    /// -4 if that cannot be written down.
+    /// The list cannot be updated.
     pub(super) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), RpcError> {
-        // One at a time: the list is read and written.
+        // The lock serializes the read-modify-write of the list.
         let _loaded = self.loaded();
         startup::set(&self.inner.data_folder, name, wanted).map_err(|error| {
             let message = format!("Wallet load on startup setting could not be updated: {error}");
@@ -223,10 +226,10 @@ impl WalletService {
         })
     }
 
-    /// Forgets a wallet and its secrets.
+    /// Unloads a wallet and drops its keys from memory.
     ///
     /// # Errors
-    /// -18 if it is not loaded.
+    /// The wallet is not loaded.
     pub(super) fn unload(&self, name: &str) -> Result<(), RpcError> {
         let wallet = self.loaded().remove(name).ok_or_else(not_loaded)?;
         wallet.forget();
@@ -234,7 +237,7 @@ impl WalletService {
     }
 
     fn loaded(&self) -> MutexGuard<'_, BTreeMap<String, LoadedWallet>> {
-        // Whole after any panic: entries are put in and taken out at once.
+        // Poisoning is ignored: single inserts and removals cannot leave the map inconsistent.
         let lock = self.inner.loaded.lock();
         lock.unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,7 +1,8 @@
-//! One wallet in memory: its secrets' time limit, its book, the coins that are kept back.
+//! A loaded wallet: its unlock timer, sync state and locked coins.
 //!
-//! A lock makes payments one after the other: each is in the mempool and in the book before the next one looks for coins, so that
-//! no two use the same. The lock is only ever taken on threads that may block.
+//! A mutex serializes spends. Each transaction is in the mempool and the transaction store before
+//! the next coin selection starts, so two spends never pick the same coin. The mutex is only taken
+//! on blocking threads.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ use super::not_loaded;
 use super::sent::send_again;
 use super::shown::{ShownAddress, ShownAddresses};
 
-/// A wallet that requests can use. Clones share it.
+/// A handle to a loaded wallet. Clones share the same wallet.
 #[derive(Debug, Clone)]
 pub(in crate::rpc) struct LoadedWallet {
     inner: Arc<Inner>,
@@ -35,39 +36,39 @@ struct Inner {
     name: String,
     path: PathBuf,
     state: Mutex<State>,
-    /// Apart from the rest, so that who works out what is shown keeps nobody from the wallet.
+    /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
     shown: Mutex<ShownAddresses>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     wallet: Option<Wallet>,
-    /// When the secrets must leave the memory, by the clock that never goes back, and in seconds since 1970 to be shown.
+    /// When the wallet relocks: a monotonic deadline, and the same as Unix time for display.
     locks_at: Option<(Instant, u64)>,
-    /// The task that sees to it even if nobody uses the wallet.
+    /// The task that relocks the wallet even if it is idle.
     timer: Option<AbortHandle>,
     following: Option<Following>,
     kept_back: BTreeSet<OutPoint>,
-    /// Whether those are among them that the file notes.
+    /// Whether the persistent coin locks have been loaded into `locked_coins`.
     is_kept_known: bool,
-    /// Nobody can ask for it any more.
+    /// Set on unload, so that remaining handles fail.
     is_unloaded: bool,
 }
 
-/// A wallet and its book, both as of now; nobody else uses them meanwhile.
+/// Exclusive access to a wallet and its synced transaction store.
 pub(in crate::rpc) struct OpenWallet<'a> {
     pub(in crate::rpc) wallet: &'a mut Wallet,
     pub(in crate::rpc) book: &'a mut Book,
-    /// Coins that payments do not use by themselves (`lockunspent`).
+    /// Coins excluded from automatic selection (`lockunspent`).
     pub(in crate::rpc) kept_back: &'a mut BTreeSet<OutPoint>,
-    /// When the secrets leave the memory, in seconds since 1970; 0 if they have.
+    /// Unix time at which the wallet relocks; 0 if it is locked.
     pub(in crate::rpc) unlocked_until: u64,
-    /// That of the node's network.
+    /// The BIP44 coin type of the node's network.
     coin_type: u32,
 }
 
 impl OpenWallet<'_> {
-    /// What the wallet knows about an address of its own on this network.
+    /// Looks up one of the wallet's addresses on this network.
     pub(in crate::rpc) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
         self.wallet.address(self.coin_type, hash)
     }
@@ -88,31 +89,32 @@ impl LoadedWallet {
     pub(super) fn with_wallet(name: String, path: PathBuf, wallet: Wallet) -> Self {
         let loaded = Self::new(name, path);
         let mut wallet = wallet;
-        // What was just made with a passphrase is unlocked; who wants that asks for it.
+        // A newly created encrypted wallet is still unlocked, but must be loaded locked.
         let _ = wallet.lock();
         loaded.state().wallet = Some(wallet);
         loaded
     }
 
-    /// The name in requests; empty for the default wallet.
+    /// The wallet name; empty for the default wallet.
     pub(in crate::rpc) fn name(&self) -> &str {
         &self.inner.name
     }
 
-    /// Where the file is.
+    /// The path of the wallet file.
     pub(in crate::rpc) fn path(&self) -> &Path {
         &self.inner.path
     }
 
-    /// Whether there is a file or was one.
+    /// Whether the wallet file exists or has been opened before.
     pub(super) fn is_there(&self) -> bool {
         self.inner.path.exists() || self.state().wallet.is_some()
     }
 
-    /// Does something with the wallet as it is on the disk now; nobody else uses it meanwhile. Blocks.
+    /// Runs `work` with exclusive access to the wallet, refreshed from disk but not synced with the
+    /// chain. Blocking.
     ///
     /// # Errors
-    /// Why the wallet cannot be opened, and those of `work`.
+    /// The wallet cannot be opened.
     pub(in crate::rpc) fn keys<T>(
         &self,
         work: impl FnOnce(&mut Wallet) -> Result<T, RpcError>,
@@ -122,10 +124,11 @@ impl LoadedWallet {
         work(state.open(&self.inner.path)?)
     }
 
-    /// Does something with the wallet and its book, brought up to date with chain and mempool first. Blocks.
+    /// Syncs the wallet with the chain and mempool, then runs `work` with exclusive access.
+    /// Blocking.
     ///
     /// # Errors
-    /// Why the wallet cannot be opened or followed, and those of `work`.
+    /// The wallet cannot be opened or synced.
     pub(in crate::rpc) fn with<T>(
         &self,
         context: &RpcContext,
@@ -134,11 +137,11 @@ impl LoadedWallet {
         self.state().with(&self.inner.path, context, work)
     }
 
-    /// Brings the book up to date, and sends again what waits nowhere if that is asked for. Does nothing where there is no file,
-    /// or with a wallet that was unloaded meanwhile. Blocks.
+    /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Does nothing if
+    /// the wallet has no file or has been unloaded. Blocking.
     ///
     /// # Errors
-    /// Why the wallet cannot be opened or followed.
+    /// The wallet cannot be opened or synced.
     pub(super) fn follow(&self, context: &RpcContext, sends_again: bool) -> Result<(), RpcError> {
         let mut state = self.state();
         if state.is_unloaded || !self.inner.path.exists() {
@@ -153,8 +156,8 @@ impl LoadedWallet {
         })
     }
 
-    /// What is shown of addresses; `make` works out what is not known, given their positions. `key_changes` is the wallet's when
-    /// they were collected.
+    /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
+    /// `key_changes` is the wallet's counter from when the hashes were collected.
     pub(in crate::rpc) fn shown(
         &self,
         key_changes: u64,
@@ -173,26 +176,26 @@ impl LoadedWallet {
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
-        each.map(|shown| shown.expect("what was not known was made, in this order"))
+        each.map(|shown| shown.expect("every cache miss was filled, in order"))
             .collect()
     }
 
     fn shown_addresses(&self) -> MutexGuard<'_, ShownAddresses> {
-        // A part of what could be known is as good as all.
+        // Poisoning is ignored, as a partly filled cache is still valid.
         let lock = self.inner.shown.lock();
         lock.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the book anew at the next use.
+    /// Discards the transaction store, forcing a full rescan on the next use.
     pub(in crate::rpc) fn rescan(&self) {
         self.state().following = None;
     }
 
-    /// Unlocks the wallet for a while, which begins anew with each call. Blocks for the key derivation. A task on `runtime`
-    /// locks the wallet in time; it ends without doing so when `stop` is cancelled.
+    /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
+    /// derivation. A task on `runtime` relocks the wallet, unless `stop` is cancelled first.
     ///
     /// # Errors
-    /// A wrong passphrase, a wallet without one, and those of opening it.
+    /// The passphrase is wrong, or the wallet is unencrypted or cannot be opened.
     pub(in crate::rpc) fn unlock(
         &self,
         passphrase: &str,
@@ -210,7 +213,8 @@ impl LoadedWallet {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = sleep(duration) => {
-                    // Waits for a payment that is being made, so not on this thread. Nothing is left to tell on failure.
+                    // Relocking waits for any spend in progress, so it needs a blocking thread.
+                    // There is no caller to report a failure to.
                     let _ = spawn_blocking(move || wallet.state().lock_if_due()).await;
                 }
             }
@@ -219,10 +223,10 @@ impl LoadedWallet {
         Ok(())
     }
 
-    /// Locks the wallet now.
+    /// Locks the wallet immediately.
     ///
     /// # Errors
-    /// A wallet without passphrase, and those of opening it.
+    /// The wallet is unencrypted or cannot be opened.
     pub(in crate::rpc) fn lock(&self) -> Result<(), RpcError> {
         let mut state = self.state();
         state.locks_at = None;
@@ -230,7 +234,7 @@ impl LoadedWallet {
         Ok(state.open(&self.inner.path)?.lock()?)
     }
 
-    /// Drops wallet, secrets and book.
+    /// Drops the wallet, its keys and its transaction store.
     pub(super) fn forget(&self) {
         let mut state = self.state();
         state.set_timer(None);
@@ -241,7 +245,8 @@ impl LoadedWallet {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // The wallet changes its file first and itself last, and a book that a panic left is made anew.
+        // Recover from a panic: the wallet writes its file before updating memory, and the possibly
+        // inconsistent transaction store is discarded and rebuilt.
         self.inner.state.lock().unwrap_or_else(|poisoned| {
             let mut state = PoisonError::into_inner(poisoned);
             state.following = None;
@@ -261,7 +266,8 @@ fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Walle
     }
 }
 
-/// What was kept back and is spent now is kept back no more (Bitcoin Core, `AddToSpends`): it would be listed and noted for ever.
+/// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
+/// listed and persisted forever.
 fn let_go_of_spent(
     kept_back: &mut BTreeSet<OutPoint>,
     book: &Book,
@@ -276,8 +282,8 @@ fn let_go_of_spent(
     kept_back.retain(|point| !book.is_spent(point));
     let chain = context.spec().chain_id();
     if let Err(error) = wallet.let_go(&chain, Some(&spent)) {
-        // The next start finds it again.
-        tracing::warn!(%error, "the wallet's file still notes coins as kept back that are spent");
+        // The cleanup is repeated after the next restart.
+        tracing::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
     }
 }
 
@@ -322,8 +328,8 @@ impl State {
         Ok(open(&mut self.wallet, path)?)
     }
 
-    /// A call that came before the wallet was unloaded must not open it beside the one that is loaded since: both would pay with the
-    /// same coins.
+    /// A call that began before the unload must not reopen the file. If the wallet has been loaded
+    /// again, the two instances could spend the same coins.
     fn check_loaded(&self) -> Result<(), RpcError> {
         match self.is_unloaded {
             true => Err(not_loaded()),
@@ -341,7 +347,7 @@ impl State {
         if self.locks_at.is_some_and(|(due, _)| due <= Instant::now()) {
             self.locks_at = None;
             if let Some(wallet) = &mut self.wallet {
-                // Fails only without passphrase, where there is nothing to lock.
+                // This fails only for an unencrypted wallet, which has nothing to lock.
                 let _ = wallet.lock();
             }
         }
@@ -393,7 +399,7 @@ mod tests {
         settles_at(0);
     }
 
-    /// S2: whatever call panics while it has the wallet, the next one finds it as its file is.
+    /// S2: after a call panics while holding the wallet lock, the next call sees the state on disk.
     #[test]
     fn s02_a_panic_with_the_wallet_in_hand_ends_that_call_alone() {
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -408,10 +414,10 @@ mod tests {
         let call = std::panic::AssertUnwindSafe(|| {
             service.keys::<()>(|wallet| {
                 wallet.new_address(0).expect("the file is written");
-                panic!("boo with the wallet");
+                panic!("deliberate panic under the wallet lock");
             })
         });
         assert!(std::panic::catch_unwind(call).is_err());
-        assert_eq!(addresses(&service), before + 1, "what was written stays");
+        assert_eq!(addresses(&service), before + 1, "the written address persists");
     }
 }

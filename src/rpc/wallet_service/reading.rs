@@ -1,7 +1,8 @@
-//! Reads the blocks that touch a wallet into its book, while the chain goes on.
+//! Rescan: finds a wallet's blocks through the address index and connects them to its transaction
+//! store, without pausing the chain.
 //!
-//! A chain that grows meanwhile does no harm, and of one that goes back the book keeps what is still in it: however long the
-//! reading takes, it need not begin anew.
+//! New blocks do not disturb a rescan, and after a reorg the store keeps the blocks that are still
+//! active. A long rescan therefore does not have to restart.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
@@ -13,30 +14,32 @@ use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, stored};
 use crate::wallet::Book;
 
-/// How often is looked for a state in which disk and tree of headers agree; they differ for a moment while a block is connected.
+/// Maximum polls for the database and the block index to agree on the tip. They differ briefly
+/// while a block is connected.
 const LOOKS: u32 = 1_000;
-/// The pause between two looks.
+/// Interval between those polls.
 const PAUSE: Duration = Duration::from_micros(200);
-/// Addresses that are looked up in one state of the chain: some milliseconds. Tests see several parts.
+/// Addresses looked up per chunk, which takes a few milliseconds and must not overlap a reorg.
+/// Smaller in tests, so that they cover several chunks.
 const PART: usize = if cfg!(test) { 8 } else { 500 };
-/// How often a part is looked up while the chain goes back each time.
+/// Maximum attempts for a chunk that reorgs keep interrupting.
 const TRIES: u32 = 10;
 
-/// A block and its height.
+/// A block hash and height.
 type At = (BlockHash, u32);
 
-/// Where the blocks are that touch a wallet.
+/// The heights of the blocks that involve a wallet's addresses.
 pub(super) struct Touching {
     heights: BTreeSet<u32>,
-    /// The end of the chain of which that is true.
+    /// The last block that the search covers.
     end: At,
 }
 
-/// Looks up which blocks from a height on touch some addresses, for a book that ends with the block `after`. `None` if that is
-/// not in the chain, or if the chain hardly stands still.
+/// Finds the blocks from height `from` that involve `addresses`, for a store whose tip is `after`.
+/// Returns `None` if `after` is not on the active chain or reorgs keep interrupting.
 ///
-/// A large wallet takes longer than some networks go without a reorganisation. So the addresses are looked up in parts, and the
-/// answer is about the blocks that the chains of all parts share.
+/// For a large wallet the lookup can outlast the time between reorgs on some networks. Addresses
+/// are therefore looked up in chunks, and the result covers the chain prefix common to all chunks.
 pub(super) fn touching(
     context: &RpcContext,
     mut addresses: impl Iterator<Item = PubkeyHash>,
@@ -62,7 +65,8 @@ pub(super) fn touching(
     }
 }
 
-/// [`touching`] for one part, no further than the `end` of the part before it. `None` also if the chain went back meanwhile.
+/// [`find_relevant`] for one chunk, up to the previous chunk's `end`. Also returns `None` if a
+/// block was disconnected meanwhile.
 fn touching_part(
     reader: &ChainReader,
     addresses: &[PubkeyHash],
@@ -93,8 +97,8 @@ pub(super) fn check_is_running(context: &RpcContext) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Takes those blocks into a book that ends before them; it ends then with a block of the chain. `false` if the book is of no
-/// use, as when the chain went back to before its end.
+/// Connects the found blocks to the store, leaving its tip on the active chain. Returns `false` if
+/// the store must be discarded, as after a reorg below its previous tip.
 pub(super) fn read(
     context: &RpcContext,
     touching: Touching,
@@ -115,7 +119,8 @@ pub(super) fn read(
         book.connect(hash, height, &block, owns);
         taken.push((hash, height));
     }
-    // Both what has left the chain and what came in its place, of which other blocks may touch the wallet.
+    // After a reorg, roll back to the fork point: other blocks of the new branch may involve the
+    // wallet.
     let left = taken.iter().copied().find(|at| !is_active(reader, *at));
     let ends = [Some(touching.end), left].into_iter().flatten();
     let ends = ends.filter_map(|at| last_active(reader, at));
@@ -136,7 +141,7 @@ pub(super) fn read(
     Ok(true)
 }
 
-/// The end of the chain on the disk, once the tree of headers has it, too; `None` if it does not get there.
+/// The tip, once the database and the block index agree on it; `None` on timeout.
 fn tip_of_both(reader: &ChainReader) -> Result<Option<At>, RpcError> {
     for _ in 0..LOOKS {
         let stats = stored(reader.coin_stats())?;
@@ -152,7 +157,7 @@ fn is_active(reader: &ChainReader, (hash, height): At) -> bool {
     reader.hash_at(height) == Some(hash)
 }
 
-/// A block, or the nearest before it that is in the chain.
+/// The block itself if it is on the active chain, or else its nearest active ancestor.
 fn last_active(reader: &ChainReader, mut at: At) -> Option<At> {
     while !is_active(reader, at) {
         let header = reader.header_info(&at.0)?.header;
@@ -167,7 +172,8 @@ mod tests {
     use crate::chain::testing::key_hash;
     use crate::rpc::tests::Node;
 
-    /// While blocks were read for a book, the chain left those that it ended with. They stayed in the book, and so did their coins.
+    /// If the store's tip is disconnected during a rescan, keeping the store would keep stale
+    /// coins.
     #[test]
     fn w06_a_book_whose_end_has_left_the_chain_is_of_no_use() {
         let node = Node::without_wallet();
@@ -182,10 +188,10 @@ mod tests {
         let is_of_use = read(&node.context, found, &mut book, &|_| true);
         assert!(!is_of_use.expect("the disk answers"));
         let again = look(book.tip()).expect("the disk answers");
-        assert!(again.is_none(), "its end is not in the chain");
+        assert!(again.is_none(), "the store's tip is stale");
     }
 
-    /// Each reorganisation made the search begin anew, so a large wallet never loaded on a network that has many.
+    /// If every reorg restarted the lookup, a large wallet would never load on an unstable network.
     #[test]
     fn s04_addresses_are_looked_up_while_the_chain_goes_back() {
         let node = Node::without_wallet();
@@ -196,7 +202,7 @@ mod tests {
                 let left = handle.invalidate_block_blocking(blocks[3].hash());
                 left.expect("it is known");
             } else if number == 2 * PART {
-                // The part between has not seen this block.
+                // The middle chunk did not see this block.
                 let back = handle.reconsider_block_blocking(blocks[3].hash());
                 back.expect("it is known");
             }

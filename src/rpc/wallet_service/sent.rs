@@ -1,4 +1,5 @@
-//! What a wallet sent: noted until it needs no more care, and sent again where nobody has it. What the payer wrote beside it stays.
+//! Records outgoing transactions in the wallet's journal and rebroadcasts them until they settle.
+//! Transactions with user comments are never pruned.
 
 use std::collections::HashSet;
 
@@ -7,15 +8,16 @@ use crate::primitives::Txid;
 use crate::rpc::context::RpcContext;
 use crate::wallet::{Book, Outgoing, Place, Wallet, WalletError};
 
-/// Confirmations after which a payment needs no more care: no reorganisation of this depth is followed without a look anyway.
+/// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. A
+/// deeper reorg would need manual attention anyway.
 const BURIED: i64 = 100;
-/// Seconds after which a payment that was given up needs no more care: mempools have dropped it by then.
+/// Age in seconds at which an abandoned transaction may be pruned: twice the mempool expiry.
 const ABANDONED_FOR: u64 = 2 * 336 * 3600;
 
-/// Notes payments in the wallet's log, which forgets now and then what needs no more care.
+/// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
 ///
 /// # Errors
-/// Why the disk refused.
+/// The journal cannot be written.
 pub(in crate::rpc) fn note_outgoing(
     context: &RpcContext,
     wallet: &mut Wallet,
@@ -27,8 +29,9 @@ pub(in crate::rpc) fn note_outgoing(
     wallet.note_outgoing(chain, sent, may_leave(book, now))
 }
 
-/// Says of payments, the newest first, which may leave the log. One in conflict stays with those that depend on it: after a start
-/// nothing else tells that these cannot be mined.
+/// Returns the pruning predicate, which must be called newest first. A conflicted transaction is
+/// kept as long as its descendants are: after a restart nothing else shows that they cannot
+/// confirm.
 fn may_leave(book: &Book, now: u64) -> impl FnMut(&Outgoing) -> bool {
     let mut needed: HashSet<Txid> = HashSet::new();
     move |sent: &Outgoing| {
@@ -52,7 +55,7 @@ fn is_settled(book: &Book, sent: &Outgoing, now: u64) -> bool {
     (is_buried || is_over) && !has_notes
 }
 
-/// Gives the mempool once more what the wallet sent and nobody has, unless another payment took its place.
+/// Resubmits outgoing transactions that are neither confirmed, in the mempool, nor replaced.
 pub(super) fn send_again(context: &RpcContext, wallet: &Wallet, book: &Book) {
     let chain = context.spec().chain_id();
     for txid in book.sent_in_vain() {
@@ -64,7 +67,7 @@ pub(super) fn send_again(context: &RpcContext, wallet: &Wallet, book: &Book) {
             .mempool
             .submit_blocking(sent.tx.clone(), TxSource::Local);
         if let Err(error) = answer {
-            tracing::debug!(%txid, %error, "a payment of the wallet waits outside the mempool");
+            tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
         }
     }
 }
@@ -76,7 +79,8 @@ mod tests {
     use crate::consensus::ChainSpec;
     use crate::primitives::{Block, OutPoint};
 
-    /// The parent left the log, and its child stayed for its comment. After a start the child was open again, and held coins.
+    /// If the conflicted parent were pruned while its child stayed for its comment, the child would
+    /// look pending after a restart and reserve its inputs again.
     #[test]
     fn a_payment_in_conflict_stays_with_what_depends_on_it() {
         let genesis = ChainSpec::regtest().genesis_block();
@@ -100,7 +104,7 @@ mod tests {
         assert_eq!([&child, &parent].map(may_leave(&book, 1)), [false, false]);
     }
 
-    // A program that looks for the number of a withdrawal in the comment, and does not find it, pays twice.
+    // A service that identifies withdrawals by comment would pay twice if the comment were pruned.
     #[test]
     fn what_the_payer_wrote_stays() {
         let genesis = ChainSpec::regtest().genesis_block();

@@ -1,5 +1,5 @@
-//! How the addresses of a wallet are shown in lists of its coins. To derive a public key takes some 50 µs, and a list may have a
-//! hundred thousand: each is worked out once, and without keeping others from the wallet.
+//! Cache of address strings and descriptors for `listunspent`. Deriving a public key takes about 50
+//! µs and a listing may have 100,000, so each is derived once, outside the wallet lock.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -9,21 +9,21 @@ use crate::keys::Address;
 use crate::primitives::{PubkeyHash, Script};
 use crate::wallet::Descriptor;
 
-/// Addresses that are remembered at most, about 500 bytes each; beyond, the memory begins anew.
+/// Cache capacity, at about 500 bytes per entry. The cache is cleared when it is full.
 const MAX_KNOWN: usize = 100_000;
 
-/// What is shown of an address.
+/// The display data of an address.
 #[derive(Debug)]
 pub(in crate::rpc) struct ShownAddress {
     pub(in crate::rpc) address: String,
-    /// Its output script in hexadecimal.
+    /// The scriptPubKey in hex.
     pub(in crate::rpc) script: String,
-    /// The descriptor of its key, and the one that this comes from; none where the key is unknown.
+    /// The address's own descriptor and its parent descriptor; `None` if it is not solvable.
     pub(in crate::rpc) descriptor: Option<(String, Arc<str>)>,
 }
 
 impl ShownAddress {
-    /// `source` is the descriptor that it comes from, and its index there.
+    /// `source` is the parent descriptor and the address's derivation index.
     pub(in crate::rpc) fn new(
         hash: &PubkeyHash,
         source: Option<(&Descriptor, u32)>,
@@ -41,18 +41,18 @@ impl ShownAddress {
     }
 }
 
-/// What is known of a wallet's addresses.
+/// The cached addresses of one wallet.
 #[derive(Debug, Default)]
 pub(super) struct ShownAddresses {
     known: HashMap<PubkeyHash, Arc<ShownAddress>>,
-    /// The descriptors that they come from, each once.
+    /// Interned parent descriptors.
     parents: HashSet<Arc<str>>,
-    /// [`Wallet::key_changes`](crate::wallet::Wallet::key_changes) when they were worked out.
+    /// [`Wallet::key_changes`](crate::wallet::Wallet::key_changes) when the entries were computed.
     key_changes: u64,
 }
 
 impl ShownAddresses {
-    /// Forgets everything if the wallet's descriptors have changed since.
+    /// Clears the cache if the wallet's descriptors have changed.
     fn check(&mut self, key_changes: u64) {
         if self.key_changes != key_changes {
             *self = Self {
@@ -62,7 +62,7 @@ impl ShownAddresses {
         }
     }
 
-    /// What is known of some addresses, in their order.
+    /// Looks up each address, preserving order.
     pub(super) fn find<'a>(
         &mut self,
         key_changes: u64,
@@ -72,7 +72,7 @@ impl ShownAddresses {
         hashes.map(|hash| self.known.get(hash).cloned()).collect()
     }
 
-    /// Remembers addresses.
+    /// Caches the entries and returns them in order.
     pub(super) fn put(
         &mut self,
         key_changes: u64,
@@ -91,7 +91,8 @@ impl ShownAddresses {
             }
             let shown = Arc::new(shown);
             put.push(Arc::clone(&shown));
-            // One without a source may get one: it was paid before it was handed out.
+            // Do not cache a missing descriptor: an address paid before it was revealed gets one
+            // later.
             if shown.descriptor.is_none() {
                 continue;
             }

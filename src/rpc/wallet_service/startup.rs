@@ -1,4 +1,4 @@
-//! Which wallets with names are loaded when the node starts: a list of their names in the data folder.
+//! The list of named wallets to load at startup, stored in the data directory.
 
 use std::fs;
 use std::io;
@@ -9,7 +9,7 @@ use crate::rpc::error::{RpcError, code};
 
 use super::WalletService;
 
-/// The file, a JSON list of names.
+/// A JSON array of wallet names.
 const FILE: &str = "startup-wallets.json";
 
 fn place(data_folder: &Path) -> PathBuf {
@@ -17,10 +17,11 @@ fn place(data_folder: &Path) -> PathBuf {
 }
 
 impl WalletService {
-    /// Checks that the list can be changed, for whoever is to do something else before.
+    /// Checks that the startup list is readable, so that a caller can fail before it changes
+    /// anything else.
     ///
     /// # Errors
-    /// -4 if it cannot be read.
+    /// The list is unreadable or corrupt.
     pub(in crate::rpc) fn check_startup_list(&self) -> Result<(), RpcError> {
         match names(&self.inner.data_folder) {
             Ok(_) => Ok(()),
@@ -32,17 +33,17 @@ impl WalletService {
     }
 }
 
-/// The names; none where there is no file.
+/// Reads the list. A missing file is an empty list.
 ///
 /// # Errors
-/// The file, which the error names, cannot be read or is no list of names.
+/// The file is unreadable or corrupt. The error includes its path.
 pub(super) fn names(data_folder: &Path) -> io::Result<Vec<String>> {
     let path = place(data_folder);
     let told = |kind, what: String| io::Error::new(kind, format!("{} {what}", path.display()));
     match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             let what = format!(
-                "is damaged ({error}). It only lists the wallets that are loaded when the node starts, and may be removed"
+                "is corrupt ({error}). It only lists the wallets to load at startup and can be deleted"
             );
             told(io::ErrorKind::InvalidData, what)
         }),
@@ -51,16 +52,16 @@ pub(super) fn names(data_folder: &Path) -> io::Result<Vec<String>> {
     }
 }
 
-/// Whether the list of a data folder can be read.
+/// Checks that a data directory's list of startup wallets is readable.
 ///
 /// # Errors
-/// The file's path, and why not.
+/// The path of the list and the reason it cannot be read.
 pub fn check_startup_wallets(data_folder: &Path) -> Result<(), (PathBuf, io::Error)> {
     let checked = names(data_folder).map(drop);
     checked.map_err(|error| (place(data_folder), error))
 }
 
-/// Adds a name or takes it away. The new file takes the place of the old one whole or not at all.
+/// Adds or removes a name, replacing the file atomically.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -98,7 +99,7 @@ mod tests {
         assert!(error.contains(FILE), "{error}");
         assert!(
             set(folder.path(), "a", true).is_err(),
-            "it is not written over"
+            "a corrupt list is not overwritten"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Addresses and their labels.
+//! Address and label methods.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -14,7 +14,7 @@ use crate::rpc::payments;
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{OwnedAddress, Wallet, check_label};
 
-/// The label that stands for all labels, so that no address can have it.
+/// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
 
 pub(super) const GETADDRESSBALANCE: Method = Method {
@@ -22,11 +22,9 @@ pub(super) const GETADDRESSBALANCE: Method = Method {
     params: &[required(
         "address",
         Kind::Text,
-        "Any address of this network",
+        "Any address on this network",
     )],
-    about: "Quarry: what an address has, whoever owns it. `balance` is what the chain holds for it; `pending` and \
-            `being_spent` are what waiting transactions would add and take; `transactions` counts those in the chain \
-            that paid it or spent its coins.",
+    about: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
     result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
     run: getaddressbalance,
 };
@@ -34,14 +32,14 @@ pub(super) const GETADDRESSBALANCE: Method = Method {
 pub(super) const GETNEWADDRESS: Method = Method {
     name: "getnewaddress",
     params: &[
-        optional("label", Kind::Text, "A label for it (default: empty)"),
+        optional("label", Kind::Text, "The label for the address (default: empty)"),
         optional(
             "address_type",
             Kind::Text,
-            "Must be \"legacy\", the only type on this chain",
+            "Must be \"legacy\", the only address type on this chain",
         ),
     ],
-    about: "A new address of the wallet to be paid to.",
+    about: "Returns a new address for receiving payments.",
     result: "\"str\" (string) the address",
     run: getnewaddress,
 };
@@ -51,9 +49,9 @@ pub(super) const GETRAWCHANGEADDRESS: Method = Method {
     params: &[optional(
         "address_type",
         Kind::Text,
-        "Must be \"legacy\", the only type on this chain",
+        "Must be \"legacy\", the only address type on this chain",
     )],
-    about: "A new address of the wallet for the change of a payment that is built elsewhere.",
+    about: "Returns a new change address, for use with raw transactions.",
     result: "\"str\" (string) the address",
     run: getrawchangeaddress,
 };
@@ -63,9 +61,9 @@ pub(super) const LISTADDRESSES: Method = Method {
     params: &[optional(
         "include_change",
         Kind::Boolean,
-        "Also those made for change (default false)",
+        "Include change addresses (default: false)",
     )],
-    about: "Quarry: the addresses of the wallet on this network, in the order of their making.",
+    about: "Quarry: lists the wallet's addresses on this network, in order of creation.",
     result: "[\"str\", ...] (array)",
     run: listaddresses,
 };
@@ -75,9 +73,9 @@ pub(super) const GETADDRESSINFO: Method = Method {
     params: &[required(
         "address",
         Kind::Text,
-        "Any address of this network",
+        "Any address on this network",
     )],
-    about: "What the wallet knows of an address.",
+    about: "Returns the wallet's information about an address.",
     result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
     run: getaddressinfo,
 };
@@ -88,11 +86,11 @@ pub(super) const SETLABEL: Method = Method {
         required(
             "address",
             Kind::Text,
-            "An address of the wallet, or of somebody else",
+            "The address, which need not belong to the wallet",
         ),
         required("label", Kind::Text, "The label"),
     ],
-    about: "Labels an address.",
+    about: "Sets the label of an address.",
     result: "null",
     run: setlabel,
 };
@@ -102,9 +100,9 @@ pub(super) const LISTLABELS: Method = Method {
     params: &[optional(
         "purpose",
         Kind::Text,
-        "\"receive\" for those of the wallet's addresses, \"send\" for those of others' (default: both)",
+        "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses (default: both)",
     )],
-    about: "The labels in use.",
+    about: "Lists all labels.",
     result: "[\"str\", ...] (array)",
     run: listlabels,
 };
@@ -112,7 +110,7 @@ pub(super) const LISTLABELS: Method = Method {
 pub(super) const GETADDRESSESBYLABEL: Method = Method {
     name: "getaddressesbylabel",
     params: &[required("label", Kind::Text, "The label")],
-    about: "The addresses with a label.",
+    about: "Returns the addresses that have the given label.",
     result: "{\"<address>\": {\"purpose\": \"str\"}, ...} (object)",
     run: getaddressesbylabel,
 };
@@ -120,7 +118,7 @@ pub(super) const GETADDRESSESBYLABEL: Method = Method {
 pub(super) const LISTADDRESSGROUPINGS: Method = Method {
     name: "listaddressgroupings",
     params: &[],
-    about: "The wallet's addresses in groups that everybody can see belong together, because payments used their coins as inputs of one transaction or returned change.",
+    about: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
     result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
     run: listaddressgroupings,
 };
@@ -133,7 +131,7 @@ fn getaddressbalance(call: &Call<'_>) -> Answer {
     let ledger = payments::ledger(call.context, address)?;
     let sums = ledger.balances();
     let confirmed = [sums.spendable, sums.immature, sums.being_spent];
-    let overflow = || RpcError::new(code::DATABASE_ERROR, "the address has more than can exist");
+    let overflow = || RpcError::new(code::DATABASE_ERROR, "address balance exceeds the maximum money supply");
     let balance = Amount::checked_sum(confirmed).ok_or_else(overflow)?;
     Ok(json!({
         "address": call.context.address(address),
@@ -151,19 +149,19 @@ fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
         Some(kind) if kind != "legacy" => {
             let kind: String = kind.chars().take(40).collect();
             Err(RpcError::not_found(format!(
-                "Unknown address type '{kind}'; this chain has \"legacy\" only"
+                "Unknown address type '{kind}'; only \"legacy\" is supported"
             )))
         }
         Some(_) | None => Ok(()),
     }
 }
 
-/// The label that a call names, empty where it names none. To be asked for before anything is changed.
+/// The validated `label` argument, empty if omitted. Call this before modifying the wallet.
 pub(super) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
     checked_label(call.args.text("label").unwrap_or_default())
 }
 
-/// A label, if an address may have it.
+/// Validates a label.
 pub(super) fn checked_label(label: &str) -> Result<&str, RpcError> {
     if label == ANY_LABEL {
         return Err(RpcError::new(
@@ -179,7 +177,7 @@ fn getnewaddress(call: &Call<'_>) -> Answer {
     let label = label(call)?;
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
-    // With the book: after a look at the chain none is handed out that was paid already, as another copy of the wallet may have.
+    // Sync first, so that an address already used by another copy of the wallet is skipped.
     let hash = call.wallet()?.with(call.context, |open| {
         let hash = open.wallet.new_address(coin_type)?;
         if !label.is_empty() {
@@ -237,7 +235,7 @@ fn getaddressinfo(call: &Call<'_>) -> Answer {
             put_key(&mut fields, wallet, &hash);
         }
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        // One with a label was told to somebody.
+        // As in Bitcoin Core, a labelled address is assumed to have been shared and is not change.
         let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change);
         let is_change = is_change && wallet.label(&hash).is_none();
         put("ischange", json!(is_change));
@@ -276,7 +274,8 @@ fn setlabel(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-/// Every address that has a label, which is empty for those that were only handed out; and whether it is the wallet's.
+/// The address book: each labelled or revealed receiving address, with its label (empty by default)
+/// and whether it belongs to the wallet.
 pub(super) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
@@ -333,7 +332,7 @@ fn getaddressesbylabel(call: &Call<'_>) -> Answer {
     Ok(Value::Object(found))
 }
 
-/// Groups of addresses: each points to another of its group, the one at the root to itself.
+/// Union-find over addresses: each maps to another in its group, and a root maps to itself.
 #[derive(Default)]
 struct Groups(HashMap<PubkeyHash, PubkeyHash>);
 
@@ -343,7 +342,7 @@ impl Groups {
         while let Some(next) = self.0.get(&at).filter(|next| **next != at) {
             at = *next;
         }
-        // Next time it is one step.
+        // Path compression.
         self.0.insert(hash, at);
         at
     }
@@ -397,7 +396,7 @@ fn listaddressgroupings(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Reads a list of addresses.
+/// Parses an array of addresses.
 pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
     let version = call.context.spec().address_version;
     let read = |value: &Value| {
@@ -412,7 +411,7 @@ pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
     list.iter().map(read).collect()
 }
 
-/// Refuses addresses of which one is there twice.
+/// Collects addresses into a set, rejecting duplicates.
 pub(super) fn unique(
     call: &Call<'_>,
     all: impl IntoIterator<Item = PubkeyHash>,
@@ -428,11 +427,11 @@ pub(super) fn unique(
     }
 }
 
-/// Reads the address of a recipient.
+/// Parses a recipient address.
 pub(super) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     if text == "data" {
         return Err(RpcError::invalid_parameter(
-            "data outputs do not exist on this chain",
+            "data outputs are not supported on this chain",
         ));
     }
     let address = Address::parse(text, call.context.spec().address_version);

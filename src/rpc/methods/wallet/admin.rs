@@ -1,4 +1,4 @@
-//! Wallets as such: made, loaded, described, copied.
+//! Wallet management: create, load, unload, inspect, back up and rescan.
 
 use std::path::Path;
 
@@ -9,45 +9,45 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 use crate::wallet::{GAP_LIMIT, Wallet, WalletError};
 
-/// The version that Bitcoin Core tells of its current wallets; clients compare it.
+/// The `walletversion` of current Bitcoin Core wallets, which clients check.
 const WALLET_VERSION: u32 = 169_900;
 
 const LOAD_ON_STARTUP: Param = optional(
     "load_on_startup",
     Kind::Boolean,
-    "Whether the node loads it from now on when it starts (default: as before). The default wallet, of the empty name, is always loaded",
+    "Add the wallet to the startup list (true) or remove it (false); omit to leave it unchanged. The default wallet, whose name is empty, is always loaded",
 );
 
 pub(super) const CREATEWALLET: Method = Method {
     name: "createwallet",
     params: &[
-        required("wallet_name", Kind::Text, "Its name, which its file has"),
+        required("wallet_name", Kind::Text, "The name of the new wallet, also used for its file"),
         optional(
             "disable_private_keys",
             Kind::Boolean,
-            "true for a wallet that watches imported descriptors and signs nothing (default false)",
+            "Create a watch-only wallet for imported descriptors (default: false)",
         ),
         optional(
             "blank",
             Kind::Boolean,
-            "true for a wallet whose recovery phrase is not used before an address is asked for (default false)",
+            "Derive no addresses from the recovery phrase until one is requested (default: false)",
         ),
         optional(
             "passphrase",
             Kind::Text,
-            "Encrypts the wallet (default: none)",
+            "Encrypt the wallet with this passphrase (default: no encryption)",
         ),
         optional(
             "avoid_reuse",
             Kind::Boolean,
-            "Must be false where there are private keys: no wallet tells addresses that were used from others. Without effect where there are none",
+            "Not supported: must be false for a wallet with private keys, and is ignored for a watch-only wallet",
         )
         .or("false"),
         optional("descriptors", Kind::Boolean, "Must be true"),
         LOAD_ON_STARTUP,
         optional("external_signer", Kind::Boolean, "Must be false"),
     ],
-    about: "Makes a wallet and loads it. Its recovery phrase is shown by `quarry wallet phrase`.",
+    about: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its recovery phrase.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: createwallet,
 };
@@ -55,10 +55,10 @@ pub(super) const CREATEWALLET: Method = Method {
 pub(super) const LOADWALLET: Method = Method {
     name: "loadwallet",
     params: &[
-        required("filename", Kind::Text, "The wallet's name"),
+        required("filename", Kind::Text, "The wallet name"),
         LOAD_ON_STARTUP,
     ],
-    about: "Loads a wallet. The default one, of the empty name, is loaded as it is.",
+    about: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
     result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
 };
@@ -69,11 +69,11 @@ pub(super) const UNLOADWALLET: Method = Method {
         optional(
             "wallet_name",
             Kind::Text,
-            "The wallet's name (default: the one that the path names)",
+            "The wallet name (default: the wallet in the request path)",
         ),
         LOAD_ON_STARTUP,
     ],
-    about: "Forgets a wallet and its secrets. Its file stays.",
+    about: "Unloads a wallet and removes its keys from memory. The wallet file is kept.",
     result: "{} (object)",
     run: unloadwallet,
 };
@@ -81,7 +81,7 @@ pub(super) const UNLOADWALLET: Method = Method {
 pub(super) const LISTWALLETS: Method = Method {
     name: "listwallets",
     params: &[],
-    about: "The names of the wallets that are loaded; the default one's is empty.",
+    about: "Lists the loaded wallets. The default wallet's name is empty.",
     result: "[\"str\", ...] (array)",
     run: listwallets,
 };
@@ -91,9 +91,9 @@ pub(super) const KEYPOOLREFILL: Method = Method {
     params: &[optional(
         "newsize",
         Kind::Integer,
-        "Without effect: there is no pool of keys",
+        "Ignored: there is no keypool",
     )],
-    about: "Does nothing: addresses are made when they are asked for, also in a locked wallet.",
+    about: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
     result: "null",
     run: keypoolrefill,
 };
@@ -101,7 +101,7 @@ pub(super) const KEYPOOLREFILL: Method = Method {
 pub(super) const LISTWALLETDIR: Method = Method {
     name: "listwalletdir",
     params: &[],
-    about: "The names of the wallets that have a file.",
+    about: "Lists the wallets on disk.",
     result: "{\"wallets\": [{\"name\": \"str\", \"warnings\": [...]}, ...]} (object)",
     run: listwalletdir,
 };
@@ -109,7 +109,7 @@ pub(super) const LISTWALLETDIR: Method = Method {
 pub(super) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
-    about: "What the wallet is, and what it has as in getbalances.",
+    about: "Returns the state of the wallet, including its balances.",
     result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
@@ -119,10 +119,10 @@ pub(super) const BACKUPWALLET: Method = Method {
     params: &[required(
         "destination",
         Kind::Text,
-        "The absolute path of the file to write, or of a folder to write it into; a file that exists is not replaced",
+        "The absolute path of the destination file or directory. An existing file is not overwritten",
     )
     .such_as(r#""/backups/wallet.json""#)],
-    about: "Writes a copy of the wallet's file. It is as secret as the wallet.",
+    about: "Copies the wallet file. Protect the backup like the wallet itself.",
     result: "null",
     run: backupwallet,
 };
@@ -130,16 +130,16 @@ pub(super) const BACKUPWALLET: Method = Method {
 pub(super) const RESTOREWALLET: Method = Method {
     name: "restorewallet",
     params: &[
-        required("wallet_name", Kind::Text, "The name of the wallet to make"),
+        required("wallet_name", Kind::Text, "The name of the restored wallet"),
         required(
             "backup_file",
             Kind::Text,
-            "The absolute path of a file that backupwallet wrote",
+            "The absolute path of a file written by backupwallet",
         )
         .such_as(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    about: "Makes a wallet of a copy, and loads it.",
+    about: "Restores and loads a wallet from a backup.",
     result: "{\"name\": \"str\"} (object)",
     run: restorewallet,
 };
@@ -150,11 +150,11 @@ pub(super) const RESCANBLOCKCHAIN: Method = Method {
         optional(
             "start_height",
             Kind::Integer,
-            "Taken for compatibility: the blocks that touch the wallet are found by an index, so all are read",
+            "Accepted for compatibility: the address index makes a full rescan cheap, so the whole chain is always scanned",
         ),
-        optional("stop_height", Kind::Integer, "As start_height"),
+        optional("stop_height", Kind::Integer, "Accepted for compatibility, like start_height"),
     ],
-    about: "Makes the wallet's history anew from the blocks that touch its addresses.",
+    about: "Rebuilds the wallet's transaction history from the blocks that involve its addresses.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
     run: rescanblockchain,
 };
@@ -168,14 +168,14 @@ fn createwallet(call: &Call<'_>) -> Answer {
         ));
     }
     if call.args.boolean("external_signer").unwrap_or(false) {
-        let message = "external signers are not run by the node; use PSBTs";
+        let message = "external signers are not supported; use PSBTs";
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     let watches = call.args.boolean("disable_private_keys") == Some(true);
     let avoids_reuse = call.args.boolean("avoid_reuse") == Some(true);
     if avoids_reuse && !watches {
         let message =
-            "avoid_reuse is not possible: no wallet tells addresses that were used from others";
+            "avoid_reuse is not supported for wallets with private keys";
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     check_startup(call, name)?;
@@ -212,7 +212,7 @@ fn createwallet(call: &Call<'_>) -> Answer {
         warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
     }
     if avoids_reuse {
-        warnings.push("avoid_reuse is without effect: the wallet only watches.");
+        warnings.push("avoid_reuse has no effect on a watch-only wallet.");
     }
     if !warnings.is_empty() {
         answer["warnings"] = json!(warnings);
@@ -220,7 +220,8 @@ fn createwallet(call: &Call<'_>) -> Answer {
     Ok(answer)
 }
 
-/// Begins the wallet's addresses on this network, where its keys are at hand: what they were paid is looked for from now on.
+/// Derives the wallet's account for this network if its keys are available, so that its addresses
+/// are watched from now on.
 fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError> {
     if wallet.has_private_keys() && !wallet.is_locked() {
         wallet.begin_account(call.context.spec().coin_type)?;
@@ -228,18 +229,18 @@ fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError>
     Ok(())
 }
 
-/// Whether what the call says of the start can be noted afterwards. The default wallet is there whenever its file is.
+/// Checks up front that `load_on_startup` can be applied. The default wallet is always loaded.
 fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     match call.args.boolean(LOAD_ON_STARTUP.name) {
         Some(false) if name.is_empty() => Err(RpcError::invalid_parameter(
-            "load_on_startup=false is not possible for the default wallet, which is loaded whenever its file is there",
+            "load_on_startup=false is not supported for the default wallet, which is loaded whenever its file exists",
         )),
         Some(_) if !name.is_empty() => call.context.wallet.check_startup_list(),
         Some(_) | None => Ok(()),
     }
 }
 
-/// Notes whether a wallet is to be loaded when the node starts, if the call says so.
+/// Updates the startup list if the call sets `load_on_startup`.
 fn note_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     let wanted = call.args.boolean(LOAD_ON_STARTUP.name);
     match wanted.filter(|_| !name.is_empty()) {
@@ -327,13 +328,13 @@ fn getwalletinfo(call: &Call<'_>) -> Answer {
     })
 }
 
-/// The node's working folder is not that of whoever asks.
+/// Requires an absolute path, because the node's working directory differs from the client's.
 fn absolute(text: &str) -> Result<&Path, RpcError> {
     let path = Path::new(text);
     match path.is_absolute() {
         true => Ok(path),
         false => Err(RpcError::invalid_parameter(
-            "the path must be absolute: the node may run in another folder than you",
+            "the path must be absolute, because the node may have a different working directory",
         )),
     }
 }

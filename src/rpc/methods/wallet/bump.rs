@@ -1,4 +1,4 @@
-//! Higher fees for payments that wait: by a replacement, or by a child that pays for its parent.
+//! Fee bumping methods: replace-by-fee and child-pays-for-parent.
 
 use serde_json::{Value, json};
 
@@ -19,24 +19,24 @@ const INCREMENT: u64 = 1_000;
 /// What it pays more where no rate is asked for (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
 const WALLET_INCREMENT: u64 = 5_000;
 
-const TXID: Param = required("txid", Kind::Text, "A payment of the wallet that waits");
-const OPTIONS: Param = optional("options", Kind::Object, "What it pays, and whom").with(&[
+const TXID: Param = required("txid", Kind::Text, "The id of a wallet transaction in the mempool");
+const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options").with(&[
     FEES,
     &[
         optional(
             "replaceable",
             Kind::Boolean,
-            "Without effect: every payment that waits may be replaced again",
+            "Ignored: every mempool transaction is replaceable",
         ),
         optional(
             "outputs",
             Kind::ListOrObject,
-            "Who is paid instead: [{\"address\": n}, ...] or {\"address\": n, ...}",
+            "New outputs that replace the original ones, as [{\"address\": n}, ...] or {\"address\": n, ...}",
         ),
         optional(
             "original_change_index",
             Kind::Integer,
-            "Which output is the change, from 0 (default: the one to an address for change)",
+            "The 0-based index of the change output (default: the output to a change address)",
         ),
     ],
 ]);
@@ -44,7 +44,7 @@ const OPTIONS: Param = optional("options", Kind::Object, "What it pays, and whom
 pub(super) const BUMPFEE: Method = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS],
-    about: "Replaces a payment that waits by one that pays a higher fee: from its change, and from further coins if that does not suffice.",
+    about: "Replaces a mempool transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
     result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: bumpfee,
 };
@@ -52,7 +52,7 @@ pub(super) const BUMPFEE: Method = Method {
 pub(super) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
     params: &[TXID, OPTIONS],
-    about: "Prepares the replacement that bumpfee would send, for another signer.",
+    about: "Like bumpfee, but returns the replacement as an unsigned PSBT.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: psbtbumpfee,
 };
@@ -63,15 +63,15 @@ pub(super) const BUMPFEEBYCHILD: Method = Method {
         required(
             "txid",
             Kind::Text,
-            "A waiting transaction with an unspent output to the wallet, sent or received",
+            "The id of a sent or received mempool transaction with an unspent output to the wallet",
         ),
         required(
             "fee_rate",
             Kind::Amount,
-            "Base units a byte that the two together shall pay",
+            "The target fee rate of parent and child together, in sat/vB",
         ),
     ],
-    about: "Quarry: spends what a waiting transaction pays the wallet to the wallet itself, with a fee that makes both worth mining. For payments that somebody else sent, and those that a replacement would change.",
+    about: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its wallet outputs back to the wallet. Use it for incoming transactions, or when a replacement is not wanted.",
     result: "{\"txid\": \"hex\", \"fee\": n} (object)",
     run: bumpfeebychild,
 };

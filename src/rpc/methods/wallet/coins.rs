@@ -1,4 +1,4 @@
-//! What the wallet has, and what its addresses were paid.
+//! Balances and coin locking.
 
 use serde_json::json;
 
@@ -12,21 +12,21 @@ use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 pub(super) const MIN_CONFIRMATIONS: Param = optional(
     "minconf",
     Kind::Integer,
-    "Only what has at least so many confirmations (default 1)",
+    "Only include amounts with at least this many confirmations (default: 1)",
 );
 pub(super) const GETBALANCE: Method = Method {
     name: "getbalance",
     params: &[
-        optional("dummy", Kind::Text, "Must be \"*\" or left out"),
+        optional("dummy", Kind::Text, "Must be \"*\" or omitted"),
         optional(
             "minconf",
             Kind::Integer,
-            "Only coins with at least so many confirmations (default 0)",
+            "Only include coins with at least this many confirmations (default: 0)",
         ),
         INCLUDE_WATCHONLY,
         AVOID_REUSE,
     ],
-    about: "What the wallet can spend: mature coins and its own unconfirmed change.",
+    about: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
     result: "n (numeric) the amount in coins",
     run: getbalance,
 };
@@ -34,7 +34,7 @@ pub(super) const GETBALANCE: Method = Method {
 pub(super) const GETBALANCES: Method = Method {
     name: "getbalances",
     params: &[],
-    about: "What the wallet has: what it can spend, unconfirmed money from others, and mined coins that are not old enough.",
+    about: "Returns the wallet's trusted, untrusted pending and immature balances.",
     result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getbalances,
 };
@@ -45,21 +45,21 @@ pub(super) const LOCKUNSPENT: Method = Method {
         required(
             "unlock",
             Kind::Boolean,
-            "false to keep coins back, true to let payments use them again",
+            "true to unlock the outputs, false to lock them",
         ),
         optional(
             "transactions",
             Kind::List,
-            "The coins, {\"txid\": \"hex\", \"vout\": n} each (default with true: all)",
+            "The outputs, each as {\"txid\": \"hex\", \"vout\": n} (default when unlocking: all)",
         ),
         optional(
             "persistent",
             Kind::Boolean,
-            "Whether the wallet's file notes it, so that it holds when the node starts again; coins that are let go are never noted",
+            "Store the lock in the wallet file so that it survives a restart. Unlocking always removes a stored lock",
         )
         .or("false"),
     ],
-    about: "Keeps coins back from payments that choose their coins themselves.",
+    about: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic coin selection.",
     result: "true (boolean)",
     run: lockunspent,
 };
@@ -67,7 +67,7 @@ pub(super) const LOCKUNSPENT: Method = Method {
 pub(super) const LISTLOCKUNSPENT: Method = Method {
     name: "listlockunspent",
     params: &[],
-    about: "The coins that are kept back.",
+    about: "Lists the outputs locked with lockunspent.",
     result: "[{\"txid\": \"hex\", \"vout\": n}, ...] (array)",
     run: listlockunspent,
 };

@@ -1,4 +1,4 @@
-//! A partially signed transaction and the keys of descriptors, without a wallet.
+//! Updating and signing PSBTs from descriptors, without a wallet.
 
 use std::collections::{HashMap, HashSet};
 
@@ -19,18 +19,18 @@ pub(super) const DESCRIPTORPROCESSPSBT: Method = Method {
         required(
             "descriptors",
             Kind::List,
-            "At most 100 descriptors, or objects {\"desc\": \"str\", \"range\": n or [n, n]} of at most 20000 indexes; those with private keys sign",
+            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes. Descriptors with private keys sign",
         ),
         SIGHASH_TYPE,
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Say which keys sign and which outputs are theirs",
+            "Include BIP32 derivation paths for inputs and outputs",
         )
         .or("true"),
-        optional("finalize", Kind::Boolean, "Complete inputs that are signed").or("true"),
+        optional("finalize", Kind::Boolean, "Finalize signed inputs").or("true"),
     ],
-    about: "Fills in what the chain, the mempool and descriptors know of a PSBT, and signs it with their private keys, which are not kept.",
+    about: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs it with their private keys. The keys are not stored.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: descriptorprocesspsbt,
 };
@@ -42,11 +42,11 @@ pub(super) const UTXOUPDATEPSBT: Method = Method {
         optional(
             "descriptors",
             Kind::List,
-            "At most 100 descriptors, or objects {\"desc\": \"str\", \"range\": n or [n, n]} of at most 20000 indexes, of the keys that sign",
+            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         ),
     ],
-    about: "Fills in the transactions that a PSBT spends, from the chain and the mempool, and which keys of descriptors sign and which outputs are theirs.",
-    result: "\"str\" (string) the PSBT in Base64",
+    about: "Updates a PSBT with previous transactions from the chain and the mempool, and with derivation paths from the given descriptors.",
+    result: "\"str\" (string) the base64-encoded PSBT",
     run: utxoupdatepsbt,
 };
 
@@ -68,8 +68,8 @@ fn utxoupdatepsbt(call: &Call<'_>) -> Answer {
     Ok(json!(psbt.to_text()))
 }
 
-/// Fills a PSBT in with what the chain, the mempool and the descriptors of the call know of it: the keys' origins if `with_keys`,
-/// and signatures if `signs`.
+/// Adds previous transactions to a PSBT, plus the descriptors' key origins if `with_keys` and their
+/// signatures if `signs`.
 fn apply_descriptors(
     call: &Call<'_>,
     psbt: &mut Psbt,
@@ -80,7 +80,7 @@ fn apply_descriptors(
     scan_objects::check_count(objects)?;
     fill_previous(call, psbt)?;
     let owners = Owners::of(psbt);
-    // Several descriptors may have one key. To sign all inputs again for each would take minutes.
+    // Descriptors may share keys. Signing every input again for each duplicate could take minutes.
     let mut signed = HashSet::new();
     for object in objects {
         call.check_running()?;
@@ -109,11 +109,11 @@ fn apply_descriptors(
     Ok(())
 }
 
-/// Which inputs and outputs belong to whom.
+/// A PSBT's inputs and outputs, indexed by public key hash.
 #[derive(Default)]
 struct Owners(HashMap<PubkeyHash, Owned>);
 
-/// What belongs to one.
+/// The input and output indexes that belong to one key.
 #[derive(Default)]
 struct Owned {
     inputs: Vec<usize>,
@@ -142,7 +142,7 @@ impl Owners {
 }
 
 impl Owned {
-    /// Says that its key signs its inputs, but for those that are complete, and that its outputs are the payer's own.
+    /// Adds the key's origin to its outputs and to its inputs that are not yet finalized.
     fn put_key(&self, call: &Call<'_>, psbt: &mut Psbt, key: &DerivedKey) -> Result<(), RpcError> {
         for input in &self.inputs {
             call.check_running()?;

@@ -1,4 +1,4 @@
-//! What a byte of a payment costs: said, estimated, or as little as the mempool takes.
+//! Fee rate arguments: an explicit rate, a confirmation target, or the mempool minimum.
 
 use serde_json::Value;
 
@@ -9,31 +9,31 @@ use crate::rpc::method::{Call, Kind, Param, optional};
 use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target};
 use crate::wallet::FeeRate;
 
-/// Base units of a coin's thousandth part of a thousandth part, and of a rate's third decimal: a rate of 1 unit a byte is read as
-/// one coin and is 1000 units for 1000 bytes.
+/// `fee_rate` is in sat/vB but is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis. Dividing
+/// by this constant gives sat/kvB.
 const UNITS_OF_A_DECIMAL: u64 = 100_000;
 
-/// What a byte costs, among options. They are parameters of most calls as well.
+/// The fee options. Most methods also accept them as top-level parameters.
 pub(super) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
 pub(super) const FEE_RATE: Param = optional(
     "fee_rate",
     Kind::Amount,
-    "Base units a byte, with up to 3 decimals (default: what the mempool asks for at least, usually 0)",
+    "The fee rate in sat/vB, with up to 3 decimals (default: the mempool minimum, usually 0)",
 );
 pub(super) const CONF_TARGET: Param = optional(
     "conf_target",
     Kind::Integer,
-    "In how many blocks it should be confirmed: the fee rate is estimated for that",
+    "Estimate the fee rate for confirmation within this many blocks",
 );
 
-/// The same in the unit of `fundrawtransaction`.
+/// The alternative fee option of `fundrawtransaction`, in coins/kvB.
 pub(super) const FEE_PER_KILOBYTE: &[Param] = &[optional(
     "feeRate",
     Kind::Amount,
-    "Coins for 1000 bytes, instead of fee_rate",
+    "The fee rate in coins/kvB, as an alternative to fee_rate",
 )];
 
-/// The rate that the parameters of a call ask for, or options within them.
+/// The fee rate requested by the call's arguments or options.
 pub(super) fn chosen(
     call: &Call<'_>,
     options: Option<&Arguments<'_>>,
@@ -76,14 +76,14 @@ pub(super) fn chosen(
     Ok(least(call))
 }
 
-/// What the mempool asks for at least; more than nothing when it is full.
+/// The mempool's current minimum fee rate, which rises when it is full.
 pub(super) fn least(call: &Call<'_>) -> FeeRate {
     let info = call.context.mempool.info_blocking();
     let rate = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
     FeeRate::per_kilobyte(rate)
 }
 
-/// Base units a byte with up to 3 decimals.
+/// Parses a fee rate in sat/vB with up to 3 decimals.
 pub(super) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
     let units = amount_of("fee_rate", value).map(Amount::units);
     match units
@@ -93,7 +93,7 @@ pub(super) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
         Some(units) => Ok(FeeRate::per_kilobyte(units / UNITS_OF_A_DECIMAL)),
         None => Err(RpcError::new(
             code::TYPE_ERROR,
-            "Invalid amount: fee_rate is in base units a byte, 0 or more, with up to 3 decimals",
+            "Invalid amount: fee_rate must be a non-negative rate in sat/vB with up to 3 decimals",
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! `gethdkeys`: the extended keys of a wallet and the descriptors that are made of them.
+//! `gethdkeys`: a wallet's extended keys and the descriptors that use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,30 +9,30 @@ use crate::rpc::method::{Answer, Call, Kind, Method, optional};
 
 pub(super) const GETHDKEYS: Method = Method {
     name: "gethdkeys",
-    params: &[optional("options", Kind::Object, "What is shown").with(&[&[
+    params: &[optional("options", Kind::Object, "Filter and output options").with(&[&[
         optional(
             "active_only",
             Kind::Boolean,
-            "Only keys of descriptors that new addresses are made from",
+            "Only include keys of active descriptors",
         )
         .or("false"),
         optional(
             "private",
             Kind::Boolean,
-            "With private keys: whoever reads them owns the coins",
+            "Include private keys, which give full control of the funds",
         )
         .or("false"),
     ]])],
-    about: "The extended keys (BIP32) of the wallet on this network, and which of its descriptors use them. The recovery phrase's is that of the account, below which nothing is hardened.",
+    about: "Lists the wallet's BIP32 keys on this network and the descriptors that use them. For the recovery phrase, the account key is listed, below which derivation is unhardened.",
     result: "[{\"xpub\": \"str\", \"has_private\": true|false, \"xprv\"?: \"str\", \"descriptors\": [{\"desc\": \"str\", \"active\": true|false}, ...]}, ...] (array)",
     run: gethdkeys,
 };
 
-/// What the wallet has of one extended key.
+/// The private key and descriptors of one extended key.
 #[derive(Default)]
 struct Used {
     private: Option<Zeroizing<String>>,
-    /// Each with whether it is active.
+    /// Each descriptor and whether it is active.
     descriptors: BTreeSet<(String, bool)>,
 }
 

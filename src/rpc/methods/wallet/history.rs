@@ -1,4 +1,4 @@
-//! The wallet's transactions.
+//! Wallet transaction history.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, require
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{Payee, Place, WalletTx};
 
-/// The label that stands for all.
+/// The wildcard that matches every label.
 const ANY_LABEL: &str = "*";
 
 pub(super) const LISTTRANSACTIONS: Method = Method {
@@ -23,18 +23,18 @@ pub(super) const LISTTRANSACTIONS: Method = Method {
         optional(
             "label",
             Kind::Text,
-            "Only payments to addresses with this label; \"*\" for all (default)",
+            "Only list incoming transactions with this label, or \"*\" for all (default)",
         )
         .also("dummy"),
-        optional("count", Kind::Integer, "How many (default 10)"),
+        optional("count", Kind::Integer, "The number of entries to return (default: 10)"),
         optional(
             "skip",
             Kind::Integer,
-            "How many of the newest to leave out (default 0)",
+            "The number of most recent entries to skip (default: 0)",
         ),
         INCLUDE_WATCHONLY,
     ],
-    about: "The newest entries of the wallet's history, the newest last: one for each output that it received or sent.",
+    about: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
     result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
     run: listtransactions,
 };
@@ -45,31 +45,31 @@ pub(super) const LISTSINCEBLOCK: Method = Method {
         optional(
             "blockhash",
             Kind::Text,
-            "The block after which to begin; also one that a reorganisation left behind (default: all)",
+            "List transactions after this block, which may be stale (default: list all)",
         ),
         optional(
             "target_confirmations",
             Kind::Integer,
-            "`lastblock` is the block with so many confirmations (default 1)",
+            "Return as `lastblock` the block with this many confirmations (default: 1)",
         ),
         INCLUDE_WATCHONLY,
         optional(
             "include_removed",
             Kind::Boolean,
-            "Also what was in blocks that a reorganisation left behind (default true)",
+            "Include transactions from blocks disconnected by a reorg in `removed` (default: true)",
         ),
         optional(
             "include_change",
             Kind::Boolean,
-            "Also change outputs (default false)",
+            "Include change outputs (default: false)",
         ),
         optional(
             "label",
             Kind::Text,
-            "Only payments to addresses with this label",
+            "Only list incoming transactions with this label",
         ),
     ],
-    about: "The wallet's history since a block: ask again with `lastblock` to miss nothing.",
+    about: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
     result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
     run: listsinceblock,
 };
@@ -82,10 +82,10 @@ pub(super) const GETTRANSACTION: Method = Method {
         optional(
             "verbose",
             Kind::Boolean,
-            "Also the transaction as an object, in `decoded` (default false)",
+            "Include the decoded transaction in `decoded` (default: false)",
         ),
     ],
-    about: "A transaction of the wallet.",
+    about: "Returns details of a wallet transaction.",
     result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
     run: gettransaction,
 };
@@ -93,12 +93,12 @@ pub(super) const GETTRANSACTION: Method = Method {
 pub(super) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    about: "Gives up a payment of the wallet that is neither in the chain nor in the mempool, those that depend on it, and those that it replaced: their coins can be spent again. Whoever has the payment may still send it.",
+    about: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
     result: "null",
     run: abandontransaction,
 };
 
-/// Looks at the history through the wallet's notes.
+/// Formats history entries, adding the wallet's labels and comments.
 struct View<'a, 'w> {
     call: &'a Call<'a>,
     open: &'a OpenWallet<'w>,
@@ -125,12 +125,13 @@ impl<'a, 'w> View<'a, 'w> {
         wallet.label(&payee.hash).or(is_listed.then_some(""))
     }
 
-    /// Whether an output is change: the wallet paid, and got it back on an address that nobody was told.
+    /// Whether an output is change: part of an outgoing transaction, to an address that is not in
+    /// the address book.
     fn is_change(&self, tx: &WalletTx, payee: &Payee) -> bool {
         tx.is_outgoing() && self.label_of(payee).is_none()
     }
 
-    /// The entries of a transaction: sent outputs first, as Bitcoin Core lists them.
+    /// The history entries of a transaction, sends before receives as in Bitcoin Core.
     fn entries(&self, tx: &WalletTx, with_common: bool) -> Vec<Map<String, Value>> {
         let mut entries = Vec::new();
         let shown: Vec<&Payee> = tx
@@ -162,7 +163,7 @@ impl<'a, 'w> View<'a, 'w> {
             _ if tx.is_coinbase => "orphan",
             _ => "receive",
         };
-        // What cannot come any more is no money received (Bitcoin Core, `ListTransactions`).
+        // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
         let can_come = self.open.book.confirmations(tx.place) >= 0;
         for payee in shown.into_iter().filter(|_| can_come) {
             if self
@@ -198,7 +199,7 @@ impl<'a, 'w> View<'a, 'w> {
         entry
     }
 
-    /// What all entries of a transaction share.
+    /// Adds the fields common to all entries of a transaction.
     fn put_common(&self, fields: &mut Map<String, Value>, tx: &WalletTx) {
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
         put(
@@ -254,7 +255,8 @@ impl<'a, 'w> View<'a, 'w> {
         );
     }
 
-    /// Other transactions of the wallet that spend what this one spends, whoever made them: also a copy of the wallet elsewhere.
+    /// Other wallet transactions that spend the same coins, including those made by another copy of
+    /// the wallet.
     fn rivals(&self, tx: &WalletTx) -> Vec<Txid> {
         let is_known = |txid: &Txid| *txid != tx.txid && self.open.book.place(txid).is_some();
         let points = tx.debits.iter().map(|(point, _)| point);
@@ -283,7 +285,7 @@ fn listtransactions(call: &Call<'_>) -> Answer {
     call.wallet()?.with(call.context, |open| {
         let view = View::new(call, open, label);
         let wanted = count.saturating_add(skip);
-        // Newest first until there are enough, each transaction's entries backwards.
+        // Collect entries newest first until there are enough, then reverse.
         let mut newest: Vec<Value> = Vec::new();
         for tx in open.book.newest_first() {
             if newest.len() >= wanted {
@@ -299,7 +301,7 @@ fn listtransactions(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Whether a block up to a height conflicts with a transaction.
+/// Whether the transaction conflicts with a block at or below `height`.
 fn is_ruled_out(tx: &WalletTx, height: u32) -> bool {
     matches!(tx.place, Place::Conflicted { with: Some((_, at)) } if at <= height)
 }
@@ -317,7 +319,7 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
     call.wallet()?.with(call.context, |open| {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
-        // Down from the block to one of the active chain.
+        // Walk back from the given block to the active chain.
         let mut left_behind: Vec<BlockHash> = Vec::new();
         let mut at = since;
         let mut fork = None;
@@ -333,7 +335,7 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
         }
         let first = fork.map_or(0, |height| height.saturating_add(1));
         let newer = open.book.history_since(first);
-        // What a block below has ruled out was told before.
+        // Conflicts at or below the fork point were reported by an earlier call.
         let newer = newer.filter(|tx| fork.is_none_or(|height| !is_ruled_out(tx, height)));
         let entries = newer.flat_map(|tx| view.entries(&tx, true));
         let transactions = with_commas(entries.map(|entry| Value::Object(entry).to_string()));
@@ -347,14 +349,15 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
             let time = u64::from(block.header.time);
             for tx in &block.transactions {
                 let txid = tx.txid();
-                // What came back into the chain or the mempool, or what the wallet sent; the rest is nowhere any more.
+                // The store knows transactions that were mined again, are in the mempool, or were
+                // sent by the wallet. Others are reconstructed from the stale block.
                 let known = open.book.transaction(&txid).map(Cow::into_owned);
                 let shown = known.or_else(|| open.book.lost(tx, txid, time, &owns));
                 let entries = shown.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
             }
         }
-        // Of the book's chain: what came since is told the next time.
+        // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
         let (tip, height) = open.book.tip();
         let height = height.saturating_add(1).saturating_sub(target);
         let last = reader.ancestor(&tip, height);
@@ -379,7 +382,7 @@ fn gettransaction(call: &Call<'_>) -> Answer {
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
         let is_young = matches!(tx.place, Place::Block { height, .. }
             if tx.is_coinbase && open.book.is_too_young(height));
-        // What a coinbase pays counts once it can be spent; `details` shows it before.
+        // An immature coinbase does not count towards `amount`, but appears in `details`.
         let change = if is_young {
             0
         } else {
@@ -413,7 +416,7 @@ fn gettransaction(call: &Call<'_>) -> Answer {
     })
 }
 
-/// A transaction of the wallet as a whole: from the chain, the mempool or the wallet's file.
+/// Fetches a full wallet transaction from the chain, the mempool or the wallet's journal.
 pub(super) fn transaction(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
@@ -443,7 +446,7 @@ fn abandontransaction(call: &Call<'_>) -> Answer {
                 "Transaction not eligible for abandonment",
             ));
         }
-        // The file first: coins are free only where the next start knows it, too.
+        // Persist first, so that the inputs are not freed unless a restart would free them too.
         open.wallet.abandon(&chain, &given_up)?;
         open.book.abandon(&txid);
         Ok(Value::Null)

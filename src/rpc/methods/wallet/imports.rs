@@ -1,4 +1,4 @@
-//! Descriptors in and out.
+//! Importing and listing wallet descriptors.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +10,8 @@ use crate::rpc::raw_transaction::outpoint;
 use crate::rpc::scan_objects::{check_count, check_length, index, range_of};
 use crate::wallet::{Descriptor, Import, ListedDescriptor};
 
-/// How many indexes are watched of a range that is not said (Bitcoin Core, `DEFAULT_KEYPOOL_SIZE`).
+/// Default number of indexes watched for a ranged descriptor (Bitcoin Core,
+/// `DEFAULT_KEYPOOL_SIZE`).
 const DEFAULT_RANGE: u32 = 1_000;
 
 pub(super) const IMPORTDESCRIPTORS: Method = Method {
@@ -18,10 +19,10 @@ pub(super) const IMPORTDESCRIPTORS: Method = Method {
     params: &[required(
         "requests",
         Kind::List,
-        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with its checksum), `timestamp` (a time or \"now\"), and as needed `active`, `range` (end or [first, end], at most 20000 more at a time), `next_index`, `internal` (for change) and `label`",
+        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`",
     )],
-    about: "Imports descriptors: with private keys into a wallet that has them, without into one that watches. The recovery phrase restores none of them. What they have in the chain is found at once, by an index.",
-    result: "[{\"success\": true|false, \"error\"?: {...}}, ...] (array) one for each request",
+    about: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
+    result: "[{\"success\": true|false, \"error\"?: {...}}, ...] (array) one result per request",
     run: importdescriptors,
 };
 
@@ -30,9 +31,9 @@ pub(super) const LISTDESCRIPTORS: Method = Method {
     params: &[optional(
         "private",
         Kind::Boolean,
-        "With private keys: whoever reads them owns the coins (default false)",
+        "Include private keys, which give full control of the funds (default: false)",
     )],
-    about: "The descriptors of the wallet on this network: the two of its recovery phrase, and those that were imported.",
+    about: "Lists the wallet's descriptors on this network: the receive and change descriptors of its recovery phrase, and any imported ones.",
     result: "{\"wallet_name\": \"str\", \"descriptors\": [{\"desc\": \"str\", \"timestamp\": n, \"active\": true|false, \"internal\"?: true|false, \"range\"?: [n, n], \"next\"?: n, \"next_index\"?: n}, ...]} (object)",
     run: listdescriptors,
 };
@@ -40,7 +41,7 @@ pub(super) const LISTDESCRIPTORS: Method = Method {
 pub(super) const GETDESCRIPTORINFO: Method = Method {
     name: "getdescriptorinfo",
     params: &[required("descriptor", Kind::Text, "The descriptor")],
-    about: "Checks a descriptor and gives its public form and checksum.",
+    about: "Analyzes a descriptor and returns its public form and checksum.",
     result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \"hasprivatekeys\": true|false} (object)",
     run: getdescriptorinfo,
 };
@@ -51,20 +52,20 @@ pub(super) const DERIVEADDRESSES: Method = Method {
         required(
             "descriptor",
             Kind::Text,
-            "The descriptor, with its checksum",
+            "The descriptor, with checksum",
         ),
         optional(
             "range",
             Kind::IntegerOrList,
-            "For a descriptor with a range: its end, or [first, end]",
+            "For a ranged descriptor, the range to derive: end or [begin, end]",
         ),
     ],
-    about: "The addresses of a descriptor.",
-    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) for each path of several",
+    about: "Derives the addresses of a descriptor.",
+    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a multipath descriptor",
     run: deriveaddresses,
 };
 
-/// Imports one descriptor without range, and labels its address.
+/// Imports one unranged descriptor and applies the call's label to its address.
 pub(super) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> Answer {
     let label = label(call)?;
     let wallet = call.wallet()?;
@@ -94,7 +95,7 @@ fn importdescriptors(call: &Call<'_>) -> Answer {
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     wallet.keys(|wallet| {
-        // Locked wallets are told of at once, and not once a descriptor.
+        // A locked wallet fails the whole call rather than each request.
         if wallet.is_locked() {
             return Err(crate::wallet::WalletError::Locked.into());
         }
@@ -120,13 +121,13 @@ fn importdescriptors(call: &Call<'_>) -> Answer {
     })
 }
 
-/// What one request asks for, and the label of its address.
+/// Parses one import request into its imports and optional label.
 fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<String>), RpcError> {
     let wrong = |message: &str| RpcError::new(code::TYPE_ERROR, message);
     let fields = request
         .as_object()
-        .ok_or_else(|| wrong("each request is an object"))?;
-    // `next` is another name for `next_index` in what `listdescriptors` shows.
+        .ok_or_else(|| wrong("each request must be an object"))?;
+    // `next` is accepted as an alias of `next_index` because `listdescriptors` outputs it.
     const KNOWN: [&str; 8] = [
         "desc",
         "active",
@@ -184,7 +185,7 @@ fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<S
     let next = fields.get("next_index").or_else(|| fields.get("next"));
     let next = next.filter(|next| !next.is_null());
     let next = next
-        .map(|next| index(next).ok_or_else(|| wrong("next_index is not an index")))
+        .map(|next| index(next).ok_or_else(|| wrong("next_index must be a non-negative integer")))
         .transpose()?;
     let label = match fields.get("label") {
         None | Some(Value::Null) => None,
@@ -206,7 +207,7 @@ fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<S
         range,
         next,
         active,
-        // Of several paths the second is the one for change (BIP389).
+        // The second path of a multipath descriptor is for change (BIP389).
         change: internal.unwrap_or(is_multipath && at == 1),
         created,
     };
@@ -309,7 +310,7 @@ fn deriveaddresses(call: &Call<'_>) -> Answer {
     }
 }
 
-/// Fields of a wallet's descriptors that others show beside an address.
+/// Adds the `desc` and `parent_desc` fields of an address.
 pub(super) fn put_descriptor(
     fields: &mut Map<String, Value>,
     call: &Call<'_>,
@@ -321,11 +322,11 @@ pub(super) fn put_descriptor(
     fields.insert("parent_desc".into(), json!(descriptor.to_text(spec)));
 }
 
-/// Reads `[{"txid": …, "vout": …}, …]`.
+/// Parses `[{"txid": …, "vout": …}, …]`.
 pub(super) fn outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
     let object = |value: &Value| {
         let fields = value.as_object().ok_or_else(|| {
-            RpcError::new(code::TYPE_ERROR, "a coin is an object of txid and vout")
+            RpcError::new(code::TYPE_ERROR, "each outpoint must be an object with txid and vout")
         })?;
         outpoint(fields)
     };

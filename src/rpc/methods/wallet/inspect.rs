@@ -1,4 +1,4 @@
-//! What a partially signed transaction says, and how far it is.
+//! `decodepsbt` and `analyzepsbt`.
 
 use serde_json::{Map, Value, json};
 
@@ -14,7 +14,7 @@ use crate::wallet::{InputState, PsbtKey};
 pub(super) const DECODEPSBT: Method = Method {
     name: "decodepsbt",
     params: &[PSBT],
-    about: "What a PSBT says.",
+    about: "Decodes a base64-encoded PSBT.",
     result: "{\"tx\": {...}, \"global_xpubs\": [...], \"psbt_version\": n, \"proprietary\": [...], \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} (object)",
     run: decodepsbt,
 };
@@ -22,7 +22,7 @@ pub(super) const DECODEPSBT: Method = Method {
 pub(super) const ANALYZEPSBT: Method = Method {
     name: "analyzepsbt",
     params: &[PSBT],
-    about: "How far a PSBT is, and who must do something next.",
+    about: "Returns the status of a PSBT and its inputs, and the next role that must process it.",
     result: "{\"inputs\": [{\"has_utxo\": true|false, \"is_final\": true|false, \"missing\"?: {...}, \"next\": \"str\"}, ...], \"estimated_vsize\"?: n, \"estimated_feerate\"?: n, \"fee\"?: n, \"next\": \"str\"} (object)",
     run: analyzepsbt,
 };
@@ -103,7 +103,7 @@ fn decodepsbt(call: &Call<'_>) -> Answer {
     Ok(answer)
 }
 
-/// Who must do something next, by how far an input is.
+/// The BIP174 role that must process an input next.
 const fn next_role(state: InputState) -> &'static str {
     match state {
         InputState::NoCoin => "updater",
@@ -131,7 +131,7 @@ fn analyzepsbt(call: &Call<'_>) -> Answer {
             fields
         })
         .collect();
-    // The one who is furthest behind.
+    // The overall next role is that of the least complete input.
     let order = [InputState::NoCoin, InputState::Unsigned, InputState::Signed];
     let last = order.into_iter().find(|state| states.contains(state));
     let mut answer = json!({
@@ -139,7 +139,8 @@ fn analyzepsbt(call: &Call<'_>) -> Answer {
         "next": next_role(last.unwrap_or(InputState::Final)),
     });
     if let Some(fee) = psbt.fee() {
-        // An input script has at most 107 bytes: signature with hash type, key, and a byte before each.
+        // A P2PKH scriptSig has at most 107 bytes: signature, sighash type, key and two push
+        // opcodes.
         let size = match psbt.extract() {
             Some(tx) => tx.encoded_len(),
             None => psbt.transaction().encoded_len() + 107 * count,

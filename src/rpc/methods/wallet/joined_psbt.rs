@@ -11,11 +11,11 @@ pub(super) const JOINPSBTS: Method = Method {
     params: &[required(
         "txs",
         Kind::List,
-        "Two or more PSBTs, in Base64, of which no two spend one coin",
+        "Two or more base64-encoded PSBTs with no inputs in common",
     )
     .such_as(r#"["PSBT1", "PSBT2"]"#)],
-    about: "Puts the inputs and outputs of several PSBTs into one, in a random order and without signatures.",
-    result: "\"str\" (string) the PSBT in Base64",
+    about: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
+    result: "\"str\" (string) the base64-encoded PSBT",
     run: joinpsbts,
 };
 

@@ -1,4 +1,4 @@
-//! The node's wallets: one file a part, one row a method.
+//! Wallet methods. They parse arguments and format results; `wallet_service` does the work.
 
 mod addresses;
 mod admin;
@@ -23,7 +23,6 @@ mod unspent;
 
 use crate::rpc::method::Method;
 
-/// Those that need a wallet.
 pub(super) static METHODS: &[Method] = &[
     history::ABANDONTRANSACTION,
     admin::BACKUPWALLET,
@@ -83,7 +82,6 @@ pub(super) static METHODS: &[Method] = &[
     psbt::WALLETPROCESSPSBT,
 ];
 
-/// Transactions that are signed step by step.
 pub(super) static RAW_METHODS: &[Method] = &[
     inspect::ANALYZEPSBT,
     psbt::COMBINEPSBT,
@@ -98,7 +96,6 @@ pub(super) static RAW_METHODS: &[Method] = &[
     descriptor_psbt::UTXOUPDATEPSBT,
 ];
 
-/// Descriptors and messages, without a wallet.
 pub(super) static UTIL_METHODS: &[Method] = &[
     imports::DERIVEADDRESSES,
     imports::GETDESCRIPTORINFO,

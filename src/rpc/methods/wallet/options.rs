@@ -1,4 +1,4 @@
-//! The object of options that calls which build a payment take.
+//! Options shared by the methods that fund a transaction.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
@@ -16,16 +16,16 @@ use crate::rpc::wallet_service::OpenWallet;
 pub(super) const INCLUDE_WATCHONLY: Param = optional(
     "include_watchonly",
     Kind::Boolean,
-    "Without effect, as in Bitcoin Core since 30: a wallet has the keys of all its addresses, or watches all of them",
+    "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has all its keys",
 );
 pub(super) const AVOID_REUSE: Param = optional(
     "avoid_reuse",
     Kind::Boolean,
-    "Must be false: no wallet tells addresses that were used from others",
+    "Not supported: must be false",
 )
 .or("false");
 
-/// Refuses what is asked of a wallet with the flag `avoid_reuse`, as Bitcoin Core does of a wallet without it.
+/// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
 pub(super) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.boolean(AVOID_REUSE.name) {
         Some(true) => Err(RpcError::new(
@@ -36,103 +36,104 @@ pub(super) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
     }
 }
 
-/// How many confirmations coins may have that are chosen here.
+/// Confirmation limits for automatic coin selection.
 pub(super) const CONFIRMATIONS: &[Param] = &[
     optional(
         "minconf",
         Kind::Integer,
-        "Only coins with at least so many confirmations, beside those that are named",
+        "Only select coins with at least this many confirmations; does not apply to preselected inputs",
     )
     .or("0"),
     optional(
         "maxconf",
         Kind::Integer,
-        "Only coins with at most so many confirmations",
+        "Only select coins with at most this many confirmations",
     ),
 ];
 
-/// How a transaction is made of coins of the wallet. Former names are those of `fundrawtransaction`.
+/// Coin selection and change options. The aliases are the names in `fundrawtransaction`.
 pub(super) const FUNDING: &[Param] = &[
     optional(
         "add_inputs",
         Kind::Boolean,
-        "Whether coins of the wallet may be added to those that are named (default: true for fundrawtransaction, else only if none is named)",
+        "Allow adding wallet coins to the preselected inputs (default: true for fundrawtransaction, otherwise true only if no inputs are given)",
     ),
     optional(
         "include_unsafe",
         Kind::Boolean,
-        "Whether unconfirmed money from others may be spent",
+        "Allow spending unconfirmed outputs received from others",
     )
     .or("false"),
     optional(
         "change_address",
         Kind::Text,
-        "Who gets the change (default: a new address)",
+        "The address that receives the change (default: a new change address)",
     )
     .also("changeAddress"),
     optional(
         "change_position",
         Kind::Integer,
-        "Which output the change is, from 0 (default: the last)",
+        "The 0-based index of the change output (default: last)",
     )
     .also("changePosition"),
     optional(
         "change_type",
         Kind::Text,
-        "Must be \"legacy\", the only type of this chain",
+        "Must be \"legacy\", the only address type on this chain",
     ),
     optional(
         "subtract_fee_from_outputs",
         Kind::List,
-        "Positions or addresses of the recipients who pay the fee in equal parts",
+        "Indexes or addresses of the outputs from which the fee is deducted, in equal parts",
     )
     .also("subtractFeeFromOutputs"),
     optional(
         "max_tx_weight",
         Kind::Integer,
-        "The most that the transaction may weigh: 4 for each byte",
+        "The maximum transaction weight, at 4 weight units per byte",
     )
     .or("400000"),
 ];
 
-/// What calls take that may hand back a transaction instead of sending it.
+/// Options of the methods that can return a transaction without broadcasting it.
 pub(super) const KEPT: &[Param] = &[
     optional(
         "lock_unspents",
         Kind::Boolean,
-        "Whether the coins of a transaction that is not sent are kept back from other payments",
+        "Lock the selected coins if the transaction is not broadcast",
     )
     .or("false")
     .also("lockUnspents"),
     optional(
         "locktime",
         Kind::Integer,
-        "The height, or the time, from which on it may be in a block",
+        "The block height or Unix time before which the transaction cannot be mined",
     )
     .also("lock_time"),
     optional(
         "replaceable",
         Kind::Boolean,
-        "Whether its sequence numbers say that it may be replaced (BIP125)",
+        "Signal BIP125 replaceability in the sequence numbers",
     )
     .or("false"),
     optional(
         "include_watching",
         Kind::Boolean,
-        "Without effect, as in Bitcoin Core since 30",
+        "Ignored, as in Bitcoin Core 30 and later",
     )
     .also("includeWatching"),
     optional(
         "solving_data",
         Kind::Object,
-        "Without effect: only coins of the wallet are spent, and all signatures have one size",
+        "Ignored: only wallet coins are spent, and all inputs have the same size",
     ),
 ];
 
-/// What `max_tx_weight` may be (Bitcoin Core, four times `MIN_STANDARD_TX_NONWITNESS_SIZE`, and `MAX_STANDARD_TX_WEIGHT`).
+/// Valid range of `max_tx_weight` (Bitcoin Core: 4 × `MIN_STANDARD_TX_NONWITNESS_SIZE` to
+/// `MAX_STANDARD_TX_WEIGHT`).
 const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
 
-/// The confirmations that the options [`CONFIRMATIONS`] allow.
+/// Parses the [`CONFIRMATIONS`] options into a range.
 pub(super) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
     let least: i64 = options.integer("minconf")?.unwrap_or(0);
     if least < 0 {
@@ -147,7 +148,7 @@ pub(super) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u3
     Ok(within(least, most))
 }
 
-/// The confirmations that a coin can have from `least` to `most`: none where `most` is below 0.
+/// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
 pub(super) fn within(least: i64, most: i64) -> RangeInclusive<u32> {
     let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
     match most < 0 {
@@ -156,7 +157,7 @@ pub(super) fn within(least: i64, most: i64) -> RangeInclusive<u32> {
     }
 }
 
-/// Applies the options [`FUNDING`], [`KEPT`] and [`CONFIRMATIONS`] to an order.
+/// Applies the [`FUNDING`], [`TX_OPTIONS`] and [`CONFIRMATIONS`] options to a spend request.
 pub(super) fn apply_options(
     call: &Call<'_>,
     options: &Arguments<'_>,
@@ -168,7 +169,7 @@ pub(super) fn apply_options(
             RpcError::not_found(format!("{message}: {}", error.message))
         })?);
     }
-    // Before, -1 stood for any place.
+    // Older Bitcoin Core clients pass -1 for "any position".
     let position: Option<i64> = options.integer("change_position")?;
     if let Some(position) = position.filter(|at| *at != -1) {
         let at = usize::try_from(position).ok();
@@ -198,14 +199,15 @@ pub(super) fn apply_options(
         .is_some_and(|kind| kind != "legacy")
     {
         return Err(RpcError::not_found(
-            "Unknown change type: this chain has \"legacy\" only",
+            "Unknown change type: only \"legacy\" is supported",
         ));
     }
     order.add_inputs = options.boolean("add_inputs").unwrap_or(order.add_inputs);
     Ok(())
 }
 
-/// The recipients who pay the fee, of a list of positions and addresses.
+/// Resolves a list of output indexes and addresses to the indexes of the recipients that pay the
+/// fee.
 pub(super) fn fee_payers(
     call: &Call<'_>,
     recipients: &[(PubkeyHash, Amount)],
@@ -217,7 +219,7 @@ pub(super) fn fee_payers(
     };
     let mut found = Vec::with_capacity(list.len());
     let mut seen = HashSet::new();
-    // Both lists may have a hundred thousand members. Of several outputs to one address the first is meant.
+    // Use a map, as both lists may have 100,000 entries. A repeated address means its first output.
     let places = recipients.iter().enumerate().rev();
     let places: HashMap<PubkeyHash, usize> = places.map(|(at, (hash, _))| (*hash, at)).collect();
     for payer in list {
@@ -252,7 +254,7 @@ pub(super) fn fee_payers(
     Ok(found)
 }
 
-/// Keeps the coins of a transaction that is not sent back from other payments, if the options ask for it.
+/// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
 pub(super) fn keep_back(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
     if options.boolean("lock_unspents").unwrap_or(false) {
         let used = tx.inputs.iter().map(|input| input.previous_output);

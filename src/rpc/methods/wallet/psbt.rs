@@ -1,4 +1,4 @@
-//! Partially signed transactions (BIP174): made, filled in, signed, put together.
+//! Wallet methods that fund, update and sign PSBTs (BIP174).
 
 use serde_json::{Value, json};
 
@@ -15,33 +15,33 @@ use crate::rpc::raw_transaction::{
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{InputState, Psbt, PsbtError};
 
-/// Bytes of previous transactions that are put into one PSBT. Each input gets a whole one: without it, inputs of large ones,
-/// which take 42 bytes each in the request, fill memory.
+/// Maximum total size of the previous transactions added to one PSBT. Each input embeds a whole
+/// transaction, so a request could otherwise exhaust memory at a cost of 42 bytes per input.
 const MAX_PREVIOUS: usize = 64 << 20;
 
-pub(super) const PSBT: Param = required("psbt", Kind::Text, "The PSBT in Base64");
+pub(super) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
 
 pub(super) const CREATEPSBT: Method = Method {
     name: "createpsbt",
     params: PARTS,
-    about: "A PSBT of an unsigned transaction. Nothing is looked up.",
-    result: "\"str\" (string) the PSBT in Base64",
+    about: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
+    result: "\"str\" (string) the base64-encoded PSBT",
     run: createpsbt,
 };
 
 pub(super) const CONVERTTOPSBT: Method = Method {
     name: "converttopsbt",
     params: &[
-        required("hexstring", Kind::Text, "The transaction, hex-encoded"),
+        required("hexstring", Kind::Text, "The hex-encoded transaction"),
         optional(
             "permitsigdata",
             Kind::Boolean,
-            "Throw signatures away instead of refusing them (default false)",
+            "Discard any signatures instead of failing (default: false)",
         ),
         ISWITNESS,
     ],
-    about: "A PSBT of a transaction.",
-    result: "\"str\" (string) the PSBT in Base64",
+    about: "Converts a raw transaction to a PSBT.",
+    result: "\"str\" (string) the base64-encoded PSBT",
     run: converttopsbt,
 };
 
@@ -51,23 +51,23 @@ pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
         optional(
             "inputs",
             Kind::List,
-            "Coins of the wallet that are used in any case (default: none)",
+            "Wallet coins that must be spent (default: none)",
         ),
-        // Required in truth; optional here because it stands behind one that may be left out.
+        // Effectively required, but declared optional because it follows an optional parameter.
         Param {
             required: false,
             ..OUTPUTS
         },
         LOCKTIME,
-        optional("options", Kind::Object, "How it is made").with(FUND_OPTIONS),
+        optional("options", Kind::Object, "Funding options").with(FUND_OPTIONS),
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Say which keys sign and which outputs are change (default true)",
+            "Include BIP32 derivation paths for inputs and change (default: true)",
         ),
         TX_VERSION,
     ],
-    about: "A PSBT of a payment of the wallet, with all that a signer needs who does not have the chain. A wallet without private keys can make it.",
+    about: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
     result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
     run: walletcreatefundedpsbt,
 };
@@ -79,21 +79,21 @@ pub(super) const WALLETPROCESSPSBT: Method = Method {
         optional(
             "sign",
             Kind::Boolean,
-            "Sign what the wallet has keys for (default true)",
+            "Sign the inputs for which the wallet has keys (default: true)",
         ),
         SIGHASH_TYPE,
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Say which keys sign (default true)",
+            "Include BIP32 derivation paths (default: true)",
         ),
         optional(
             "finalize",
             Kind::Boolean,
-            "Complete inputs that are signed (default true)",
+            "Finalize signed inputs (default: true)",
         ),
     ],
-    about: "Fills in what the wallet knows of a PSBT, and signs it.",
+    about: "Updates a PSBT with information from the wallet, and signs it.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: walletprocesspsbt,
 };
@@ -103,10 +103,10 @@ pub(super) const COMBINEPSBT: Method = Method {
     params: &[required(
         "txs",
         Kind::List,
-        "PSBTs of one transaction, in Base64",
+        "Base64-encoded PSBTs of the same transaction",
     )],
-    about: "Puts together what several signers added to one PSBT.",
-    result: "\"str\" (string) the PSBT in Base64",
+    about: "Combines several PSBTs of the same transaction into one.",
+    result: "\"str\" (string) the base64-encoded PSBT",
     run: combinepsbt,
 };
 
@@ -117,10 +117,10 @@ pub(super) const FINALIZEPSBT: Method = Method {
         optional(
             "extract",
             Kind::Boolean,
-            "Give the transaction once it is complete (default true)",
+            "Return the final transaction if the PSBT is complete (default: true)",
         ),
     ],
-    about: "Completes the inputs that are signed; of a complete PSBT gives the transaction, ready for sendrawtransaction.",
+    about: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
     result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
     run: finalizepsbt,
 };
@@ -138,17 +138,17 @@ impl From<PsbtError> for RpcError {
     }
 }
 
-/// The parameter `psbt`.
+/// Parses the `psbt` argument and checks its size.
 pub(super) fn given(call: &Call<'_>) -> Result<Psbt, RpcError> {
     let psbt = Psbt::parse(call.args.required_text("psbt")?)?;
     check_size(psbt.transaction(), call.context.spec())?;
     Ok(psbt)
 }
 
-/// Puts in the transactions that it spends, as far as chain and mempool have them.
+/// Adds each input's previous transaction, if the chain or the mempool has it.
 ///
 /// # Errors
-/// They are too large together; nobody waits for the answer any more.
+/// The transactions exceed [`MAX_PREVIOUS`], or the call was cancelled.
 pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
     let mut room = MAX_PREVIOUS;
     for input in 0..psbt.transaction().inputs.len() {
@@ -156,7 +156,7 @@ pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
         let Some(point) = psbt.point(input) else {
             continue;
         };
-        // Whether it is signed is of no matter here, and takes long to say.
+        // Avoid `Psbt::state` here: it verifies the signature, which is slow and irrelevant.
         if psbt.is_final(input) || psbt.coin(input).is_some() {
             continue;
         }
@@ -169,7 +169,7 @@ pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
             let left = room.checked_sub(previous.encoded_len());
             room = left.ok_or_else(|| {
                 RpcError::invalid_parameter(
-                    "the transactions that it spends are too large together",
+                    "the previous transactions of the PSBT's inputs are too large in total",
                 )
             })?;
             psbt.put_previous(input, &previous);
@@ -178,8 +178,7 @@ pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
     Ok(())
 }
 
-/// Puts in all that chain and wallet know: the transactions that it spends, and, if asked for, which keys sign and which outputs
-/// are the wallet's.
+/// Adds the previous transactions and, if `with_keys`, the origins of the wallet's keys.
 pub(super) fn fill(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
@@ -256,8 +255,8 @@ fn walletprocesspsbt(call: &Call<'_>) -> Answer {
     })
 }
 
-/// What a signer answers. As in Bitcoin Core, a PSBT is complete when its inputs are, and not already when they are signed:
-/// clients count on the transaction then.
+/// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
+/// just signed ones, because clients then expect `hex`.
 pub(super) fn processed(psbt: &Psbt) -> Value {
     let mut answer = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
     if let Some(tx) = psbt.extract() {
@@ -266,7 +265,7 @@ pub(super) fn processed(psbt: &Psbt) -> Value {
     answer
 }
 
-/// A PSBT of a payment that this wallet has prepared, complete as `signed` is.
+/// Builds a finalized PSBT from the unsigned and signed versions of a wallet transaction.
 pub(super) fn complete_psbt(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
@@ -279,20 +278,20 @@ pub(super) fn complete_psbt(
     Ok(psbt)
 }
 
-/// How far each input is.
+/// The signing state of each input.
 ///
 /// # Errors
-/// Nobody waits for the answer any more.
+/// The call was cancelled.
 pub(super) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
     let inputs = 0..psbt.transaction().inputs.len();
     let state = |input| call.check_running().map(|()| psbt.state(input));
     inputs.map(state).collect()
 }
 
-/// Completes every input that has its signature. `true` if all are complete.
+/// Finalizes every signed input. Returns whether the PSBT is complete.
 ///
 /// # Errors
-/// Nobody waits for the answer any more.
+/// The call was cancelled.
 pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
         call.check_running()?;
@@ -301,7 +300,7 @@ pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, Rpc
     Ok(psbt.is_complete())
 }
 
-/// Signs all inputs that are the wallet's.
+/// Signs every input for which the wallet has the key.
 fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
         call.check_running()?;
@@ -319,8 +318,8 @@ fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(
     Ok(())
 }
 
-/// The key of an address that this wallet has not handed out, found by what the PSBT says of it: another one, which watches the
-/// descriptors of this one, has.
+/// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a
+/// watch-only copy of the wallet revealed but this wallet has not.
 fn named_key(
     open: &OpenWallet<'_>,
     psbt: &Psbt,
@@ -340,7 +339,7 @@ fn combinepsbt(call: &Call<'_>) -> Answer {
     for value in list {
         let text = value
             .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each is a string"))?;
+            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each PSBT must be a string"))?;
         let one = Psbt::parse(text)?;
         match &mut combined {
             Some(all) => all.combine(&one)?,

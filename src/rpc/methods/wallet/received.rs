@@ -1,4 +1,4 @@
-//! What the wallet's addresses were paid in all, spent or not.
+//! Total amounts received by address and by label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,17 +18,17 @@ use crate::wallet::{Place, WalletTx};
 const IMMATURE: Param = optional(
     "include_immature_coinbase",
     Kind::Boolean,
-    "Also mined coins that are not old enough (default false)",
+    "Include immature coinbase outputs (default: false)",
 );
 
 pub(super) const GETRECEIVEDBYADDRESS: Method = Method {
     name: "getreceivedbyaddress",
     params: &[
-        required("address", Kind::Text, "An address of the wallet"),
+        required("address", Kind::Text, "A wallet address"),
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "What an address was paid in all, spent or not.",
+    about: "Returns the total amount received by an address, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbyaddress,
 };
@@ -40,7 +40,7 @@ pub(super) const GETRECEIVEDBYLABEL: Method = Method {
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "What the addresses with a label were paid in all, spent or not.",
+    about: "Returns the total amount received by the addresses with a label, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
 };
@@ -52,13 +52,13 @@ pub(super) const LISTRECEIVEDBYADDRESS: Method = Method {
         optional(
             "include_empty",
             Kind::Boolean,
-            "Also addresses that were paid nothing (default false)",
+            "Include addresses that have received nothing (default: false)",
         ),
         INCLUDE_WATCHONLY,
-        optional("address_filter", Kind::Text, "Only this address"),
+        optional("address_filter", Kind::Text, "Only list this address"),
         IMMATURE,
     ],
-    about: "What each address was paid in all, spent or not.",
+    about: "Lists the total amount received by each address, including spent outputs.",
     result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \"txids\": [\"hex\", ...]}, ...] (array)",
     run: listreceivedbyaddress,
 };
@@ -70,26 +70,26 @@ pub(super) const LISTRECEIVEDBYLABEL: Method = Method {
         optional(
             "include_empty",
             Kind::Boolean,
-            "Also labels whose addresses were paid nothing (default false)",
+            "Include labels that have received nothing (default: false)",
         ),
         INCLUDE_WATCHONLY,
         IMMATURE,
     ],
-    about: "What the addresses of each label were paid in all, spent or not.",
+    about: "Lists the total amount received by each label, including spent outputs.",
     result: "[{\"amount\": n, \"confirmations\": n, \"label\": \"str\"}, ...] (array)",
     run: listreceivedbylabel,
 };
 
-/// What one address was paid in all.
+/// The total that one address has received.
 #[derive(Default)]
 struct Received {
     units: u64,
-    /// Of the newest payment.
+    /// Confirmations of the most recent transaction.
     confirmations: i64,
     txids: BTreeSet<Txid>,
 }
 
-/// What addresses were paid, by payments that count.
+/// Totals per address, over the transactions that satisfy the call's filters.
 fn received(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
@@ -123,7 +123,8 @@ fn received(
     Ok(all)
 }
 
-/// Received amounts count what was spent since, so that they can add up to more than exists at once.
+/// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
+/// money supply.
 fn units(units: u64) -> Value {
     amount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }

@@ -1,4 +1,4 @@
-//! The wallet's passphrase, and single private keys.
+//! Wallet encryption, and import and export of single keys.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
 use crate::wallet::{Descriptor, WalletError};
 
-/// The longest unlocking in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
+/// Maximum unlock timeout in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
 const MAX_UNLOCK_SECONDS: u64 = 100_000_000;
 
 pub(super) const ENCRYPTWALLET: Method = Method {
@@ -19,24 +19,24 @@ pub(super) const ENCRYPTWALLET: Method = Method {
     params: &[required(
         "passphrase",
         Kind::Text,
-        "The passphrase, at least one character",
+        "The passphrase; must not be empty",
     )],
-    about: "Encrypts the wallet, which is locked then. Copies made before are as they were, so its recovery phrase stays the same.",
-    result: "\"str\" (string) what to do now",
+    about: "Encrypts and locks the wallet. The recovery phrase does not change, and existing backups remain unencrypted.",
+    result: "\"str\" (string) further instructions",
     run: encryptwallet,
 };
 
 pub(super) const WALLETPASSPHRASE: Method = Method {
     name: "walletpassphrase",
     params: &[
-        required("passphrase", Kind::Text, "The passphrase of the wallet"),
+        required("passphrase", Kind::Text, "The wallet passphrase"),
         required(
             "timeout",
             Kind::Integer,
-            "For how many seconds the wallet can pay",
+            "The time in seconds until the wallet locks again",
         ),
     ],
-    about: "Unlocks the wallet for a while.",
+    about: "Unlocks the wallet for signing until the timeout expires.",
     result: "null",
     run: walletpassphrase,
 };
@@ -44,10 +44,10 @@ pub(super) const WALLETPASSPHRASE: Method = Method {
 pub(super) const WALLETPASSPHRASECHANGE: Method = Method {
     name: "walletpassphrasechange",
     params: &[
-        required("oldpassphrase", Kind::Text, "The passphrase of the wallet"),
-        required("newpassphrase", Kind::Text, "The one that it shall have"),
+        required("oldpassphrase", Kind::Text, "The current passphrase"),
+        required("newpassphrase", Kind::Text, "The new passphrase"),
     ],
-    about: "Encrypts the wallet with another passphrase.",
+    about: "Changes the wallet passphrase.",
     result: "null",
     run: walletpassphrasechange,
 };
@@ -55,23 +55,23 @@ pub(super) const WALLETPASSPHRASECHANGE: Method = Method {
 pub(super) const WALLETLOCK: Method = Method {
     name: "walletlock",
     params: &[],
-    about: "Removes the keys from memory; walletpassphrase brings them back.",
+    about: "Locks the wallet by removing its private keys from memory. Unlock it with walletpassphrase.",
     result: "null",
     run: walletlock,
 };
 
 pub(super) const DUMPPRIVKEY: Method = Method {
     name: "dumpprivkey",
-    params: &[required("address", Kind::Text, "An address of the wallet")],
-    about: "The private key of an address. Whoever has it and a public descriptor of the wallet (listdescriptors) can work out all its keys of this network: show at most one of the two.",
-    result: "\"str\" (string) the key in wallet import format",
+    params: &[required("address", Kind::Text, "A wallet address")],
+    about: "Returns the private key of an address. Together with a public descriptor from listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
+    result: "\"str\" (string) the private key in WIF",
     run: dumpprivkey,
 };
 
 const RESCAN: Param = optional(
     "rescan",
     Kind::Boolean,
-    "Must be true: the chain's index finds at once what the address has",
+    "Must be true: the address index finds the history immediately",
 )
 .or("true");
 
@@ -81,12 +81,12 @@ pub(super) const IMPORTPRIVKEY: Method = Method {
         required(
             "privkey",
             Kind::Text,
-            "A private key in wallet import format, of a compressed public key",
+            "The private key in WIF, for a compressed public key",
         ),
-        optional("label", Kind::Text, "A label for its address"),
+        optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
-    about: "Imports a private key: the same as importdescriptors with pkh(KEY). The recovery phrase does not restore it.",
+    about: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be restored from the recovery phrase.",
     result: "null",
     run: importprivkey,
 };
@@ -95,16 +95,16 @@ pub(super) const IMPORTADDRESS: Method = Method {
     name: "importaddress",
     params: &[
         required("address", Kind::Text, "The address to watch"),
-        optional("label", Kind::Text, "A label for it"),
+        optional("label", Kind::Text, "The label for the address"),
         RESCAN,
         optional(
             "p2sh",
             Kind::Boolean,
-            "Must be false: an address stands for itself alone",
+            "Must be false: P2SH is not supported",
         )
         .or("false"),
     ],
-    about: "Watches an address, in a wallet without private keys: the same as importdescriptors with addr(ADDRESS).",
+    about: "Adds an address to a watch-only wallet, like importdescriptors with addr(ADDRESS).",
     result: "null",
     run: importaddress,
 };
@@ -112,11 +112,11 @@ pub(super) const IMPORTADDRESS: Method = Method {
 pub(super) const IMPORTPUBKEY: Method = Method {
     name: "importpubkey",
     params: &[
-        required("pubkey", Kind::Text, "A compressed public key in hex"),
-        optional("label", Kind::Text, "A label for its address"),
+        required("pubkey", Kind::Text, "The hex-encoded compressed public key"),
+        optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
-    about: "Watches the address of a public key, in a wallet without private keys: the same as importdescriptors with pkh(KEY).",
+    about: "Adds a public key to a watch-only wallet, like importdescriptors with pkh(KEY).",
     result: "null",
     run: importpubkey,
 };
@@ -144,14 +144,14 @@ fn encryptwallet(call: &Call<'_>) -> Answer {
         Ok(wallet.lock()?)
     })?;
     Ok(json!(
-        "wallet encrypted; unlock it with walletpassphrase to pay. Copies made before are not encrypted."
+        "wallet encrypted; unlock it with walletpassphrase to spend. Existing backups are not encrypted."
     ))
 }
 
 fn walletpassphrase(call: &Call<'_>) -> Answer {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
-    // First of all, as in Bitcoin Core: without a passphrase none is wrong.
+    // As in Bitcoin Core, an unencrypted wallet is reported before any other argument error.
     wallet.keys(|wallet| match wallet.is_encrypted() {
         true => Ok(()),
         false => Err(RpcError::new(
@@ -212,11 +212,11 @@ fn dumpprivkey(call: &Call<'_>) -> Answer {
     Ok(json!(key.to_wif(spec.wif_version).as_str()))
 }
 
-/// A wallet that did not know of what its addresses have would show wrong balances.
+/// Rejects `rescan=false`, as skipping an address's history would give wrong balances.
 fn check_rescan(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.boolean(RESCAN.name) {
         Some(false) => Err(RpcError::invalid_parameter(
-            "rescan=false is not possible: the chain's index finds at once what the address has",
+            "rescan=false is not supported: the address index finds the history immediately",
         )),
         Some(true) | None => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Payments.
+//! `sendtoaddress`, `sendmany` and `sendfrom`.
 
 use serde_json::{Map, Value, json};
 
@@ -18,20 +18,20 @@ use crate::wallet::{FeeRate, SignedPayment};
 const REPLACEABLE: Param = optional(
     "replaceable",
     Kind::Boolean,
-    "Whether its sequence numbers say that it may be replaced (BIP125); every waiting payment may be",
+    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
 )
 .or("false");
 const COMMENT: Param = optional(
     "comment",
     Kind::Text,
-    "Kept with the transaction, for you alone",
+    "A comment, stored only in the wallet",
 );
 const VERBOSE: Param = optional(
     "verbose",
     Kind::Boolean,
-    "true for an object with the fee (default false)",
+    "Return an object that includes the fee (default: false)",
 );
-/// What both calls answer that send by the usual choice of coins.
+/// The result description of `sendtoaddress` and `sendmany`.
 const SENT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
 
 pub(super) const SENDFROM: Method = Method {
@@ -40,13 +40,13 @@ pub(super) const SENDFROM: Method = Method {
         required(
             "from",
             Kind::Text,
-            "The address whose coins are used; it also gets the change",
+            "The address to spend from, which also receives the change",
         ),
-        required("to", Kind::Text, "The address to pay"),
-        required("amount", Kind::Amount, "How much, in coins"),
+        required("to", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
     ],
-    about: "Quarry: pays from one address of the wallet.",
+    about: "Quarry: sends an amount using only the coins of one wallet address.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
     run: sendfrom,
 };
@@ -54,14 +54,14 @@ pub(super) const SENDFROM: Method = Method {
 pub(super) const SENDTOADDRESS: Method = Method {
     name: "sendtoaddress",
     params: &[
-        required("address", Kind::Text, "The address to pay"),
-        required("amount", Kind::Amount, "How much, in coins"),
+        required("address", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
         COMMENT,
-        optional("comment_to", Kind::Text, "Whom it pays, for you alone"),
+        optional("comment_to", Kind::Text, "The recipient's name, stored only in the wallet"),
         optional(
             "subtractfeefromamount",
             Kind::Boolean,
-            "true if the recipient pays the fee (default false)",
+            "Deduct the fee from the amount sent (default: false)",
         ),
         REPLACEABLE,
         CONF_TARGET,
@@ -70,7 +70,7 @@ pub(super) const SENDTOADDRESS: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Pays from the wallet. Change goes to a new address.",
+    about: "Sends an amount to an address. Change goes to a new address.",
     result: SENT,
     run: sendtoaddress,
 };
@@ -79,23 +79,23 @@ pub(super) const SENDMANY: Method = Method {
     name: "sendmany",
     params: &[
         optional("dummy", Kind::Text, "Must be empty"),
-        // Required in truth; optional here because it stands behind one that may be left out.
+        // Effectively required, but declared optional because it follows an optional parameter.
         optional(
             "amounts",
             Kind::Object,
-            "Addresses and what they get: {\"address\": n, ...}",
+            "The recipients and amounts, as {\"address\": n, ...}",
         ),
         optional(
             "minconf",
             Kind::Integer,
-            "Only coins with at least so many confirmations (Bitcoin Core looks at it no more)",
+            "Only spend coins with at least this many confirmations (ignored by Bitcoin Core)",
         )
         .or("0"),
         COMMENT,
         optional(
             "subtractfeefrom",
             Kind::List,
-            "Addresses or positions of the recipients who pay the fee in equal parts",
+            "Addresses or indexes of the outputs from which the fee is deducted, in equal parts",
         ),
         REPLACEABLE,
         CONF_TARGET,
@@ -103,7 +103,7 @@ pub(super) const SENDMANY: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Pays several recipients by one transaction.",
+    about: "Sends to multiple addresses in one transaction.",
     result: SENT,
     run: sendmany,
 };
@@ -193,7 +193,7 @@ fn sendmany(call: &Call<'_>) -> Answer {
     Ok(told(call, &signed))
 }
 
-/// Reads who gets how much: `{"address": n, ...}`, or a list of such objects. No address twice.
+/// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
 pub(super) fn recipients(
     call: &Call<'_>,
     value: &Value,
@@ -204,7 +204,7 @@ pub(super) fn recipients(
             let hash = address_of(call, address)?;
             let units = amount_of("amount", value)?;
             if units == Amount::ZERO {
-                let message = "Invalid amount: it is 0; the least is 0.00000001";
+                let message = "Invalid amount: must be at least 0.00000001";
                 return Err(RpcError::new(code::TYPE_ERROR, message));
             }
             found.push((hash, units));
@@ -226,7 +226,7 @@ pub(super) fn recipients(
         _ => {
             return Err(RpcError::new(
                 code::TYPE_ERROR,
-                "outputs must be an object or a list of objects",
+                "outputs must be an object or an array of objects",
             ));
         }
     }
@@ -257,7 +257,7 @@ fn describe(signed: &SignedPayment) -> Value {
     })
 }
 
-/// The rate at which a payment's fee is no loss to it.
+/// The fee rate of paying `fee` for `bytes`, rounded down.
 pub(super) const fn rate_of(fee: Amount, bytes: u64) -> FeeRate {
     match fee.units().saturating_mul(1000).checked_div(bytes) {
         Some(rate) => FeeRate::per_kilobyte(rate),

@@ -1,4 +1,4 @@
-//! Signatures of messages and of transactions that were made elsewhere.
+//! Signing and funding raw transactions.
 
 use std::collections::HashMap;
 
@@ -24,24 +24,23 @@ use crate::wallet::WalletError;
 const PREVTXS: Param = optional(
     "prevtxs",
     Kind::List,
-    "Coins that the chain does not have: {\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"amount\": n} each",
+    "Previous outputs that are not in the chain, each as {\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"amount\": n}",
 );
-/// The type of the signatures, as it is given.
 pub(super) const SIGHASH_TYPE: Param = optional(
     "sighashtype",
     Kind::Text,
-    "Must be \"ALL\" or \"DEFAULT\", the only ones of this chain",
+    "The signature hash type: only \"ALL\" and \"DEFAULT\" are supported",
 );
 const SIGNED: &str = "{\"hex\": \"hex\", \"complete\": true|false, \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
 
 pub(super) const SIGNMESSAGE: Method = Method {
     name: "signmessage",
     params: &[
-        required("address", Kind::Text, "An address of the wallet"),
-        required("message", Kind::Text, "The message"),
+        required("address", Kind::Text, "The wallet address whose key signs"),
+        required("message", Kind::Text, "The message to sign"),
     ],
-    about: "Signs a message with the key of an address, in Bitcoin's format.",
-    result: "\"str\" (string) the signature in Base64",
+    about: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
+    result: "\"str\" (string) the base64-encoded signature",
     run: signmessage,
 };
 
@@ -51,23 +50,23 @@ pub(super) const SIGNMESSAGEWITHPRIVKEY: Method = Method {
         required(
             "privkey",
             Kind::Text,
-            "A private key in wallet import format",
+            "The private key in WIF",
         ),
-        required("message", Kind::Text, "The message"),
+        required("message", Kind::Text, "The message to sign"),
     ],
-    about: "Signs a message with a private key, in Bitcoin's format.",
-    result: "\"str\" (string) the signature in Base64",
+    about: "Signs a message with the given private key, in Bitcoin's signed message format.",
+    result: "\"str\" (string) the base64-encoded signature",
     run: signmessagewithprivkey,
 };
 
 pub(super) const VERIFYMESSAGE: Method = Method {
     name: "verifymessage",
     params: &[
-        required("address", Kind::Text, "Whose signature it should be"),
-        required("signature", Kind::Text, "The signature in Base64"),
-        required("message", Kind::Text, "The message"),
+        required("address", Kind::Text, "The signer's address"),
+        required("signature", Kind::Text, "The base64-encoded signature"),
+        required("message", Kind::Text, "The signed message"),
     ],
-    about: "Whether the holder of an address signed a message.",
+    about: "Verifies a signed message.",
     result: "true|false (boolean)",
     run: verifymessage,
 };
@@ -75,11 +74,11 @@ pub(super) const VERIFYMESSAGE: Method = Method {
 pub(super) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
     name: "signrawtransactionwithwallet",
     params: &[
-        required("hexstring", Kind::Text, "The transaction, hex-encoded"),
+        required("hexstring", Kind::Text, "The hex-encoded transaction"),
         PREVTXS,
         SIGHASH_TYPE,
     ],
-    about: "Signs those inputs of a transaction that spend coins of the wallet.",
+    about: "Signs the inputs of a raw transaction that spend wallet coins.",
     result: SIGNED,
     run: signrawtransactionwithwallet,
 };
@@ -87,28 +86,28 @@ pub(super) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
 pub(super) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
     name: "signrawtransactionwithkey",
     params: &[
-        required("hexstring", Kind::Text, "The transaction, hex-encoded"),
+        required("hexstring", Kind::Text, "The hex-encoded transaction"),
         required(
             "privkeys",
             Kind::List,
-            "Private keys in wallet import format",
+            "The private keys in WIF",
         ),
         PREVTXS,
         SIGHASH_TYPE,
     ],
-    about: "Signs those inputs of a transaction that spend coins of the given keys.",
+    about: "Signs the inputs of a raw transaction with the given private keys.",
     result: SIGNED,
     run: signrawtransactionwithkey,
 };
 
-/// What [`fund`] looks at.
+/// The options that [`fund`] reads.
 pub(super) const FUND_OPTIONS: &[&[Param]] =
     &[FUNDING, CONFIRMATIONS, KEPT, FEES, FEE_PER_KILOBYTE];
-/// Other calls take weights with the inputs.
+/// Only `fundrawtransaction` has this option; other methods take weights with each input.
 const INPUT_WEIGHTS: &[Param] = &[optional(
     "input_weights",
     Kind::List,
-    "Without effect: all inputs have one size",
+    "Ignored: all inputs have the same size",
 )];
 
 pub(super) const FUNDRAWTRANSACTION: Method = Method {
@@ -117,9 +116,9 @@ pub(super) const FUNDRAWTRANSACTION: Method = Method {
         required(
             "hexstring",
             Kind::Text,
-            "A transaction with outputs and perhaps inputs, hex-encoded",
+            "The hex-encoded transaction, with or without inputs",
         ),
-        optional("options", Kind::Object, "How it is made").with(&[
+        optional("options", Kind::Object, "Funding options").with(&[
             FUNDING,
             CONFIRMATIONS,
             KEPT,
@@ -129,7 +128,7 @@ pub(super) const FUNDRAWTRANSACTION: Method = Method {
         ]),
         ISWITNESS,
     ],
-    about: "Adds coins of the wallet and change to a transaction, so that it pays what it says and a fee. It is not signed.",
+    about: "Adds wallet inputs and change to a transaction to cover its outputs and fee. Does not sign it.",
     result: "{\"hex\": \"hex\", \"fee\": n, \"changepos\": n} (object)",
     run: fundrawtransaction,
 };
@@ -179,17 +178,17 @@ fn verifymessage(call: &Call<'_>) -> Answer {
     Ok(json!(signer == Some(hash)))
 }
 
-/// Refuses a parameter `sighashtype` that asks for what this chain has not.
+/// Rejects any `sighashtype` other than `SIGHASH_ALL`.
 pub(super) fn check_hash_type(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.text("sighashtype") {
         None | Some("ALL" | "DEFAULT") => Ok(()),
         Some(_) => Err(RpcError::invalid_parameter(
-            "'sighashtype': this chain knows ALL only",
+            "Invalid sighashtype: only ALL is supported",
         )),
     }
 }
 
-/// The coins that a transaction spends, from the chain, the mempool and the caller.
+/// The coins that a transaction spends, from the chain, the mempool and `prevtxs`.
 fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
     let points: Vec<OutPoint> = tx
         .inputs
@@ -200,7 +199,7 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
     for value in call.args.list("prevtxs").unwrap_or_default() {
         let fields = value
             .as_object()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "prevtxs: each is an object"))?;
+            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "prevtxs: each entry must be an object"))?;
         let needed = ["txid", "vout", "scriptPubKey"];
         if let Some(missing) = needed.iter().find(|name| !fields.contains_key(**name)) {
             let message = format!("Missing {missing}");
@@ -212,7 +211,7 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
             .and_then(|text| hex::decode(text).ok())
             .map(Script::from);
         let hash = script.and_then(|script| script.as_p2pkh()).ok_or_else(|| {
-            let message = "scriptPubKey must be the script of a P2PKH output in hex";
+            let message = "scriptPubKey must be a hex-encoded P2PKH script";
             RpcError::new(code::DESERIALIZATION_ERROR, message)
         })?;
         if coins
@@ -226,7 +225,7 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
         }
         let value = match fields.get("amount") {
             Some(value) => amount_of("amount", value)?,
-            // The signature of this chain's kind does not cover it.
+            // Legacy signature hashes do not commit to the amount.
             None => Amount::ZERO,
         };
         coins.entry(point).or_insert(Coin {
@@ -239,7 +238,7 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
     Ok(coins)
 }
 
-/// Signs what it can. `key_for` gives the key of a hash, if it is there.
+/// Signs every input for which `key_for` returns a key, and reports the others in `errors`.
 fn sign(
     call: &Call<'_>,
     mut tx: Transaction,
@@ -248,7 +247,7 @@ fn sign(
     check_hash_type(call)?;
     check_size(&tx, call.context.spec())?;
     let coins = coins(call, &tx)?;
-    // The scripts are no part of what is signed.
+    // The signature hash excludes scriptSigs, so the cache stays valid while signing.
     let digests = SighashCache::new(&tx);
     let mut errors = Vec::new();
     for index in 0..tx.inputs.len() {
@@ -308,7 +307,7 @@ fn signrawtransactionwithkey(call: &Call<'_>) -> Answer {
     for value in call.args.list("privkeys").unwrap_or_default() {
         let text = value
             .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "privkeys: each is a string"))?;
+            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "privkeys: each key must be a string"))?;
         let key = key_of(call, text)?;
         keys.insert(key.public_key().pubkey_hash(), key);
     }
@@ -327,7 +326,7 @@ fn fundrawtransaction(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Bitcoin Core has no code of its own for too few coins where a transaction is made step by step (`FundTransaction`).
+/// Maps insufficient funds to the generic wallet error, as Bitcoin Core's `FundTransaction` does.
 pub(super) fn cannot_fund(error: RpcError, adds_inputs: bool) -> RpcError {
     const CHOSEN: &str = "The preselected coins total amount does not cover the transaction target. \
 Please allow other inputs to be automatically selected or include more coins manually";
@@ -338,8 +337,8 @@ Please allow other inputs to be automatically selected or include more coins man
     }
 }
 
-/// A transaction with coins and change added; its fee, and where the change is, -1 for nowhere. `add_inputs` is that option's
-/// default.
+/// Adds inputs and change to a transaction. Returns it with its fee and change index (-1 for none).
+/// `add_inputs` is the default for that option.
 pub(super) fn fund(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
@@ -352,7 +351,7 @@ pub(super) fn fund(
         let hash = output.script_pubkey.as_p2pkh();
         let value = output.value.check().ok();
         to.push(hash.zip(value).ok_or_else(|| {
-            RpcError::invalid_parameter("an output is not one of this chain (P2PKH)")
+            RpcError::invalid_parameter("only P2PKH outputs are supported on this chain")
         })?);
     }
     let points: Vec<OutPoint> = tx

@@ -1,4 +1,4 @@
-//! `simulaterawtransaction`: what transactions would do to the balance.
+//! `simulaterawtransaction`: the balance change that transactions would cause.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,11 +18,11 @@ pub(super) const SIMULATERAWTRANSACTION: Method = Method {
         required(
             "rawtxs",
             Kind::List,
-            "Transactions, hex-encoded; each may spend outputs of those before it",
+            "Hex-encoded transactions; each may spend outputs of earlier ones",
         ),
-        optional("options", Kind::Object, "Nothing of effect").with(&[&[INCLUDE_WATCHONLY]]),
+        optional("options", Kind::Object, "Ignored options").with(&[&[INCLUDE_WATCHONLY]]),
     ],
-    about: "By how much the balance of the wallet would change if transactions were signed and sent. They may lack signatures, and inputs.",
+    about: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
     result: "{\"balance_change\": n} (object)",
     run: simulaterawtransaction,
 };
@@ -33,7 +33,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> Answer {
     let transactions: Vec<Transaction> = transactions.collect::<Result<_, _>>()?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    // First, since it takes time, and whoever has the wallet keeps others from it.
+    // Look up the coins before taking the wallet lock, as this can be slow.
     let spent = transactions.iter().map(|tx| spent_coins(call, tx));
     let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
     let change = wallet.with(call.context, |open| {
@@ -45,15 +45,15 @@ fn simulaterawtransaction(call: &Call<'_>) -> Answer {
     Ok(json!({ "balance_change": signed_amount(change) }))
 }
 
-/// The coins of chain and mempool that a transaction spends.
+/// The coins that a transaction spends, from the chain and the mempool.
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
     call.check_running()?;
     let inputs = tx.inputs.iter().map(|input| input.previous_output);
     previous_coins(call.context, &inputs.collect::<Vec<_>>())
 }
 
-/// The change of the balance of whom `owns` knows, in base units. `coins` has what chain and mempool have of the coins that each
-/// transaction spends.
+/// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
+/// transaction, the inputs found in the chain or the mempool.
 fn change(
     transactions: &[Transaction],
     coins: &[HashMap<OutPoint, Coin>],
@@ -65,7 +65,7 @@ fn change(
     };
     let mut change = 0;
     let mut spent: HashSet<OutPoint> = HashSet::new();
-    // What counts of the outputs of the transactions up to now.
+    // The wallet's value in each output of the transactions processed so far.
     let mut made: HashMap<OutPoint, i128> = HashMap::new();
     for (tx, coins) in transactions.iter().zip(coins) {
         for point in tx.inputs.iter().map(|input| input.previous_output) {

@@ -1,4 +1,4 @@
-//! `send` and `sendall`: payments with options, which are sent, or handed back as a PSBT where they shall not or cannot be.
+//! `send` and `sendall`, which broadcast a transaction or return it as a PSBT.
 
 use serde_json::{Value, json};
 
@@ -21,22 +21,22 @@ use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{self, PreparedPayment, Psbt};
 
 const INPUTS: &str = "inputs";
-/// Whether a payment is sent.
+/// Options that control whether the transaction is broadcast.
 const SENDING: &[Param] = &[
     optional(
         "add_to_wallet",
         Kind::Boolean,
-        "false to sign the transaction and not to send it",
+        "If false, sign and return the transaction without broadcasting it",
     )
     .or("true"),
     optional(
         "psbt",
         Kind::Boolean,
-        "true to get a PSBT, and not to send it either",
+        "Return a PSBT instead of broadcasting",
     )
     .or("false"),
 ];
-const MADE: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \"hex\", \"psbt\"?: \"str\"} (object) with \"psbt\" if it is not sent; a wallet without private keys leaves the signing to others";
+const MADE: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not broadcast, and is unsigned for a watch-only wallet";
 
 pub(super) const SENDALL: Method = Method {
     name: "sendall",
@@ -44,22 +44,22 @@ pub(super) const SENDALL: Method = Method {
         required(
             "recipients",
             Kind::List,
-            "Addresses, which share what is left, and {\"address\": n} for those that get so much",
+            "Addresses, which share the remainder equally, and {\"address\": n} objects for fixed amounts",
         ),
         CONF_TARGET,
         ESTIMATE_MODE,
         FEE_RATE,
-        optional("options", Kind::Object, "Which coins, and what becomes of them").with(&[
+        optional("options", Kind::Object, "Input and broadcast options").with(&[
             &[
                 optional(
                     INPUTS,
                     Kind::List,
-                    "Exactly the coins to send, {\"txid\": \"hex\", \"vout\": n, \"sequence\": n} each (default: all)",
+                    "Spend exactly these coins, each as {\"txid\": \"hex\", \"vout\": n, \"sequence\": n} (default: all)",
                 ),
                 optional(
                     "send_max",
                     Kind::Boolean,
-                    "Whether coins stay that cost more than they bring",
+                    "Skip coins that are worth less than the fee to spend them",
                 )
                 .or("false"),
                 TX_VERSION,
@@ -70,7 +70,7 @@ pub(super) const SENDALL: Method = Method {
             FEES,
         ]),
     ],
-    about: "Sends all of the wallet's coins, less the fee.",
+    about: "Sends the wallet's entire balance, minus the fee.",
     result: MADE,
     run: sendall,
 };
@@ -81,7 +81,7 @@ pub(super) const SEND: Method = Method {
         required(
             "outputs",
             Kind::ListOrObject,
-            "Addresses and what they get: [{\"address\": n}, ...] or {\"address\": n, ...}",
+            "The recipients and amounts, as [{\"address\": n}, ...] or {\"address\": n, ...}",
         ),
         CONF_TARGET,
         ESTIMATE_MODE,
@@ -89,13 +89,13 @@ pub(super) const SEND: Method = Method {
         optional(
             "options",
             Kind::Object,
-            "How it is made, and what becomes of it",
+            "Funding and broadcast options",
         )
         .with(&[
             &[optional(
                 INPUTS,
                 Kind::List,
-                "Coins that are used in any case, {\"txid\": \"hex\", \"vout\": n, \"sequence\": n} each",
+                "Coins that must be spent, each as {\"txid\": \"hex\", \"vout\": n, \"sequence\": n}",
             )],
             FUNDING,
             CONFIRMATIONS,
@@ -105,7 +105,7 @@ pub(super) const SEND: Method = Method {
         ]),
         TX_VERSION,
     ],
-    about: "Pays from the wallet.",
+    about: "Creates, signs and broadcasts a transaction.",
     result: MADE,
     run: send,
 };
@@ -130,7 +130,8 @@ fn sendall(call: &Call<'_>) -> Answer {
     unique(call, to.iter().map(|(hash, _)| *hash))?;
     let options = call.args.options("options")?;
     let rate = fees::chosen(call, Some(options))?;
-    // One that is null names no coin, as in Bitcoin Core: taken for absent it would send them all.
+    // As in Bitcoin Core, `inputs: null` selects no coins. Treating it as omitted would sweep the
+    // wallet.
     let points = options.names(INPUTS).then(|| options.list(INPUTS));
     let points = points.map(|list| outpoints(list.unwrap_or_default()));
     let points = points.transpose()?;
@@ -187,7 +188,7 @@ fn send(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Fails where signatures wait for a passphrase, before anything is chosen.
+/// Fails before coin selection if the wallet is locked. A watch-only wallet passes.
 fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
     match open.wallet.has_private_keys() {
         true => payments::check_unlocked(open),
@@ -195,7 +196,8 @@ fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
     }
 }
 
-/// Gives inputs the sequence numbers that were named with their coins: left out, a payment that is to wait would not.
+/// Applies the sequence numbers given with preselected inputs, which may encode relative lock
+/// times.
 fn put_sequences(tx: &mut Transaction, named: &[Value]) -> Result<(), RpcError> {
     let named = named.iter().filter(|value| !value["sequence"].is_null());
     for value in named {
@@ -208,7 +210,8 @@ fn put_sequences(tx: &mut Transaction, named: &[Value]) -> Result<(), RpcError> 
     Ok(())
 }
 
-/// Signs a payment and sends it, or hands it back if the options say so or the wallet has no private keys.
+/// Signs and broadcasts the transaction, or returns it if the options say so or the wallet is
+/// watch-only.
 fn finish(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,

@@ -1,4 +1,4 @@
-//! `listunspent`. What it finds is collected while nobody else uses the wallet, and shown after.
+//! `listunspent`. Coins are collected under the wallet lock and formatted after releasing it.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
@@ -22,37 +22,37 @@ pub(super) const LISTUNSPENT: Method = Method {
         optional(
             "maxconf",
             Kind::Integer,
-            "Only coins with at most so many confirmations (default 9999999)",
+            "Only include coins with at most this many confirmations (default: 9999999)",
         ),
-        optional("addresses", Kind::List, "Only coins of these addresses"),
+        optional("addresses", Kind::List, "Only include coins of these addresses"),
         optional(
             "include_unsafe",
             Kind::Boolean,
-            "Also unconfirmed money from others (default true)",
+            "Include unconfirmed outputs received from others (default: true)",
         ),
-        optional("query_options", Kind::Object, "Which of them").with(&[&[
-            optional("minimumAmount", Kind::Amount, "Coins of at least so much").or("0"),
-            optional("maximumAmount", Kind::Amount, "Coins of at most so much"),
-            optional("maximumCount", Kind::Integer, "At most so many; 0 for all").or("0"),
+        optional("query_options", Kind::Object, "Further filters").with(&[&[
+            optional("minimumAmount", Kind::Amount, "The minimum value of each coin").or("0"),
+            optional("maximumAmount", Kind::Amount, "The maximum value of each coin"),
+            optional("maximumCount", Kind::Integer, "The maximum number of coins, or 0 for all").or("0"),
             optional(
                 "minimumSumAmount",
                 Kind::Amount,
-                "As many as are worth so much together",
+                "Stop once the listed coins are worth this much in total",
             ),
             optional(
                 "include_immature_coinbase",
                 Kind::Boolean,
-                "Also mined coins that are not old enough",
+                "Include immature coinbase outputs",
             )
             .or("false"),
         ]]),
     ],
-    about: "The coins of the wallet that nothing spends, without those that are kept back (lockunspent).",
+    about: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
     result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
     run: listunspent,
 };
 
-/// Which coins `listunspent` is asked for.
+/// The filters of a `listunspent` call.
 struct Query {
     confirmations: RangeInclusive<u32>,
     addresses: Option<HashSet<PubkeyHash>>,
@@ -94,10 +94,10 @@ impl Query {
     }
 }
 
-/// The coins that are listed, and what the wallet knows of their addresses.
+/// The matching coins and the wallet's data for their addresses.
 #[derive(Default)]
 struct Found {
-    /// Each with the position of its address.
+    /// Each coin with the index of its address in `hashes`.
     coins: Vec<(ListedCoin, usize)>,
     hashes: Vec<PubkeyHash>,
     labels: Vec<Option<String>>,
@@ -155,7 +155,7 @@ impl Found {
     }
 }
 
-/// What all coins of an address show alike.
+/// The result fields common to all coins of one address.
 #[derive(Serialize)]
 struct Shared<'a> {
     address: &'a str,
@@ -185,14 +185,14 @@ impl<'a> Shared<'a> {
         }
     }
 
-    /// As JSON without the braces.
+    /// Serializes the fields as JSON without the enclosing braces.
     fn text(&self) -> String {
-        let text = serde_json::to_string(self).expect("texts and truths are JSON");
+        let text = serde_json::to_string(self).expect("strings and booleans always serialize");
         text.get(1..text.len() - 1).unwrap_or_default().to_owned()
     }
 }
 
-/// Bytes of a coin beside those of its address, at most.
+/// Upper bound on a coin's JSON size, excluding the address fields.
 const COIN_BYTES: usize = 180;
 
 fn listunspent(call: &Call<'_>) -> Answer {
