@@ -46,7 +46,7 @@ pub(super) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
 }
 
 /// Shifts the decimal point by `digits_right` positions (left if negative).
-fn shift(mantissa: &str, places: i32) -> Option<String> {
+fn shift(mantissa: &str, digits_right: i32) -> Option<String> {
     let (sign, digits) = match mantissa.strip_prefix('-') {
         Some(digits) => ("-", digits),
         None => ("", mantissa),
@@ -56,9 +56,9 @@ fn shift(mantissa: &str, places: i32) -> Option<String> {
     if whole.is_empty() || !is_digits(whole) || !is_digits(fraction) {
         return None;
     }
-    let count = usize::try_from(places.unsigned_abs()).ok()?;
+    let count = usize::try_from(digits_right.unsigned_abs()).ok()?;
     let zeros = "0".repeat(count);
-    let shifted = if places >= 0 {
+    let shifted = if digits_right >= 0 {
         let all = format!("{fraction}{zeros}");
         let (left, right) = all.split_at(count);
         format!("{sign}{whole}{left}.{right}")
@@ -111,10 +111,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_amount_survives_json(units in 0..=MAX_MONEY) {
+        fn every_amount_round_trips_through_json(units in 0..=MAX_MONEY) {
             let before = Amount::from_units(units).expect("in range");
             let text = serde_json::to_string(&amount(before)).expect("a number is JSON");
-            let read: Value = serde_json::from_str(&text).expect("it was just written");
+            let read: Value = serde_json::from_str(&text).expect("just written");
             prop_assert_eq!(parse_amount(&read.to_string()), Ok(before));
             prop_assert_eq!(text.split_once('.').map(|(_, decimals)| decimals.len()), Some(8));
         }

@@ -8,42 +8,42 @@ use axum::body::Bytes;
 
 /// The response memory budget of one server.
 #[derive(Debug)]
-pub(super) struct AnswerRoom {
+pub(super) struct ResponseBudget {
     /// Response size in bytes above which a batch's remaining requests are not executed.
-    pub(super) one: usize,
+    pub(super) per_batch: usize,
     /// The same limit for all batches combined. It only stops batches larger than `guaranteed`.
-    pub(super) all: usize,
+    pub(super) total: usize,
     /// Bytes that a batch may use even when the server-wide limit is exceeded.
-    pub(super) small: usize,
+    pub(super) guaranteed: usize,
     /// Bytes currently reserved by all batches.
-    pub(super) taken: AtomicUsize,
+    pub(super) reserved: AtomicUsize,
 }
 
-impl Default for AnswerRoom {
+impl Default for ResponseBudget {
     fn default() -> Self {
         Self {
             // Esplora's electrs requests 100 blocks per batch (`bitcoind_fetcher`), each up to 2 MB
             // in hex.
-            one: 200 << 20,
-            all: 512 << 20,
-            small: 1 << 20,
-            taken: AtomicUsize::new(0),
+            per_batch: 200 << 20,
+            total: 512 << 20,
+            guaranteed: 1 << 20,
+            reserved: AtomicUsize::new(0),
         }
     }
 }
 
 /// One batch's share of the budget, released on drop.
 #[derive(Debug)]
-pub(super) struct Share {
-    room: Arc<AnswerRoom>,
+pub(super) struct Reservation {
+    budget: Arc<ResponseBudget>,
     bytes: usize,
 }
 
-impl Share {
+impl Reservation {
     /// Creates an empty reservation.
-    pub(super) fn of(room: &Arc<AnswerRoom>) -> Self {
+    pub(super) fn new(budget: &Arc<ResponseBudget>) -> Self {
         Self {
-            room: Arc::clone(room),
+            budget: Arc::clone(budget),
             bytes: 0,
         }
     }
@@ -51,43 +51,41 @@ impl Share {
     /// Grows the reservation to `length` bytes.
     pub(super) fn grow_to(&mut self, length: usize) {
         let more = length.saturating_sub(self.bytes);
-        self.room.taken.fetch_add(more, Relaxed);
+        self.budget.reserved.fetch_add(more, Relaxed);
         self.bytes += more;
     }
 
     /// The error message for the batch's remaining requests, if a limit is exceeded.
-    pub(super) fn refusal(&self) -> Option<&'static str> {
-        if self.bytes > self.room.one {
-            return Some(
-                "request not executed: batch response too large; send smaller batches",
-            );
+    pub(super) fn limit_error(&self) -> Option<&'static str> {
+        if self.bytes > self.budget.per_batch {
+            return Some("request not executed: batch response too large; send smaller batches");
         }
-        let is_full = self.room.taken.load(Relaxed) > self.room.all;
-        (is_full && self.bytes > self.room.small)
+        let is_full = self.budget.reserved.load(Relaxed) > self.budget.total;
+        (is_full && self.bytes > self.budget.guaranteed)
             .then_some("request not executed: too many large responses are pending; retry later")
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        self.room.taken.fetch_sub(self.bytes, Relaxed);
+        self.budget.reserved.fetch_sub(self.bytes, Relaxed);
     }
 }
 
 /// Wraps a response body so that its reservation is held until the body has been sent.
-pub(super) fn body(text: String, share: Option<Share>) -> Bytes {
-    Bytes::from_owner(Sending {
+pub(super) fn body(text: String, reservation: Option<Reservation>) -> Bytes {
+    Bytes::from_owner(ReservedBody {
         text,
-        _share: share,
+        _reservation: reservation,
     })
 }
 
-struct Sending {
+struct ReservedBody {
     text: String,
-    _share: Option<Share>,
+    _reservation: Option<Reservation>,
 }
 
-impl AsRef<[u8]> for Sending {
+impl AsRef<[u8]> for ReservedBody {
     fn as_ref(&self) -> &[u8] {
         self.text.as_bytes()
     }

@@ -9,7 +9,7 @@ use crate::keys::Address;
 use crate::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
 
 use super::amount::parse_amount;
-use super::error::{RpcError, code, shown};
+use super::error::{RpcError, code, truncated};
 use super::param::Param;
 
 /// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
@@ -85,7 +85,7 @@ impl<'a> Arguments<'a> {
         for option in param.all_options() {
             let value = take(&mut given, option);
             if let Some(value) = value.as_ref().filter(|value| !value.is_null())
-                && !option.kind.takes(value)
+                && !option.kind.accepts(value)
             {
                 let (found, expected) = (type_name(value), option.kind.expected());
                 let message = format!(
@@ -99,7 +99,7 @@ impl<'a> Arguments<'a> {
         match given.keys().next() {
             Some(unknown) => Err(RpcError::new(
                 code::TYPE_ERROR,
-                format!("Unexpected key {}", shown(unknown)),
+                format!("Unexpected key {}", truncated(unknown)),
             )),
             None => Ok(Self { fields }),
         }
@@ -127,7 +127,7 @@ impl<'a> Arguments<'a> {
 
     /// Whether the key is present, even as `null`. Used where treating `null` as omitted would be
     /// dangerous.
-    pub(super) fn names(&self, name: &str) -> bool {
+    pub(super) fn contains(&self, name: &str) -> bool {
         self.field(name).is_some_and(|field| field.value.is_some())
     }
 
@@ -154,7 +154,7 @@ impl<'a> Arguments<'a> {
     /// A required array of strings.
     pub(super) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
         let not_a_text = |value: &Value| {
-            let found = shown(&value.to_string());
+            let found = truncated(&value.to_string());
             RpcError::new(code::TYPE_ERROR, format!("{name}: {found} is not a string"))
         };
         self.list(name)
@@ -178,12 +178,12 @@ impl<'a> Arguments<'a> {
         let number = i128::from_str(&text).map_err(|_| {
             RpcError::new(
                 code::TYPE_ERROR,
-                format!("{name}: {} is not an integer", shown(&text)),
+                format!("{name}: {} is not an integer", truncated(&text)),
             )
         })?;
         let in_range = T::try_from(number);
         in_range.map(Some).map_err(|_| {
-            RpcError::invalid_parameter(format!("{name}: {} is out of range", shown(&text)))
+            RpcError::invalid_parameter(format!("{name}: {} is out of range", truncated(&text)))
         })
     }
 
@@ -366,7 +366,7 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
     match named.keys().next() {
         Some(unknown) => Err(RpcError::invalid_parameter(format!(
             "Unknown named parameter {}",
-            shown(unknown)
+            truncated(unknown)
         ))),
         None => Ok(values),
     }
@@ -375,7 +375,7 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
 fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
     let wrong: Vec<String> = (1..)
         .zip(params.iter().zip(values))
-        .filter(|(_, (param, value))| !value.is_null() && !param.kind.takes(value))
+        .filter(|(_, (param, value))| !value.is_null() && !param.kind.accepts(value))
         .map(|(number, (param, value))| wrong_type(number, param, value))
         .collect();
     if wrong.is_empty() {
@@ -409,7 +409,7 @@ pub(super) const fn type_name(value: &Value) -> &'static str {
 fn hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
     text.parse().map_err(|_| {
         let length = text.chars().count();
-        let text = shown(text);
+        let text = truncated(text);
         RpcError::invalid_parameter(if length == 64 {
             format!("{name} must be hexadecimal string (not '{text}')")
         } else {

@@ -7,18 +7,18 @@ use crate::primitives::{Block, Coin, Encode, Script, TxOut};
 use super::describe::{self, WEIGHT};
 
 /// Bitcoin Core's `PER_UTXO_OVERHEAD` in bytes: outpoint, height and coinbase flag.
-const COIN_OVERHEAD: i64 = 41;
+const PER_UTXO_OVERHEAD: i64 = 41;
 
 /// The reported fee rate percentiles, weighted by transaction size.
 const PERCENTILES: [u64; 5] = [10, 25, 50, 75, 90];
 
 /// Size of a UTXO set entry whose output serializes to `output` bytes.
-pub(super) fn coin_bytes(output: usize) -> i64 {
-    COIN_OVERHEAD.saturating_add(i64::try_from(output).unwrap_or(i64::MAX))
+pub(super) fn utxo_bytes(output: usize) -> i64 {
+    PER_UTXO_OVERHEAD.saturating_add(i64::try_from(output).unwrap_or(i64::MAX))
 }
 
 /// Statistics of one block.
-pub(super) struct BlockFigures {
+pub(super) struct BlockStats {
     fees: Vec<u64>,
     /// Fee rate (sat/vB) and size of each non-coinbase transaction.
     rates: Vec<(u64, u64)>,
@@ -27,30 +27,30 @@ pub(super) struct BlockFigures {
     inputs: usize,
     outputs: usize,
     /// Net change in the number of UTXOs.
-    pub(super) coins_made: i64,
+    pub(super) utxo_increase: i64,
     /// Net change in the size of the UTXO set, in bytes.
-    pub(super) coin_bytes: i64,
+    pub(super) utxo_bytes: i64,
 }
 
-impl BlockFigures {
+impl BlockStats {
     /// Computes the statistics from a block and its undo data. `None` if the two do not match.
     pub(super) fn of(block: &Block, spent: &[Coin]) -> Option<Self> {
-        let mut figures = Self {
+        let mut stats = Self {
             fees: Vec::new(),
             rates: Vec::new(),
             sizes: Vec::new(),
             total_out: 0,
             inputs: 0,
             outputs: 0,
-            coins_made: 0,
-            coin_bytes: 0,
+            utxo_increase: 0,
+            utxo_bytes: 0,
         };
         let mut rest = spent;
         for tx in &block.transactions {
-            figures.outputs += tx.outputs.len();
+            stats.outputs += tx.outputs.len();
             for output in &tx.outputs {
-                figures.coins_made += 1;
-                figures.coin_bytes += coin_bytes(output.encoded_len());
+                stats.utxo_increase += 1;
+                stats.utxo_bytes += utxo_bytes(output.encoded_len());
             }
             if tx.is_coinbase() {
                 continue;
@@ -62,23 +62,23 @@ impl BlockFigures {
                     value: coin.value.into(),
                     script_pubkey: Script::p2pkh(&coin.pubkey_hash),
                 };
-                figures.coins_made -= 1;
-                figures.coin_bytes -= coin_bytes(output.encoded_len());
+                stats.utxo_increase -= 1;
+                stats.utxo_bytes -= utxo_bytes(output.encoded_len());
             }
             let fee = describe::fee(tx, coins)?.units();
             let size = u64::try_from(tx.encoded_len()).ok()?;
             for output in &tx.outputs {
-                figures.total_out = figures.total_out.checked_add(output.value.0)?;
+                stats.total_out = stats.total_out.checked_add(output.value.0)?;
             }
-            figures.inputs += tx.inputs.len();
-            figures.fees.push(fee);
-            figures.sizes.push(size);
-            figures.rates.push((fee / size.max(1), size));
+            stats.inputs += tx.inputs.len();
+            stats.fees.push(fee);
+            stats.sizes.push(size);
+            stats.rates.push((fee / size.max(1), size));
         }
-        figures.fees.sort_unstable();
-        figures.sizes.sort_unstable();
-        figures.rates.sort_unstable();
-        rest.is_empty().then_some(figures)
+        stats.fees.sort_unstable();
+        stats.sizes.sort_unstable();
+        stats.rates.sort_unstable();
+        rest.is_empty().then_some(stats)
     }
 
     pub(super) fn to_json(&self) -> Map<String, Value> {
@@ -115,8 +115,8 @@ impl BlockFigures {
         put("total_weight", json!(size.saturating_mul(WEIGHT as u64)));
         put("totalfee", json!(fees));
         put("txs", json!(count + 1));
-        put("utxo_increase", json!(self.coins_made));
-        put("utxo_size_inc", json!(self.coin_bytes));
+        put("utxo_increase", json!(self.utxo_increase));
+        put("utxo_size_inc", json!(self.utxo_bytes));
         fields
     }
 

@@ -22,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of the probe request that [`Client::find`] sends.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum response size. A maximum-size block with all transactions decoded is well below it.
-const MAX_ANSWER: u64 = 256 << 20;
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 
 /// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +47,9 @@ pub enum ClientError {
         source: io::Error,
     },
     /// The node rejected the cookie.
-    #[error("the node at {0} rejected the RPC cookie; check whether another node is listening on that port")]
+    #[error(
+        "the node at {0} rejected the RPC cookie; check whether another node is listening on that port"
+    )]
     Unauthorized(SocketAddr),
     /// The node address is not a resolvable `HOST:PORT`.
     #[error("invalid node address '{host}' ({reason}); use HOST:PORT, such as 192.0.2.7:7668")]
@@ -120,11 +122,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`]; [`is_offline`](ClientError::is_offline) is true if no node is running.
-    pub fn find(folder: &Path) -> Result<Self, ClientError> {
-        let file = folder.join(NODE_FILE);
-        let node = match NodeFile::read(folder) {
+    pub fn find(dir: &Path) -> Result<Self, ClientError> {
+        let file = dir.join(NODE_FILE);
+        let node = match NodeFile::read(dir) {
             Ok(Some(node)) => node,
-            Ok(None) => return Err(ClientError::NotRunning(folder.to_owned())),
+            Ok(None) => return Err(ClientError::NotRunning(dir.to_owned())),
             Err(source) => return Err(ClientError::File { path: file, source }),
         };
         let mut client = Self {
@@ -134,11 +136,11 @@ impl Client {
             file: Some(file),
             node,
         };
-        let cookie = match Cookie::read(folder) {
+        let cookie = match Cookie::read(dir) {
             Ok(cookie) => cookie,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(client.stale()),
             Err(source) => {
-                let path = folder.join(super::cookie::COOKIE_FILE);
+                let path = dir.join(super::cookie::COOKIE_FILE);
                 return Err(ClientError::File { path, source });
             }
         };
@@ -162,20 +164,22 @@ impl Client {
     ///
     /// # Security
     /// The password and responses are not encrypted; see [`Client::is_loopback`].
-    pub fn elsewhere(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
-        let wrong = |reason: String| ClientError::NoAddress {
+    pub fn remote(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
+        let invalid = |reason: String| ClientError::NoAddress {
             host: host.to_owned(),
             reason,
         };
         let found = host.to_socket_addrs();
-        let found: Vec<SocketAddr> = found.map_err(|error| wrong(error.to_string()))?.collect();
+        let found: Vec<SocketAddr> = found.map_err(|error| invalid(error.to_string()))?.collect();
         // A host name may resolve to both IPv4 and IPv6 while the node listens on only one.
-        let answers = |at: &&SocketAddr| TcpStream::connect_timeout(at, CONNECT_TIMEOUT).is_ok();
+        let accepts_connections =
+            |at: &&SocketAddr| TcpStream::connect_timeout(at, CONNECT_TIMEOUT).is_ok();
         let address = match &found[..] {
             [one] => Some(one),
-            several => several.iter().find(answers).or(several.first()),
+            several => several.iter().find(accepts_connections).or(several.first()),
         };
-        let rpc = *address.ok_or_else(|| wrong("the host name did not resolve to any address".to_owned()))?;
+        let rpc = *address
+            .ok_or_else(|| invalid("the host name did not resolve to any address".to_owned()))?;
         Ok(Self {
             agent: agent(),
             authorization: basic(&Zeroizing::new(format!("{user}:{password}"))),
@@ -192,7 +196,7 @@ impl Client {
 
     /// Whether the node is reached over the loopback interface.
     #[must_use]
-    pub fn is_on_this_machine(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         self.address().ip().is_loopback()
     }
 
@@ -224,7 +228,8 @@ impl Client {
     /// [`ClientError`]; [`ClientError::BadAnswer`] if the result does not match `T`.
     pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
         let result = self.call(method, params)?;
-        serde_json::from_value(result).map_err(|error| self.bad(format!("{method}: {error}")))
+        serde_json::from_value(result)
+            .map_err(|error| self.bad_response(format!("{method}: {error}")))
     }
 
     fn post(
@@ -254,17 +259,17 @@ impl Client {
         let body = response
             .body_mut()
             .with_config()
-            .limit(MAX_ANSWER)
+            .limit(MAX_RESPONSE_BYTES)
             .read_to_string();
         let body = body.map_err(|error| self.failure(error))?;
-        let Ok(Value::Object(mut answer)) = serde_json::from_str(&body) else {
+        let Ok(Value::Object(mut reply)) = serde_json::from_str(&body) else {
             let text: String = body.trim().chars().take(200).collect();
-            return Err(self.bad(format!("HTTP {status}: {text}")));
+            return Err(self.bad_response(format!("HTTP {status}: {text}")));
         };
-        match answer.remove("error") {
-            None | Some(Value::Null) => answer
+        match reply.remove("error") {
+            None | Some(Value::Null) => reply
                 .remove("result")
-                .ok_or_else(|| self.bad("response has neither result nor error".into())),
+                .ok_or_else(|| self.bad_response("response has neither result nor error".into())),
             Some(error) => Err(ClientError::Rpc(rpc_error(&error))),
         }
     }
@@ -288,7 +293,7 @@ impl Client {
         }
     }
 
-    fn bad(&self, reason: String) -> ClientError {
+    fn bad_response(&self, reason: String) -> ClientError {
         ClientError::BadAnswer {
             address: self.address(),
             reason,
@@ -302,7 +307,7 @@ impl Client {
                 self.stale()
             }
             ureq::Error::Timeout(_) => ClientError::Timeout(self.address()),
-            other => self.bad(other.to_string()),
+            other => self.bad_response(other.to_string()),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::network::NetworkHandle;
 use crate::primitives::PubkeyHash;
 
 use super::active::ActiveCalls;
-use super::error::{RpcError, stored};
+use super::error::{RpcError, db_read};
 use super::wallet_service::WalletService;
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
@@ -91,8 +91,8 @@ impl RpcContext {
     /// Whether an address was ever paid, in the chain or by what waits. Blocks. The mempool is asked first: what is mined in
     /// between is not missed.
     pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, RpcError> {
-        let waiting = self.mempool.address_delta_blocking(*hash);
-        Ok(!waiting.txids.is_empty() || stored(self.reader().has_history(hash))?)
+        let unconfirmed = self.mempool.address_delta_blocking(*hash);
+        Ok(!unconfirmed.txids.is_empty() || db_read(self.reader().has_history(hash))?)
     }
 
     /// Encodes a public key hash as an address of this network.

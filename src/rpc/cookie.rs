@@ -68,8 +68,8 @@ impl Cookie {
     ///
     /// # Errors
     /// [`CookieError`]. Nothing is written if the path exists and is not a regular file.
-    pub fn create(folder: &Path) -> Result<Self, CookieError> {
-        let path = folder.join(COOKIE_FILE);
+    pub fn create(dir: &Path) -> Result<Self, CookieError> {
+        let path = dir.join(COOKIE_FILE);
         let failed = |action, source| CookieError::Io {
             action,
             path: path.clone(),
@@ -94,10 +94,10 @@ impl Cookie {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn read(folder: &Path) -> io::Result<Zeroizing<String>> {
+    pub fn read(dir: &Path) -> io::Result<Zeroizing<String>> {
         use std::io::Read;
         let mut text = Zeroizing::new(String::new());
-        File::open(folder.join(COOKIE_FILE))?
+        File::open(dir.join(COOKIE_FILE))?
             .take(MAX_LEN)
             .read_to_string(&mut text)?;
         let end = text.trim_end().len();
@@ -106,7 +106,7 @@ impl Cookie {
     }
 
     /// Compares `user:secret` credentials with the cookie in constant time.
-    pub(super) fn admits(&self, given: &[u8]) -> bool {
+    pub(super) fn accepts(&self, given: &[u8]) -> bool {
         // Comparing fixed-length hashes also hides the secret's length.
         let given = Sha256::digest(given);
         let right = Sha256::digest(self.text.as_bytes());
@@ -115,8 +115,8 @@ impl Cookie {
 
     /// Removes the cookie file, unless another node has replaced it since.
     pub fn remove(&self) {
-        let folder = self.path.parent().unwrap_or(Path::new("."));
-        if Self::read(folder).is_ok_and(|text| text == self.text) {
+        let dir = self.path.parent().unwrap_or(Path::new("."));
+        if Self::read(dir).is_ok_and(|text| text == self.text) {
             // A leftover cookie grants no access, so failure is harmless.
             let _ = fs::remove_file(&self.path);
         }
@@ -128,12 +128,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_text_of_the_file_is_admitted() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let cookie = Cookie::create(folder.path()).expect("the folder is empty");
-        let text = Cookie::read(folder.path()).expect("it was just written");
+    fn only_the_exact_cookie_is_accepted() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let cookie = Cookie::create(dir.path()).expect("empty directory");
+        let text = Cookie::read(dir.path()).expect("just written");
         assert_eq!(text.len(), "__cookie__:".len() + 64);
-        assert!(cookie.admits(text.as_bytes()));
+        assert!(cookie.accepts(text.as_bytes()));
         for wrong in [
             "",
             "__cookie__:",
@@ -141,7 +141,7 @@ mod tests {
             &format!("{}0", &*text),
             &text[1..],
         ] {
-            assert!(!cookie.admits(wrong.as_bytes()), "{wrong}");
+            assert!(!cookie.accepts(wrong.as_bytes()), "{wrong}");
         }
         assert!(
             !format!("{cookie:?}").contains(&text[11..]),
@@ -151,59 +151,59 @@ mod tests {
 
     #[test]
     fn a_new_cookie_replaces_the_old_and_removes_only_itself() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let old = Cookie::create(folder.path()).expect("the folder is empty");
-        let new = Cookie::create(folder.path()).expect("a file may be replaced");
-        let text = Cookie::read(folder.path()).expect("it was just written");
-        assert!(!old.admits(text.as_bytes()));
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let old = Cookie::create(dir.path()).expect("empty directory");
+        let new = Cookie::create(dir.path()).expect("a file may be replaced");
+        let text = Cookie::read(dir.path()).expect("just written");
+        assert!(!old.accepts(text.as_bytes()));
         old.remove();
-        let left = Cookie::read(folder.path()).expect("the new one stays");
-        assert!(new.admits(left.as_bytes()));
+        let left = Cookie::read(dir.path()).expect("new cookie remains");
+        assert!(new.accepts(left.as_bytes()));
         new.remove();
-        assert!(Cookie::read(folder.path()).is_err());
+        assert!(Cookie::read(dir.path()).is_err());
     }
 
     #[cfg(unix)]
     #[test]
-    fn r11_the_file_is_private_and_links_are_refused() {
+    fn r11_cookie_file_is_private_and_symlinks_are_rejected() {
         use std::os::unix::fs::{PermissionsExt, symlink};
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let path = folder.path().join(COOKIE_FILE);
-        let cookie = Cookie::create(folder.path()).expect("the folder is empty");
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join(COOKIE_FILE);
+        let cookie = Cookie::create(dir.path()).expect("empty directory");
         let mode = fs::metadata(&path)
-            .expect("it was just written")
+            .expect("just written")
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         cookie.remove();
 
-        let victim = folder.path().join("victim");
-        fs::write(&victim, "untouched").expect("a file in a temporary folder");
-        symlink(&victim, &path).expect("a link in a temporary folder");
+        let victim = dir.path().join("victim");
+        fs::write(&victim, "untouched").expect("writable directory");
+        symlink(&victim, &path).expect("symlink created");
         assert!(matches!(
-            Cookie::create(folder.path()),
+            Cookie::create(dir.path()),
             Err(CookieError::Symlink(_))
         ));
         assert_eq!(
-            fs::read_to_string(&victim).expect("it is there"),
+            fs::read_to_string(&victim).expect("file exists"),
             "untouched"
         );
-        fs::remove_file(&path).expect("the link goes");
-        fs::create_dir(&path).expect("a folder in its place");
+        fs::remove_file(&path).expect("symlink removed");
+        fs::create_dir(&path).expect("directory created");
         assert!(matches!(
-            Cookie::create(folder.path()),
+            Cookie::create(dir.path()),
             Err(CookieError::NotAFile(_))
         ));
     }
     /// A regular file in place of the directory makes the write fail even for root.
     #[test]
-    fn r11_a_folder_that_cannot_be_written_is_named() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let place = folder.path().join("taken");
-        fs::write(&place, "").expect("a file in a temporary folder");
+    fn r11_error_names_the_unwritable_directory() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let place = dir.path().join("taken");
+        fs::write(&place, "").expect("writable directory");
         let error = Cookie::create(&place)
             .map(drop)
-            .expect_err("no folder is there");
+            .expect_err("path is not a directory");
         let text = error.to_string();
         assert!(
             matches!(error, CookieError::Io { .. }) && text.contains("taken"),

@@ -114,13 +114,13 @@ pub(super) fn block(
                         .as_mut()
                         .map(|spent| spent.take(tx.inputs.len()).copied().collect())
                 };
-                let shown = Shown {
+                let rendered = TxView {
                     tx,
                     txid: tx.txid(),
                     spent: coins.as_deref(),
                     with_prevouts: *with_prevouts,
                 };
-                let mut fields = transaction(&shown, version);
+                let mut fields = transaction(&rendered, version);
                 fields.insert("hex".into(), json!(hex::encode(tx.to_bytes())));
                 Value::Object(fields)
             };
@@ -132,7 +132,7 @@ pub(super) fn block(
 }
 
 /// A transaction and the data needed to render it as JSON.
-pub(super) struct Shown<'a> {
+pub(super) struct TxView<'a> {
     pub(super) tx: &'a Transaction,
     pub(super) txid: Txid,
     /// The spent coins in input order, if known. Needed to compute the fee.
@@ -142,13 +142,13 @@ pub(super) struct Shown<'a> {
 }
 
 /// The decoded transaction, without the fields that describe its block.
-pub(super) fn transaction(shown: &Shown<'_>, version: u8) -> Map<String, Value> {
-    let Shown {
+pub(super) fn transaction(rendered: &TxView<'_>, version: u8) -> Map<String, Value> {
+    let TxView {
         tx,
         txid,
         spent,
         with_prevouts,
-    } = *shown;
+    } = *rendered;
     let size = tx.encoded_len();
     let inputs = tx.inputs.iter().enumerate().map(|(index, txin)| {
         let coin = spent
@@ -181,7 +181,7 @@ pub(super) fn transaction(shown: &Shown<'_>, version: u8) -> Map<String, Value> 
 }
 
 /// Adds the fields that describe the block containing a transaction.
-pub(super) fn put_place(
+pub(super) fn put_block_fields(
     fields: &mut Map<String, Value>,
     block: &BlockHash,
     info: &HeaderInfo,
@@ -213,12 +213,12 @@ fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> Va
     if tx.is_coinbase() {
         return json!({ "coinbase": script, "sequence": input.sequence });
     }
-    let mut shown = json!({
+    let mut rendered = json!({
         "txid": input.previous_output.txid,
         "vout": input.previous_output.vout,
         "scriptSig": { "asm": asm(input.script_sig.as_bytes(), true), "hex": script },
     });
-    if let (Some(coin), Some(fields)) = (coin, shown.as_object_mut()) {
+    if let (Some(coin), Some(fields)) = (coin, rendered.as_object_mut()) {
         let script = script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version);
         fields.insert(
             "prevout".into(),
@@ -230,10 +230,10 @@ fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> Va
             }),
         );
     }
-    if let Some(fields) = shown.as_object_mut() {
+    if let Some(fields) = rendered.as_object_mut() {
         fields.insert("sequence".into(), json!(input.sequence));
     }
-    shown
+    rendered
 }
 
 /// Values above `MAX_MONEY` can occur in blocks that were stored but never connected.

@@ -11,14 +11,14 @@ use crate::wallet::{DescriptorError, LedgerError, PaymentError, WalletError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.
 macro_rules! codes {
-    ($($(#[doc = $about:literal])+ $name:ident = $code:literal;)+) => {
+    ($($(#[doc = $description:literal])+ $name:ident = $code:literal;)+) => {
         /// JSON-RPC error codes, named as in Bitcoin Core without the `RPC_` prefix.
         pub mod code {
-            $($(#[doc = $about])+ pub const $name: i32 = $code;)+
+            $($(#[doc = $description])+ pub const $name: i32 = $code;)+
         }
 
         /// Each error code with its description.
-        pub(super) const CODES: &[(i32, &str)] = &[$(($code, concat!($($about),+))),+];
+        pub(super) const CODES: &[(i32, &str)] = &[$(($code, concat!($($description),+))),+];
     };
 }
 
@@ -121,8 +121,8 @@ impl RpcError {
     }
 
     /// An invalid address, in the Bitcoin Core wording that clients match on.
-    pub(super) fn no_address(text: &str, error: &AddressError) -> Self {
-        let text = shown(text);
+    pub(super) fn invalid_address(text: &str, error: &AddressError) -> Self {
+        let text = truncated(text);
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
 
@@ -245,11 +245,11 @@ impl From<DescriptorError> for RpcError {
 }
 
 /// Maps a failed database read to error -20.
-pub(super) fn stored<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
+pub(super) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
     result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
 }
 
 /// Truncates user input for quoting in an error message.
-pub(super) fn shown(text: &str) -> String {
+pub(super) fn truncated(text: &str) -> String {
     text.chars().take(80).collect()
 }

@@ -22,7 +22,7 @@ use super::wallet_service::LoadedWallet;
 pub(super) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required};
 
 /// The result of an RPC handler.
-pub(super) type Answer = Result<Value, RpcError>;
+pub(super) type RpcResult = Result<Value, RpcError>;
 
 /// One call as seen by its handler. Handlers run on blocking threads.
 pub(super) struct Call<'a> {
@@ -36,9 +36,9 @@ pub(super) struct Call<'a> {
     /// The wallet name from the request path (`/wallet/NAME`).
     pub(super) wallet: Option<&'a str>,
     /// The request's concurrency permit, released temporarily by [`Call::wait`].
-    pub(super) place: &'a Place,
+    pub(super) permit: &'a Place,
     /// Pre-serialized result, set by [`Call::raw_result`].
-    pub(super) written: Cell<Option<String>>,
+    pub(super) raw_json: Cell<Option<String>>,
 }
 
 impl Call<'_> {
@@ -47,8 +47,8 @@ impl Call<'_> {
     ///
     /// # Errors
     /// Never fails.
-    pub(super) fn answer_with_text(&self, json: String) -> Answer {
-        self.written.set(Some(json));
+    pub(super) fn raw_result(&self, json: String) -> RpcResult {
+        self.raw_json.set(Some(json));
         Ok(Value::Null)
     }
 
@@ -56,7 +56,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// -1 if the client disconnected or the node is shutting down.
-    pub(super) fn check_running(&self) -> Result<(), RpcError> {
+    pub(super) fn check_cancelled(&self) -> Result<(), RpcError> {
         match self.cancelled.is_cancelled() {
             true => Err(RpcError::new(code::MISC_ERROR, "Shutting down")),
             false => Ok(()),
@@ -84,7 +84,7 @@ impl Call<'_> {
                 None => pending().await,
             }
         };
-        self.place.lend(|| {
+        self.permit.lend(|| {
             self.runtime.block_on(async {
                 tokio::select! {
                     () = self.cancelled.cancelled() => None,
@@ -98,7 +98,7 @@ impl Call<'_> {
 
 /// Joins serialized array elements or object members with commas, one at a time; see
 /// [`Call::raw_result`].
-pub(super) fn with_commas(parts: impl IntoIterator<Item = String>) -> String {
+pub(super) fn join_with_commas(parts: impl IntoIterator<Item = String>) -> String {
     let mut text = String::new();
     for part in parts {
         if !text.is_empty() {
@@ -111,7 +111,7 @@ pub(super) fn with_commas(parts: impl IntoIterator<Item = String>) -> String {
 
 /// Surrounds `text` with `before` and `after` in place. Copying a large response would double its
 /// memory use.
-pub(super) fn enclosed(before: &str, mut text: String, after: &str) -> String {
+pub(super) fn wrap_in_place(before: &str, mut text: String, after: &str) -> String {
     text.insert_str(0, before);
     text + after
 }
@@ -123,11 +123,11 @@ pub(super) struct Method {
     /// Parameters in positional order.
     pub(super) params: &'static [Param],
     /// Help text. It starts with "Quarry:" if Bitcoin Core has no such method.
-    pub(super) about: &'static str,
+    pub(super) description: &'static str,
     /// Result description in the notation of [`result`](super::result).
     pub(super) result: &'static str,
     /// The handler.
-    pub(super) run: fn(&Call<'_>) -> Answer,
+    pub(super) run: fn(&Call<'_>) -> RpcResult,
 }
 
 impl Method {
@@ -143,11 +143,11 @@ impl Method {
         let mut line = self.name.to_owned();
         for param in self.params {
             let quote = if param.kind == Kind::Text { "\"" } else { "" };
-            let shown = format!("{quote}{}{quote}", param.name);
+            let rendered = format!("{quote}{}{quote}", param.name);
             line += &if param.required {
-                format!(" {shown}")
+                format!(" {rendered}")
             } else {
-                format!(" ( {shown} )")
+                format!(" ( {rendered} )")
             };
         }
         line
@@ -186,7 +186,7 @@ impl Method {
 
     /// The full text of `help METHOD`.
     pub(super) fn help(&self) -> String {
-        let mut text = format!("{}\n\n{}\n", self.usage(), self.about);
+        let mut text = format!("{}\n\n{}\n", self.usage(), self.description);
         if !self.params.is_empty() {
             text += "\nArguments:\n";
         }
@@ -196,12 +196,13 @@ impl Method {
                 text,
                 "{number}. {} {} {}",
                 param.name,
-                param.terms(),
-                param.about
+                param.type_summary(),
+                param.description
             );
             for option in param.all_options() {
-                let (name, terms, about) = (option.name, option.terms(), option.about);
-                let _ = writeln!(text, "   \"{name}\" {terms} {about}");
+                let (name, type_summary, description) =
+                    (option.name, option.type_summary(), option.description);
+                let _ = writeln!(text, "   \"{name}\" {type_summary} {description}");
             }
         }
         let _ = writeln!(text, "\nResult:\n{}\n\nExamples:", self.result);

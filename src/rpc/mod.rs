@@ -58,4 +58,4 @@ pub use reference::reference;
 pub use server::{MAX_BODY, RpcConfig, serve};
 pub use text_params::{named_params, positional_params};
 pub use users::{NewUserError, RpcUser, UserError};
-pub use wallet_service::{WalletService, check_startup_wallets, follow_wallets};
+pub use wallet_service::{WalletService, check_startup_wallets, sync_wallets};

@@ -15,18 +15,18 @@ pub const NODE_FILE: &str = "node.json";
 /// Identifies the directory in which `node.json` was written, so that commands run on a copy of the
 /// data directory do not reach the original's node.
 #[derive(Debug, Serialize, Deserialize)]
-struct Home {
+struct DirIdentity {
     /// Canonical path. It differs if the directory was moved or is seen through another mount.
     path: String,
     /// Inode number, on Unix. It is not stable on every file system.
     inode: Option<u64>,
 }
 
-impl Home {
-    fn of(folder: &Path) -> io::Result<Self> {
+impl DirIdentity {
+    fn of(data_dir: &Path) -> io::Result<Self> {
         Ok(Self {
-            path: fs::canonicalize(folder)?.to_string_lossy().into_owned(),
-            inode: inode(&fs::metadata(folder)?),
+            path: fs::canonicalize(data_dir)?.to_string_lossy().into_owned(),
+            inode: inode(&fs::metadata(data_dir)?),
         })
     }
 
@@ -37,8 +37,8 @@ impl Home {
 }
 
 #[cfg(unix)]
-fn inode(folder: &fs::Metadata) -> Option<u64> {
-    Some(std::os::unix::fs::MetadataExt::ino(folder))
+fn inode(data_dir: &fs::Metadata) -> Option<u64> {
+    Some(std::os::unix::fs::MetadataExt::ino(data_dir))
 }
 
 #[cfg(not(unix))]
@@ -52,7 +52,8 @@ struct Content<N> {
     #[serde(flatten)]
     node: N,
     /// Absent in files written by older versions.
-    folder: Option<Home>,
+    #[serde(rename = "folder")]
+    data_dir: Option<DirIdentity>,
 }
 
 /// A running node's PID and addresses. Written at startup and removed at shutdown.
@@ -75,25 +76,25 @@ impl NodeFile {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
+    pub fn write(&self, data_dir: &Path) -> io::Result<()> {
         let content = serde_json::to_vec_pretty(&Content {
             node: self,
-            folder: Some(Home::of(folder)?),
+            data_dir: Some(DirIdentity::of(data_dir)?),
         })?;
-        write_whole(&folder.join(NODE_FILE), &content, Readers::AsUsual)
+        write_whole(&data_dir.join(NODE_FILE), &content, Readers::AsUsual)
     }
 
     /// Reads the file. Returns `None` if it is missing or was copied from another data directory.
     ///
     /// # Errors
     /// The file cannot be read, or is corrupt ([`InvalidData`](io::ErrorKind::InvalidData)).
-    pub fn read(folder: &Path) -> io::Result<Option<Self>> {
-        let bytes = match fs::read(folder.join(NODE_FILE)) {
+    pub fn read(data_dir: &Path) -> io::Result<Option<Self>> {
+        let bytes = match fs::read(data_dir.join(NODE_FILE)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-                let file = folder.ancestors().find(|path| path.is_file());
-                let what = format!("{} is not a directory", file.unwrap_or(folder).display());
+                let file = data_dir.ancestors().find(|path| path.is_file());
+                let what = format!("{} is not a directory", file.unwrap_or(data_dir).display());
                 return Err(io::Error::new(error.kind(), what));
             }
             Err(error) => return Err(error),
@@ -102,18 +103,18 @@ impl NodeFile {
             let what = format!("the file is corrupt ({error}); the node recreates it at startup");
             io::Error::new(io::ErrorKind::InvalidData, what)
         })?;
-        let is_here = match &content.folder {
-            Some(home) => home.is(&Home::of(folder)?),
+        let is_here = match &content.data_dir {
+            Some(identity) => identity.is(&DirIdentity::of(data_dir)?),
             None => true,
         };
         Ok(is_here.then_some(content.node))
     }
 
     /// Removes the file if it still has this node's PID.
-    pub fn remove(&self, folder: &Path) {
-        if matches!(Self::read(folder), Ok(Some(found)) if found.pid == self.pid) {
+    pub fn remove(&self, data_dir: &Path) {
+        if matches!(Self::read(data_dir), Ok(Some(found)) if found.pid == self.pid) {
             // Clients detect a leftover file as stale, so failure is harmless.
-            let _ = fs::remove_file(folder.join(NODE_FILE));
+            let _ = fs::remove_file(data_dir.join(NODE_FILE));
         }
     }
 }
@@ -133,32 +134,41 @@ mod tests {
 
     /// `quarry --datadir COPY rpc stop` must not stop the node running on the original directory.
     #[test]
-    fn a_copied_file_names_no_node_while_a_moved_or_an_old_one_does() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn copied_node_file_is_ignored_but_moved_and_legacy_ones_are_read() {
+        let dir = tempfile::tempdir().expect("temporary directory");
         let [first, copy, moved] = ["first", "copy", "moved"].map(|name| dir.path().join(name));
-        fs::create_dir(&first).expect("a writable folder");
-        fs::create_dir(&copy).expect("a writable folder");
-        node().write(&first).expect("a writable folder");
-        assert_eq!(NodeFile::read(&first).expect("whole"), Some(node()));
-        fs::copy(first.join(NODE_FILE), copy.join(NODE_FILE)).expect("a writable folder");
-        assert_eq!(NodeFile::read(&copy).expect("whole"), None);
+        fs::create_dir(&first).expect("writable directory");
+        fs::create_dir(&copy).expect("writable directory");
+        node().write(&first).expect("writable directory");
+        assert_eq!(
+            NodeFile::read(&first).expect("valid node file"),
+            Some(node())
+        );
+        fs::copy(first.join(NODE_FILE), copy.join(NODE_FILE)).expect("writable directory");
+        assert_eq!(NodeFile::read(&copy).expect("valid node file"), None);
         if cfg!(unix) {
             // Like a Docker volume, which has a different path outside its container.
-            fs::rename(&first, &moved).expect("a writable folder");
-            assert_eq!(NodeFile::read(&moved).expect("whole"), Some(node()));
+            fs::rename(&first, &moved).expect("writable directory");
+            assert_eq!(
+                NodeFile::read(&moved).expect("valid node file"),
+                Some(node())
+            );
         }
-        let old = serde_json::to_vec(&node()).expect("it has a JSON form");
-        fs::write(copy.join(NODE_FILE), old).expect("a writable folder");
-        assert_eq!(NodeFile::read(&copy).expect("whole"), Some(node()));
+        let old = serde_json::to_vec(&node()).expect("serializable");
+        fs::write(copy.join(NODE_FILE), old).expect("writable directory");
+        assert_eq!(
+            NodeFile::read(&copy).expect("valid node file"),
+            Some(node())
+        );
     }
 
     #[test]
-    fn a_file_in_the_place_of_the_data_folder_is_named() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn error_names_a_file_that_is_in_place_of_the_data_directory() {
+        let dir = tempfile::tempdir().expect("temporary directory");
         let file = dir.path().join("data");
-        fs::write(&file, "").expect("a writable folder");
+        fs::write(&file, "").expect("writable directory");
         if cfg!(unix) {
-            let error = NodeFile::read(&file.join("regtest")).expect_err("no folder");
+            let error = NodeFile::read(&file.join("regtest")).expect_err("path is not a directory");
             let what = format!("{} is not a directory", file.display());
             assert_eq!(error.to_string(), what);
         }

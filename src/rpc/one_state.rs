@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use crate::chain::{ChainReader, Tip};
 
-use super::error::{RpcError, stored};
+use super::error::{RpcError, db_read};
 
 /// Maximum read attempts. During IBD the tip changes constantly and any result is already outdated,
 /// so the last attempt is returned as is.
-const READS: u32 = 20;
+const MAX_ATTEMPTS: u32 = 20;
 
 /// Runs `read` between two samples of `state`, retrying up to [`MAX_ATTEMPTS`] times while the
 /// samples differ. Returns the result and the last state.
-pub(super) fn at_one_state<S: PartialEq, T>(
+pub(super) fn read_consistent<S: PartialEq, T>(
     mut state: impl FnMut() -> Result<S, RpcError>,
     mut read: impl FnMut() -> Result<T, RpcError>,
 ) -> Result<(T, S), RpcError> {
     let mut before = state()?;
-    for _ in 1..READS {
+    for _ in 1..MAX_ATTEMPTS {
         // Errors are retried too: a concurrent reorg may have removed part of the data.
         let found = read();
         let after = state()?;
@@ -31,26 +31,26 @@ pub(super) fn at_one_state<S: PartialEq, T>(
 }
 
 /// Polling interval while the database and the block index disagree about the tip.
-const PAUSE: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Runs `read` with the current tip, retrying if the tip changes meanwhile.
-pub(super) fn at_one_tip<T>(
+pub(super) fn read_at_tip<T>(
     reader: &ChainReader,
     mut read: impl FnMut(&Tip) -> Result<T, RpcError>,
 ) -> Result<T, RpcError> {
     // The database is updated just before the in-memory block index, so wait until they agree. Also
     // compare the tip change counter, because the chain may have reorged away and back.
     let state = || {
-        for _ in 0..READS {
+        for _ in 0..MAX_ATTEMPTS {
             let (moves, tip) = (reader.moves(), reader.tip());
-            if tip.hash == stored(reader.coin_stats())?.tip {
+            if tip.hash == db_read(reader.coin_stats())?.tip {
                 return Ok((moves, tip));
             }
-            sleep(PAUSE);
+            sleep(POLL_INTERVAL);
         }
         Ok((reader.moves(), reader.tip()))
     };
-    let (found, _) = at_one_state(state, || read(&reader.tip()))?;
+    let (found, _) = read_consistent(state, || read(&reader.tip()))?;
     Ok(found)
 }
 
@@ -62,7 +62,7 @@ mod tests {
     fn reads_until(last: u32) -> (u32, u32) {
         let height = std::cell::Cell::new(0);
         let mut reads = 0;
-        let found = at_one_state(
+        let found = read_consistent(
             || Ok(height.get()),
             || {
                 reads += 1;
@@ -77,9 +77,9 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_meanwhile_is_read_again_but_not_for_ever() {
+    fn read_is_retried_a_bounded_number_of_times() {
         assert_eq!(reads_until(0), (1, 0));
         assert_eq!(reads_until(2), (3, 2));
-        assert_eq!(reads_until(u32::MAX).0, READS);
+        assert_eq!(reads_until(u32::MAX).0, MAX_ATTEMPTS);
     }
 }

@@ -38,7 +38,7 @@ fn describe(category: &str, method: &Method) -> Value {
         .map(|(param, sample)| json!({ "name": param.name, "value": from_json(sample) }));
     json!({
         "name": method.name,
-        "summary": method.about,
+        "summary": method.description,
         "tags": [{ "name": category }],
         "paramStructure": "either",
         "params": params,
@@ -55,7 +55,7 @@ fn describe(category: &str, method: &Method) -> Value {
 fn param(param: &Param) -> Value {
     let mut fields = json!({
         "name": param.name,
-        "description": param.about,
+        "description": param.description,
         "required": param.required,
         "schema": schema_of(param),
     });
@@ -81,7 +81,7 @@ fn schema_of(param: &Param) -> Map<String, Value> {
     }
     let described = |option: &'static Param| {
         let mut schema = schema_of(option);
-        schema.insert("description".into(), json!(option.about));
+        schema.insert("description".into(), json!(option.description));
         let names = [Some(option.name), option.alias].into_iter().flatten();
         names.map(move |name| (name.to_owned(), Value::Object(schema.clone())))
     };

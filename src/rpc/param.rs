@@ -18,7 +18,7 @@ pub(super) struct Param {
     /// Members of an options object, in groups shared between methods; see [`Param::with_options`].
     pub(super) options: &'static [&'static [Param]],
     /// Help text.
-    pub(super) about: &'static str,
+    pub(super) description: &'static str,
 }
 
 /// The JSON types that a parameter accepts. `null` always means that it was omitted.
@@ -101,7 +101,7 @@ impl Kind {
     }
 
     /// Whether the value has an accepted JSON type. Integrality is checked when it is read.
-    pub(super) fn takes(self, value: &Value) -> bool {
+    pub(super) fn accepts(self, value: &Value) -> bool {
         let found = match value {
             Value::Null => "null",
             Value::Bool(_) => "boolean",
@@ -132,7 +132,7 @@ impl Kind {
 }
 
 /// Declares a required parameter.
-pub(super) const fn required(name: &'static str, kind: Kind, about: &'static str) -> Param {
+pub(super) const fn required(name: &'static str, kind: Kind, description: &'static str) -> Param {
     Param {
         name,
         alias: None,
@@ -141,21 +141,21 @@ pub(super) const fn required(name: &'static str, kind: Kind, about: &'static str
         default: None,
         example: None,
         options: &[],
-        about,
+        description,
     }
 }
 
 /// Declares an optional parameter.
-pub(super) const fn optional(name: &'static str, kind: Kind, about: &'static str) -> Param {
+pub(super) const fn optional(name: &'static str, kind: Kind, description: &'static str) -> Param {
     Param {
         required: false,
-        ..required(name, kind, about)
+        ..required(name, kind, description)
     }
 }
 
 impl Param {
     /// Sets the documented default, as JSON.
-    pub(super) const fn or(self, default: &'static str) -> Self {
+    pub(super) const fn with_default(self, default: &'static str) -> Self {
         Self {
             default: Some(default),
             ..self
@@ -163,7 +163,7 @@ impl Param {
     }
 
     /// Sets an alternative name.
-    pub(super) const fn also(self, alias: &'static str) -> Self {
+    pub(super) const fn with_alias(self, alias: &'static str) -> Self {
         Self {
             alias: Some(alias),
             ..self
@@ -171,7 +171,7 @@ impl Param {
     }
 
     /// Sets the example value, as JSON.
-    pub(super) const fn such_as(self, example: &'static str) -> Self {
+    pub(super) const fn with_example(self, example: &'static str) -> Self {
         Self {
             example: Some(example),
             ..self
@@ -180,7 +180,7 @@ impl Param {
 
     /// Declares the members of an options object, all optional. Unknown keys and wrong types are
     /// rejected before the handler runs. Named calls may also pass members at the top level.
-    pub(super) const fn with(self, options: &'static [&'static [Self]]) -> Self {
+    pub(super) const fn with_options(self, options: &'static [&'static [Self]]) -> Self {
         Self { options, ..self }
     }
 
@@ -205,7 +205,7 @@ impl Param {
     }
 
     /// The type and optionality for help texts, such as `(numeric, optional, default=1)`.
-    pub(super) fn terms(&self) -> String {
+    pub(super) fn type_summary(&self) -> String {
         let need = match (self.required, self.default) {
             (true, _) => "required".to_owned(),
             (false, None) => "optional".to_owned(),

@@ -11,12 +11,12 @@ use crate::wallet::{
 };
 
 use super::context::RpcContext;
-use super::error::{RpcError, code, stored};
-use super::one_state::at_one_state;
-use super::wallet_service::{OpenWallet, note_outgoing};
+use super::error::{RpcError, code, db_read};
+use super::one_state::read_consistent;
+use super::wallet_service::{OpenWallet, record_outgoing};
 
 /// The recipients and options of a transaction to build.
-pub(super) struct Order {
+pub(super) struct SpendRequest {
     pub(super) recipients: Vec<(PubkeyHash, Amount)>,
     /// Indexes of the recipients whose amounts the fee is subtracted from.
     pub(super) fee_payers: Vec<usize>,
@@ -45,7 +45,7 @@ pub(super) struct Order {
     pub(super) max_bytes: u64,
 }
 
-impl Order {
+impl SpendRequest {
     /// A request with default options that may spend any of the wallet's coins.
     pub(super) const fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
         Self {
@@ -69,7 +69,7 @@ impl Order {
 
 /// Metadata recorded with an outgoing transaction.
 #[derive(Debug, Default)]
-pub(super) struct Note {
+pub(super) struct TxMetadata {
     /// The user's comment.
     pub(super) comment: String,
     /// The user's name for the recipient (`comment_to`).
@@ -80,23 +80,23 @@ pub(super) struct Note {
 
 /// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
 /// to stay within the mempool's chain limits.
-const MOST_LEFT_OUT: u32 = 100;
+const MAX_EXCLUDED_PARENTS: u32 = 100;
 /// Maximum number of change addresses that spending reveals. This many fill half of the maximum
 /// wallet file size; a full file could not be written, and the wallet could never spend again.
 /// Lower in tests so that they reach it.
-pub(super) const MOST_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
+pub(super) const MAX_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
 
 /// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
 /// than the read. The mempool is read first, so a transaction mined in between counts once, as
 /// confirmed.
 pub(super) fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
     let reader = context.reader();
-    let ((pending, coins), stats) = at_one_state(
+    let ((pending, coins), stats) = read_consistent(
         // UTXO statistics are written atomically with the coins; the tip is published later.
-        || stored(reader.coin_stats()),
+        || db_read(reader.coin_stats()),
         || {
             let pending = context.mempool.address_transactions_blocking(address);
-            Ok((pending, stored(reader.address_coins(&address))?))
+            Ok((pending, db_read(reader.address_coins(&address))?))
         },
     )?;
     let ledger_context = LedgerContext {
@@ -127,7 +127,7 @@ pub(super) fn spendable(
     let coins = found.filter(|coin| {
         !coin.is_immature
             && (coin.is_trusted || include_unsafe)
-            && !open.kept_back.contains(&coin.outpoint)
+            && !open.locked_coins.contains(&coin.outpoint)
     });
     coins.map(|coin| wallet_coin(&coin)).collect()
 }
@@ -136,12 +136,12 @@ pub(super) fn spendable(
 ///
 /// # Errors
 /// An outpoint is not the wallet's, is immature, or is already spent.
-pub(super) fn chosen_coins(
+pub(super) fn preselected_coins(
     open: &OpenWallet<'_>,
     points: &[OutPoint],
 ) -> Result<Vec<WalletCoin>, RpcError> {
     let find = |point: &OutPoint| {
-        let coin = open.book.coin(point).filter(|coin| !coin.is_immature);
+        let coin = open.tx_store.coin(point).filter(|coin| !coin.is_immature);
         coin.map(|coin| wallet_coin(&coin)).ok_or_else(|| {
             RpcError::invalid_parameter(format!(
                 "{point} is not a coin that this wallet can spend now"
@@ -156,8 +156,8 @@ pub(super) fn coins_at(
     context: &RpcContext,
     points: &[OutPoint],
 ) -> Result<Vec<Option<Coin>>, RpcError> {
-    let chain = stored(context.reader().coins(points))?;
-    let waiting = |point: &OutPoint| {
+    let chain = db_read(context.reader().coins(points))?;
+    let unconfirmed = |point: &OutPoint| {
         let tx = context.mempool.get_blocking(point.txid)?;
         let output = tx.outputs.get(usize::try_from(point.vout).ok()?)?;
         Some(Coin {
@@ -169,7 +169,7 @@ pub(super) fn coins_at(
     };
     let both = chain.into_iter().zip(points);
     Ok(both
-        .map(|(coin, point)| coin.or_else(|| waiting(point)))
+        .map(|(coin, point)| coin.or_else(|| unconfirmed(point)))
         .collect())
 }
 
@@ -190,36 +190,36 @@ pub(super) fn previous_coins(
 pub(super) fn prepare(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
-    order: Order,
+    request: SpendRequest,
 ) -> Result<PreparedPayment, RpcError> {
-    let fixed: BTreeSet<OutPoint> = order.fixed.iter().map(|coin| coin.outpoint).collect();
-    let address = order.from.map(|hash| HashSet::from([hash]));
+    let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
+    let address = request.from.map(|hash| HashSet::from([hash]));
     let found = match &address {
-        Some(address) => open.book.unspent_with(0..=u32::MAX, Some(address)),
-        None => Box::new(open.book.unspent_of_value()),
+        Some(address) => open.tx_store.unspent_with(0..=u32::MAX, Some(address)),
+        None => Box::new(open.tx_store.unspent_of_value()),
     };
     let found = found.filter(|coin| {
-        order.confirmations.contains(&coin.confirmations) && !fixed.contains(&coin.outpoint)
+        request.confirmations.contains(&coin.confirmations) && !fixed.contains(&coin.outpoint)
     });
     let from = spendable(
         open,
-        found.take_while(|_| order.add_inputs),
-        order.include_unsafe,
+        found.take_while(|_| request.add_inputs),
+        request.include_unsafe,
     );
     let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
     let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
-    let change = order.change.or(order.from);
+    let change = request.change.or(request.from);
     let payment = Payment {
-        fee_payers: order.fee_payers,
-        change_position: order.change_position,
-        fixed: order.fixed,
-        lock_time: order.lock_time,
-        least_fee: order.least_fee,
-        replaceable: order.replaceable,
-        max_bytes: order.max_bytes,
+        fee_payers: request.fee_payers,
+        change_position: request.change_position,
+        fixed: request.fixed,
+        lock_time: request.lock_time,
+        least_fee: request.least_fee,
+        replaceable: request.replaceable,
+        max_bytes: request.max_bytes,
         ..Payment::new(
-            order.recipients,
-            order.fee_rate,
+            request.recipients,
+            request.fee_rate,
             change.unwrap_or(PubkeyHash::ZERO),
             confirmed,
         )
@@ -229,7 +229,7 @@ pub(super) fn prepare(
         // do.
         Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
             prepare_with_unconfirmed(context, Payment { from, ..payment })
-                .map_err(|error| with_what_holds_coins(context, open, error))?
+                .map_err(|error| with_stuck_transaction(context, open, error))?
         }
         other => other?,
     };
@@ -260,7 +260,7 @@ pub(super) fn change_address(
         }
         (unpaid, first) = (unpaid + 1, Some(hash));
     }
-    let is_full = open.wallet.extent(coin_type).change >= MOST_CHANGE_ADDRESSES;
+    let is_full = open.wallet.extent(coin_type).change >= MAX_CHANGE_ADDRESSES;
     let last = open
         .wallet
         .newest_change(coin_type)
@@ -279,9 +279,9 @@ fn prepare_with_unconfirmed(
     mut payment: Payment,
 ) -> Result<PreparedPayment, RpcError> {
     let mempool = &context.mempool;
-    for left_out in 0..MOST_LEFT_OUT {
+    for excluded in 0..MAX_EXCLUDED_PARENTS {
         let prepared = match wallet::prepare(&payment) {
-            Err(PaymentError::NotEnoughFunds { .. }) if left_out > 0 => {
+            Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
                 let message = "Insufficient funds: unconfirmed coins would suffice, but they depend on so many payments that wait that the mempool takes no more on top of them; wait for the next block";
                 return Err(RpcError::new(code::WALLET_INSUFFICIENT_FUNDS, message));
             }
@@ -295,8 +295,8 @@ fn prepare_with_unconfirmed(
         let is_free = |coin: &&WalletCoin| {
             coin.confirmations == 0 && !payment.fixed.iter().any(|f| f.outpoint == coin.outpoint)
         };
-        let waiting = prepared.coins.iter().filter(is_free);
-        let deepest = waiting.max_by_key(|coin| {
+        let unconfirmed = prepared.coins.iter().filter(is_free);
+        let deepest = unconfirmed.max_by_key(|coin| {
             let txid = coin.outpoint.txid;
             let alone = mempool.has_room_below_blocking(BTreeSet::from([txid]), size);
             let entry = mempool.entry_blocking(txid);
@@ -313,7 +313,7 @@ fn prepare_with_unconfirmed(
 
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
 /// coins. A transaction is stuck if a reorg removed another of its inputs, possibly for good.
-fn with_what_holds_coins(
+fn with_stuck_transaction(
     context: &RpcContext,
     open: &OpenWallet<'_>,
     mut error: RpcError,
@@ -329,11 +329,11 @@ fn with_what_holds_coins(
         let is_lost = coins
             .iter()
             .zip(&points)
-            .any(|(coin, point)| coin.is_none() && open.book.place(&point.txid).is_none());
+            .any(|(coin, point)| coin.is_none() && open.tx_store.place(&point.txid).is_none());
         is_lost && coins.iter().any(Option::is_some)
     };
     if error.code == code::WALLET_INSUFFICIENT_FUNDS
-        && let Some(txid) = open.book.sent_in_vain().into_iter().find(is_stuck)
+        && let Some(txid) = open.tx_store.sent_in_vain().into_iter().find(is_stuck)
     {
         error.message += &format!(
             "; a payment holds coins although a reorganisation took another that it spends: `abandontransaction {txid}` frees them"
@@ -358,26 +358,26 @@ pub(super) fn send(
     context: &RpcContext,
     open: &mut OpenWallet<'_>,
     prepared: PreparedPayment,
-    note: Note,
+    metadata: TxMetadata,
 ) -> Result<SignedPayment, RpcError> {
     let signed = sign(context, open, prepared)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();
     let sent = Outgoing {
-        comment: note.comment,
-        to: note.to,
-        replaces: note.replaces,
+        comment: metadata.comment,
+        to: metadata.to,
+        replaces: metadata.replaces,
         ..Outgoing::new(signed.tx.clone(), now)
     };
-    note_outgoing(context, open.wallet, open.book, &[sent])?;
-    let answer = context
+    record_outgoing(context, open.wallet, open.tx_store, &[sent])?;
+    let response = context
         .mempool
         .submit_blocking(signed.tx.clone(), TxSource::Local);
     let coin_type = context.spec().coin_type;
-    if let Err(error) = answer {
+    if let Err(error) = response {
         if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
             let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
-            open.book.sent(&signed.tx, txid, now, false, &owns);
+            open.tx_store.sent(&signed.tx, txid, now, false, &owns);
             tracing::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
         let reason = error.reject_reason();
@@ -388,7 +388,7 @@ pub(super) fn send(
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     // The mempool event marks it as in the mempool. That path also detects outputs to addresses
     // revealed by another copy of the wallet.
-    open.book.sent(&signed.tx, txid, now, false, &owns);
+    open.tx_store.sent(&signed.tx, txid, now, false, &owns);
     Ok(signed)
 }
 
@@ -405,7 +405,7 @@ pub(super) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
 }
 
 /// Whether a wallet transaction is in the mempool.
-pub(super) fn is_waiting(open: &OpenWallet<'_>, txid: &Txid) -> bool {
-    let place = open.book.place(txid);
+pub(super) fn is_in_mempool(open: &OpenWallet<'_>, txid: &Txid) -> bool {
+    let place = open.tx_store.place(txid);
     place == Some(Place::Mempool)
 }

@@ -17,20 +17,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::Place;
 
-use super::answer_room::{self, AnswerRoom, Share};
+use super::answer_room::{self, Reservation, ResponseBudget};
 use super::arguments::Arguments;
 use super::context::RpcContext;
-use super::error::{RpcError, code, shown};
-use super::method::{Answer, Call, Method, enclosed};
+use super::error::{RpcError, code, truncated};
+use super::method::{Call, Method, RpcResult, wrap_in_place};
 use super::methods;
-use super::repeated::refuse_repeated_names;
+use super::repeated::reject_duplicate_keys;
 
 /// Maximum requests per batch, the number that mempool.space's electrs sends
 /// (`handle_request_batch`). A batch runs sequentially on one thread.
 pub(super) const MAX_BATCH: usize = 50_000;
 /// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
 /// while it runs.
-const MAX_TOGETHER: usize = 1000;
+const MAX_GROUP_SIZE: usize = 1000;
 
 /// The HTTP response. Notifications have no body.
 #[derive(Debug)]
@@ -38,14 +38,14 @@ pub(super) struct Reply {
     pub(super) status: StatusCode,
     pub(super) body: Option<String>,
     /// The response budget reserved by a batch.
-    pub(super) share: Option<Share>,
+    pub(super) reservation: Option<Reservation>,
 }
 
 impl Reply {
     /// The response body, which holds the reservation until it has been sent.
     pub(super) fn into_bytes(self) -> Option<Bytes> {
-        let share = self.share;
-        self.body.map(|text| answer_room::body(text, share))
+        let reservation = self.reservation;
+        self.body.map(|text| answer_room::body(text, reservation))
     }
 }
 
@@ -65,7 +65,7 @@ struct Request {
 }
 
 /// State shared by all JSON-RPC requests in one HTTP request.
-pub(super) struct Caller<'a> {
+pub(super) struct RequestScope<'a> {
     pub(super) context: &'a Arc<RpcContext>,
     /// The wallet name from the URL path.
     pub(super) wallet: Option<&'a str>,
@@ -73,8 +73,8 @@ pub(super) struct Caller<'a> {
     pub(super) cancelled: &'a CancellationToken,
     pub(super) runtime: &'a Handle,
     /// The HTTP request's concurrency permit.
-    pub(super) place: &'a Place,
-    pub(super) room: &'a Arc<AnswerRoom>,
+    pub(super) permit: &'a Place,
+    pub(super) budget: &'a Arc<ResponseBudget>,
 }
 
 /// The result of a successful call.
@@ -86,9 +86,9 @@ enum Output {
 }
 
 /// A request's protocol version, id and outcome.
-type Answered = (Version, Option<Value>, Result<Output, RpcError>);
+type Completed = (Version, Option<Value>, Result<Output, RpcError>);
 
-impl Caller<'_> {
+impl RequestScope<'_> {
     fn call<'a>(&'a self, args: &'a Arguments<'a>) -> Call<'a> {
         Call {
             context: self.context,
@@ -96,31 +96,31 @@ impl Caller<'_> {
             cancelled: self.cancelled,
             runtime: self.runtime,
             wallet: self.wallet,
-            place: self.place,
-            written: Cell::new(None),
+            permit: self.permit,
+            raw_json: Cell::new(None),
         }
     }
 }
 
 /// Executes the requests in an HTTP body. Blocking. If any JSON object in the body has a duplicate
 /// key, none of the requests is executed.
-pub(super) fn answer(caller: &Caller<'_>, body: &[u8]) -> Reply {
-    let unique = refuse_repeated_names(body);
+pub(super) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
+    let unique = reject_duplicate_keys(body);
     let run = |mut requests: Vec<Request>| {
         if let Err(error) = &unique {
             for request in &mut requests {
                 request.call = Err(error.clone());
             }
         }
-        execute(caller, requests)
+        execute(scope, requests)
     };
     let first = body.iter().find(|byte| !byte.is_ascii_whitespace());
-    let answered = match first {
+    let completed = match first {
         Some(b'[') => serde_json::from_slice(body)
-            .map(|requests| batch(requests, Share::of(caller.room), run)),
+            .map(|requests| batch(requests, Reservation::new(scope.budget), run)),
         Some(_) | None => serde_json::from_slice(body).map(|request| single(request, run)),
     };
-    answered.unwrap_or_else(|error| parse_error(&error))
+    completed.unwrap_or_else(|error| parse_error(&error))
 }
 
 /// A received batch. Elements beyond [`MAX_BATCH`] are counted but not stored, because a body of
@@ -169,10 +169,10 @@ fn parse_error(error: &serde_json::Error) -> Reply {
     )
 }
 
-fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Answered>) -> Reply {
-    let answered = run(vec![understand(request)]).pop();
-    let Some((version, id, result)) = answered else {
-        return nothing();
+fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Completed>) -> Reply {
+    let completed = run(vec![parse_request(request)]).pop();
+    let Some((version, id, result)) = completed else {
+        return no_content();
     };
     let status = match (version, &result) {
         (Version::One, Err(error)) => version_one_status(error),
@@ -180,13 +180,17 @@ fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Answered>) -> Reply 
     };
     match respond(version, id, result) {
         Some(response) => reply(status, response),
-        None => nothing(),
+        None => no_content(),
     }
 }
 
 /// Executes a batch in order. Once the response budget is exceeded, the remaining requests fail
 /// without being executed.
-fn batch(batch: Batch, mut share: Share, run: impl Fn(Vec<Request>) -> Vec<Answered>) -> Reply {
+fn batch(
+    batch: Batch,
+    mut reservation: Reservation,
+    run: impl Fn(Vec<Request>) -> Vec<Completed>,
+) -> Reply {
     let Batch { requests, count } = batch;
     if count == 0 {
         return reply(StatusCode::OK, "[]".to_owned());
@@ -199,37 +203,37 @@ fn batch(batch: Batch, mut share: Share, run: impl Fn(Vec<Request>) -> Vec<Answe
             version_one(&Value::Null, Err(error)),
         );
     }
-    let mut requests = requests.into_iter().map(understand).peekable();
-    let mut answers = String::new();
+    let mut requests = requests.into_iter().map(parse_request).peekable();
+    let mut responses = String::new();
     while let Some(mut request) = requests.next() {
-        if let Some(refusal) = share.refusal() {
-            request.call = Err(RpcError::new(code::MISC_ERROR, refusal));
+        if let Some(limit_error) = reservation.limit_error() {
+            request.call = Err(RpcError::new(code::MISC_ERROR, limit_error));
         }
         let mut group = vec![request];
-        while group.len() < MAX_TOGETHER
-            && let Some(next) = requests.next_if(|next| goes_with(&group[0], next))
+        while group.len() < MAX_GROUP_SIZE
+            && let Some(next) = requests.next_if(|next| can_group(&group[0], next))
         {
             group.push(next);
         }
         for (version, id, result) in run(group) {
-            if let Some(answer) = respond(version, id, result) {
-                answers.push(if answers.is_empty() { '[' } else { ',' });
-                answers.push_str(&answer);
+            if let Some(response) = respond(version, id, result) {
+                responses.push(if responses.is_empty() { '[' } else { ',' });
+                responses.push_str(&response);
             }
         }
-        share.grow_to(answers.len());
+        reservation.grow_to(responses.len());
     }
-    if answers.is_empty() {
-        return nothing();
+    if responses.is_empty() {
+        return no_content();
     }
-    answers.push(']');
+    responses.push(']');
     Reply {
-        share: Some(share),
-        ..reply(StatusCode::OK, answers)
+        reservation: Some(reservation),
+        ..reply(StatusCode::OK, responses)
     }
 }
 
-fn understand(request: Value) -> Request {
+fn parse_request(request: Value) -> Request {
     let invalid = |version, id, message: &str| Request {
         version,
         id,
@@ -270,50 +274,50 @@ fn id_of(fields: &mut Map<String, Value>) -> Value {
 }
 
 /// Whether two consecutive requests can go to the same batch handler.
-fn goes_with(first: &Request, next: &Request) -> bool {
+fn can_group(first: &Request, next: &Request) -> bool {
     match (&first.call, &next.call) {
-        (Ok((first, _)), Ok((next, _))) => first == next && methods::together(first).is_some(),
+        (Ok((first, _)), Ok((next, _))) => first == next && methods::batch_handler(first).is_some(),
         (Ok(_) | Err(_), Ok(_) | Err(_)) => false,
     }
 }
 
 /// Executes one request, or a group of requests for the same method.
-fn execute(caller: &Caller<'_>, requests: Vec<Request>) -> Vec<Answered> {
+fn execute(scope: &RequestScope<'_>, requests: Vec<Request>) -> Vec<Completed> {
     let mut heads = Vec::with_capacity(requests.len());
     let mut bound = Vec::with_capacity(requests.len());
     for Request { version, id, call } in requests {
         heads.push((version, id));
-        bound.push(call.and_then(|(method, params)| bind(caller, &method, params)));
+        bound.push(call.and_then(|(method, params)| bind(scope, &method, params)));
     }
     let method = bound.iter().flatten().map(|(method, _)| *method).next();
-    let calls = bound.iter().flatten().map(|(_, args)| caller.call(args));
+    let calls = bound.iter().flatten().map(|(_, args)| scope.call(args));
     let calls: Vec<Call<'_>> = calls.collect();
-    let answers = method.map_or_else(Vec::new, |method| run(caller, method, &calls));
-    let texts = calls.iter().map(|call| call.written.take());
-    let outputs = answers.into_iter().zip(texts).map(|(answer, text)| {
-        answer.map(|value| match text {
+    let responses = method.map_or_else(Vec::new, |method| run(scope, method, &calls));
+    let texts = calls.iter().map(|call| call.raw_json.take());
+    let outputs = responses.into_iter().zip(texts).map(|(response, text)| {
+        response.map(|value| match text {
             Some(text) => Output::Text(text),
             None => Output::Value(value),
         })
     });
     let mut outputs = outputs.collect::<Vec<_>>().into_iter();
-    let answers = bound.iter().map(|bound| match bound {
+    let responses = bound.iter().map(|bound| match bound {
         Ok(_) => outputs.next().unwrap_or_else(|| Err(not_run())),
         Err(error) => Err(error.clone()),
     });
-    let heads = heads.into_iter().zip(answers);
+    let heads = heads.into_iter().zip(responses);
     heads
-        .map(|((version, id), answer)| (version, id, answer))
+        .map(|((version, id), response)| (version, id, response))
         .collect()
 }
 
 fn bind(
-    caller: &Caller<'_>,
+    scope: &RequestScope<'_>,
     method: &str,
     params: Value,
 ) -> Result<(&'static Method, Arguments<'static>), RpcError> {
     // Stop between batch requests if the client disconnected or the node is shutting down.
-    if caller.cancelled.is_cancelled() {
+    if scope.cancelled.is_cancelled() {
         return Err(not_run());
     }
     let method = methods::find(method).ok_or_else(|| unknown(method))?;
@@ -322,20 +326,23 @@ fn bind(
 }
 
 /// Runs calls of one method, through its batch handler if it has one.
-fn run(caller: &Caller<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Answer> {
-    let _active = caller.context.active.enter(method.name);
-    match methods::together(method.name) {
-        Some(together) => together(calls),
+fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<RpcResult> {
+    let _active = scope.context.active.enter(method.name);
+    match methods::batch_handler(method.name) {
+        Some(batch_handler) => batch_handler(calls),
         None => calls.iter().map(|call| (method.run)(call)).collect(),
     }
 }
 
 fn not_run() -> RpcError {
-    RpcError::new(code::MISC_ERROR, "request not executed: the node is shutting down")
+    RpcError::new(
+        code::MISC_ERROR,
+        "request not executed: the node is shutting down",
+    )
 }
 
 fn unknown(method: &str) -> RpcError {
-    let name = shown(method);
+    let name = truncated(method);
     let message = match methods::reason(method) {
         Some(reason) => format!("Method not found: '{name}' is not supported: {reason}"),
         None => format!("Method not found: '{name}'; use `help` to list the available methods"),
@@ -353,7 +360,7 @@ fn respond(
         (Version::One, result) => version_one(&id, result),
         (Version::Two, Ok(output)) => {
             let end = format!(r#","id":{id}}}"#);
-            enclosed(r#"{"jsonrpc":"2.0","result":"#, output.into_text(), &end)
+            wrap_in_place(r#"{"jsonrpc":"2.0","result":"#, output.into_text(), &end)
         }
         (Version::Two, Err(error)) => {
             json!({ "jsonrpc": "2.0", "error": error.to_json(), "id": id }).to_string()
@@ -376,7 +383,7 @@ fn version_one(id: &Value, result: Result<Output, RpcError>) -> String {
         Err(error) => ("null".to_owned(), error.to_json()),
     };
     let end = format!(r#","error":{error},"id":{id}}}"#);
-    enclosed(r#"{"result":"#, result, &end)
+    wrap_in_place(r#"{"result":"#, result, &end)
 }
 
 /// The HTTP status of a version 1 error (Bitcoin Core, `JSONErrorReply`).
@@ -388,11 +395,11 @@ fn version_one_status(error: &RpcError) -> StatusCode {
     }
 }
 
-fn nothing() -> Reply {
+fn no_content() -> Reply {
     Reply {
         status: StatusCode::NO_CONTENT,
         body: None,
-        share: None,
+        reservation: None,
     }
 }
 
@@ -401,7 +408,7 @@ fn reply(status: StatusCode, mut text: String) -> Reply {
     Reply {
         status,
         body: Some(text),
-        share: None,
+        reservation: None,
     }
 }
 
@@ -411,46 +418,54 @@ mod tests {
 
     /// Sends a batch of five requests with responses of about 70 bytes each, and returns which were
     /// executed.
-    fn ask(room: &Arc<AnswerRoom>) -> (Vec<bool>, Bytes) {
+    fn run_batch(budget: &Arc<ResponseBudget>) -> (Vec<bool>, Bytes) {
         let requests = vec![json!({ "method": "x", "id": 1 }); 5];
         let count = requests.len();
         let run = |requests: Vec<Request>| {
-            let answered = requests.into_iter().map(|Request { version, id, call }| {
+            let completed = requests.into_iter().map(|Request { version, id, call }| {
                 let output = call.map(|_| Output::Value(json!("x".repeat(40))));
                 (version, id, output)
             });
-            answered.collect()
+            completed.collect()
         };
-        let reply = batch(Batch { requests, count }, Share::of(room), run);
-        let body = reply.into_bytes().expect("an answer");
-        let answers: Vec<Value> = serde_json::from_slice(&body).expect("a list");
-        let is_run = |answer: &Value| answer["error"].is_null();
-        (answers.iter().map(is_run).collect(), body)
+        let reply = batch(Batch { requests, count }, Reservation::new(budget), run);
+        let body = reply.into_bytes().expect("response");
+        let responses: Vec<Value> = serde_json::from_slice(&body).expect("array");
+        let is_run = |response: &Value| response["error"].is_null();
+        (responses.iter().map(is_run).collect(), body)
     }
 
     /// A client that requests every block in one batch must not exhaust memory.
     #[test]
-    fn r05_a_batch_ends_where_its_answers_are_too_long() {
-        let room = Arc::new(AnswerRoom {
-            one: 100,
-            ..AnswerRoom::default()
+    fn r05_batch_stops_at_its_response_size_limit() {
+        let budget = Arc::new(ResponseBudget {
+            per_batch: 100,
+            ..ResponseBudget::default()
         });
-        assert_eq!(ask(&room).0, [true, true, false, false, false]);
+        assert_eq!(run_batch(&budget).0, [true, true, false, false, false]);
     }
 
     /// Without a server-wide limit, fourteen slow readers could pin 4 GB.
     #[test]
-    fn r05_answers_that_are_not_taken_leave_less_room_for_others() {
-        let room = Arc::new(AnswerRoom {
-            all: 300,
-            small: 100,
-            ..AnswerRoom::default()
+    fn r05_unsent_responses_count_against_the_shared_budget() {
+        let budget = Arc::new(ResponseBudget {
+            total: 300,
+            guaranteed: 100,
+            ..ResponseBudget::default()
         });
-        let (run, first) = ask(&room);
+        let (run, first) = run_batch(&budget);
         assert_eq!(run, [true; 5]);
-        let (run, second) = ask(&room);
-        assert_eq!(run, [true, true, false, false, false], "limited to the guaranteed size");
+        let (run, second) = run_batch(&budget);
+        assert_eq!(
+            run,
+            [true, true, false, false, false],
+            "limited to the guaranteed size"
+        );
         drop((first, second));
-        assert_eq!(ask(&room).0, [true; 5], "sent responses release their budget");
+        assert_eq!(
+            run_batch(&budget).0,
+            [true; 5],
+            "sent responses release their budget"
+        );
     }
 }

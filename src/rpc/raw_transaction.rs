@@ -24,7 +24,7 @@ pub(super) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
 
 /// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
 /// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
-const LEAST_SCRIPT: usize = 1 + 64 + 34;
+const MIN_SCRIPT_SIG_BYTES: usize = 1 + 64 + 34;
 
 /// Default transaction version.
 const VERSION: i32 = 2;
@@ -39,12 +39,12 @@ pub(super) const LOCKTIME: Param = optional(
     Kind::Integer,
     "The block height or Unix time before which the transaction cannot be mined",
 )
-.or("0");
+.with_default("0");
 pub(super) const TX_VERSION: Param =
-    optional("version", Kind::Integer, "Transaction version, 1 or 2").or("2");
+    optional("version", Kind::Integer, "Transaction version, 1 or 2").with_default("2");
 
 /// The parameters that [`assemble`] reads.
-pub(super) const PARTS: &[Param] = &[
+pub(super) const CREATE_PARAMS: &[Param] = &[
     required(
         "inputs",
         Kind::List,
@@ -57,7 +57,7 @@ pub(super) const PARTS: &[Param] = &[
         Kind::Boolean,
         "Signal BIP125 replaceability in the sequence numbers",
     )
-    .or("true"),
+    .with_default("true"),
     TX_VERSION,
 ];
 
@@ -114,7 +114,9 @@ pub(super) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
 /// Parses `{"txid": …, "vout": …, "sequence": …}`. `sequence` is the default sequence number.
 pub(super) fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
     let Value::Object(fields) = value else {
-        return Err(wrong_type("inputs: each input must be an object with txid and vout"));
+        return Err(wrong_type(
+            "inputs: each input must be an object with txid and vout",
+        ));
     };
     let previous_output = outpoint(fields)?;
     let sequence = match fields.get("sequence") {
@@ -188,7 +190,7 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
                 ));
             }
             let to = Address::parse(name, address_version)
-                .map_err(|error| RpcError::no_address(name, &error))?
+                .map_err(|error| RpcError::invalid_address(name, &error))?
                 .pubkey_hash();
             if !seen.insert(to) {
                 let message = format!("Invalid parameter, duplicated address: {name}");
@@ -253,7 +255,9 @@ fn without_inputs(hex_text: &str) -> Option<Transaction> {
 /// -26 if the transaction is too large.
 pub(super) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcError> {
     let scripts = tx.inputs.iter().map(|input| input.script_sig.len());
-    let missing: usize = scripts.map(|len| LEAST_SCRIPT.saturating_sub(len)).sum();
+    let missing: usize = scripts
+        .map(|len| MIN_SCRIPT_SIG_BYTES.saturating_sub(len))
+        .sum();
     let (size, most) = (tx.encoded_len() + missing, spec.max_tx_size());
     if u32::try_from(size).is_ok_and(|size| size <= most) {
         return Ok(());

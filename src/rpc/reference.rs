@@ -71,16 +71,16 @@ pub fn reference() -> String {
 }
 
 /// The table row of a parameter. For an option, `prefix` is the parent parameter's name and a dot.
-fn row(of: &str, param: &Param) -> String {
+fn row(prefix: &str, param: &Param) -> String {
     let alias = param
         .alias
         .map_or_else(String::new, |alias| format!(" or `{alias}`"));
-    let (name, terms, about) = (param.name, param.terms(), param.about);
-    format!("| `{of}{name}`{alias} | {terms} | {about} |\n")
+    let (name, type_summary, description) = (param.name, param.type_summary(), param.description);
+    format!("| `{prefix}{name}`{alias} | {type_summary} | {description} |\n")
 }
 
 fn section(method: &Method) -> String {
-    let mut text = format!("\n### {}\n\n{}\n", method.name, method.about);
+    let mut text = format!("\n### {}\n\n{}\n", method.name, method.description);
     if !method.params.is_empty() {
         text += "\n| parameter | type | description |\n|---|---|---|\n";
         for param in method.params {

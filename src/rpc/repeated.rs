@@ -6,81 +6,81 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use super::error::{RpcError, shown};
+use super::error::{RpcError, truncated};
 
 /// Rejects JSON in which any object has a duplicate key. Malformed JSON passes, so that the real
 /// parser reports the syntax error.
 ///
 /// # Errors
 /// -8, naming the key.
-pub(super) fn refuse_repeated_names(json: &[u8]) -> Result<(), RpcError> {
+pub(super) fn reject_duplicate_keys(json: &[u8]) -> Result<(), RpcError> {
     match serde_json::from_slice(json) {
-        Ok(Repeated(Some(name))) => {
-            let message = format!("Invalid parameter, duplicated name: {}", shown(&name));
+        Ok(DuplicateKey(Some(name))) => {
+            let message = format!("Invalid parameter, duplicated name: {}", truncated(&name));
             Err(RpcError::invalid_parameter(message))
         }
-        Ok(Repeated(None)) | Err(_) => Ok(()),
+        Ok(DuplicateKey(None)) | Err(_) => Ok(()),
     }
 }
 
 /// The first duplicate key at any depth.
-struct Repeated(Option<String>);
+struct DuplicateKey(Option<String>);
 
-impl<'de> Deserialize<'de> for Repeated {
+impl<'de> Deserialize<'de> for DuplicateKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Search)
+        deserializer.deserialize_any(KeyVisitor)
     }
 }
 
-struct Search;
+struct KeyVisitor;
 
-impl<'de> Visitor<'de> for Search {
-    type Value = Repeated;
+impl<'de> Visitor<'de> for KeyVisitor {
+    type Value = DuplicateKey;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("JSON")
     }
 
-    fn visit_unit<E>(self) -> Result<Repeated, E> {
-        Ok(Repeated(None))
+    fn visit_unit<E>(self) -> Result<DuplicateKey, E> {
+        Ok(DuplicateKey(None))
     }
 
-    fn visit_bool<E>(self, _: bool) -> Result<Repeated, E> {
-        Ok(Repeated(None))
+    fn visit_bool<E>(self, _: bool) -> Result<DuplicateKey, E> {
+        Ok(DuplicateKey(None))
     }
 
-    fn visit_u64<E>(self, _: u64) -> Result<Repeated, E> {
-        Ok(Repeated(None))
+    fn visit_u64<E>(self, _: u64) -> Result<DuplicateKey, E> {
+        Ok(DuplicateKey(None))
     }
 
-    fn visit_i64<E>(self, _: i64) -> Result<Repeated, E> {
-        Ok(Repeated(None))
+    fn visit_i64<E>(self, _: i64) -> Result<DuplicateKey, E> {
+        Ok(DuplicateKey(None))
     }
 
-    fn visit_str<E>(self, _: &str) -> Result<Repeated, E> {
-        Ok(Repeated(None))
+    fn visit_str<E>(self, _: &str) -> Result<DuplicateKey, E> {
+        Ok(DuplicateKey(None))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Repeated, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<DuplicateKey, A::Error> {
         let mut found = None;
-        while let Some(Repeated(name)) = list.next_element()? {
+        while let Some(DuplicateKey(name)) = list.next_element()? {
             found = found.or(name);
         }
-        Ok(Repeated(found))
+        Ok(DuplicateKey(found))
     }
 
     /// With `arbitrary_precision`, fractions and numbers beyond 64 bits also arrive here, as
     /// single-entry maps.
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Repeated, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<DuplicateKey, A::Error> {
         let (mut seen, mut found) = (HashSet::new(), None);
         while let Some(name) = object.next_key::<String>()? {
-            let Repeated(within) = object.next_value()?;
+            let DuplicateKey(within) = object.next_value()?;
             found = found.or(within);
             if let Some(again) = seen.replace(name) {
                 found = found.or(Some(again));
             }
         }
-        Ok(Repeated(found))
+        Ok(DuplicateKey(found))
     }
 }
 
@@ -89,9 +89,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_found_twice_at_any_depth() {
+    fn duplicate_keys_are_detected_at_any_depth() {
         let name = |text: &str| {
-            let message = refuse_repeated_names(text.as_bytes()).err()?.message;
+            let message = reject_duplicate_keys(text.as_bytes()).err()?.message;
             Some(message.rsplit(' ').next()?.to_owned())
         };
         assert_eq!(name(r#"{"a":1,"a":2}"#).as_deref(), Some("a"));

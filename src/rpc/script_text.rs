@@ -83,7 +83,7 @@ mod tests {
     use crate::primitives::{PubkeyHash, Script};
 
     #[test]
-    fn scripts_of_this_chain_read_as_core_shows_them() {
+    fn asm_matches_bitcoin_core() {
         let output = Script::p2pkh(&PubkeyHash::from_bytes([0xab; 20]));
         let expected = format!(
             "OP_DUP OP_HASH160 {} OP_EQUALVERIFY OP_CHECKSIG",

@@ -25,11 +25,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::{self, HostPolicy, Limits, Place, Places};
 
-use super::answer_room::AnswerRoom;
+use super::answer_room::ResponseBudget;
 use super::context::RpcContext;
 use super::cookie::Cookie;
 use super::openrpc::openrpc;
-use super::protocol::{self, Caller, Reply};
+use super::protocol::{self, Reply, RequestScope};
 use super::users::{RpcUser, basic_credentials};
 
 /// Maximum request body size in bytes. Fits the largest block that a chain spec allows, in hex.
@@ -40,9 +40,9 @@ pub(super) const MAX_CONNECTIONS: usize = 128;
 /// parsed JSON is many times larger than its text. Small requests therefore run in parallel and the
 /// largest one at a time, and the bodies in flight never exceed this many times
 /// [`BYTES_PER_PERMIT`].
-const MAX_RUNNING: u16 = 16;
+const MAX_PERMITS: u16 = 16;
 /// Body bytes per additional permit.
-const PLACE_BYTES: usize = 1 << 20;
+const BYTES_PER_PERMIT: usize = 1 << 20;
 /// How long a request waits for permits before a 503, Bitcoin Core's status for a full work queue.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for receiving the request body.
@@ -53,11 +53,11 @@ const OPENRPC_PATH: &str = "/openrpc.json";
 const AUTH_DELAY: Duration = Duration::from_millis(250);
 /// Maximum requests waiting out [`AUTH_DELAY`]. Further ones get an immediate 503, so that
 /// unauthenticated clients cannot occupy every connection.
-const MAX_REFUSING: usize = 16;
+const MAX_DELAYED_REJECTIONS: usize = 16;
 
 /// The serialized OpenRPC document. Cached because generating it takes milliseconds and requires no
 /// authentication.
-static DESCRIPTION: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
+static OPENRPC_JSON: LazyLock<String> = LazyLock::new(|| openrpc().to_string());
 
 /// RPC server settings.
 #[derive(Debug, Default)]
@@ -75,10 +75,10 @@ struct Server {
     cookie: Arc<Cookie>,
     users: Vec<RpcUser>,
     hosts: HostPolicy,
-    places: Places,
-    room: Arc<AnswerRoom>,
+    permits: Places,
+    budget: Arc<ResponseBudget>,
     /// Permits for [`MAX_DELAYED_REJECTIONS`].
-    refusing: Semaphore,
+    delayed_rejections: Semaphore,
     cancel: CancellationToken,
 }
 
@@ -96,30 +96,30 @@ pub fn serve(
         cookie,
         users: config.users,
         hosts: HostPolicy::new(config.allowed_hosts),
-        places: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
-        room: Arc::default(),
-        refusing: Semaphore::new(MAX_REFUSING),
+        permits: Places::new(MAX_PERMITS, QUEUE_TIMEOUT),
+        budget: Arc::default(),
+        delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
         cancel: cancel.clone(),
     });
     let app = Router::new().fallback(handle).with_state(server);
     let limits = Limits {
         connections: config
             .connections
-            .map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
+            .map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)),
     };
     http::serve("rpc", listener, app, limits, cancel)
 }
 
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    let of_a_page = is_of_a_page(&head.headers);
-    if let (true, Err(refusal)) = (of_a_page, server.hosts.check(&head.headers)) {
-        return plain(StatusCode::FORBIDDEN, &refusal.to_string());
+    let from_browser = is_from_browser(&head.headers);
+    if let (true, Err(rejection)) = (from_browser, server.hosts.check(&head.headers)) {
+        return plain(StatusCode::FORBIDDEN, &rejection.to_string());
     }
     let path = head.uri.path();
     if path == OPENRPC_PATH && head.method == Method::GET {
         // The document is static and reveals nothing about this node, so it needs no credentials.
-        let text = Bytes::from_static(DESCRIPTION.as_bytes());
+        let text = Bytes::from_static(OPENRPC_JSON.as_bytes());
         return ([(CONTENT_TYPE, "application/json")], text).into_response();
     }
     let wallet = match wallet_name(path) {
@@ -127,28 +127,28 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         Err((status, text)) => return plain(status, text),
     };
     if head.method != Method::POST {
-        let answer = plain(
+        let response = plain(
             StatusCode::METHOD_NOT_ALLOWED,
             "JSON-RPC accepts only POST requests",
         );
-        return ([(ALLOW, "POST")], answer).into_response();
+        return ([(ALLOW, "POST")], response).into_response();
     }
-    if !is_admitted(&server, &head.headers) {
-        let Ok(_turn) = server.refusing.try_acquire() else {
-            let answer = plain(
+    if !is_authenticated(&server, &head.headers) {
+        let Ok(_turn) = server.delayed_rejections.try_acquire() else {
+            let response = plain(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "too many failed authentication attempts",
             );
-            return ([(CONNECTION, "close")], answer).into_response();
+            return ([(CONNECTION, "close")], response).into_response();
         };
         sleep(AUTH_DELAY).await;
-        let answer = plain(
+        let response = plain(
             StatusCode::UNAUTHORIZED,
             "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
         );
-        return ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], answer).into_response();
+        return ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], response).into_response();
     }
-    if of_a_page && !is_json(&head.headers) {
+    if from_browser && !is_json(&head.headers) {
         return plain(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "browser requests must have Content-Type: application/json",
@@ -159,7 +159,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     if length > MAX_BODY {
         return too_large();
     }
-    let Some(place) = server.places.take_many(places_for(length)).await else {
+    let Some(permit) = server.permits.take_many(permits_for(length)).await else {
         return plain(
             StatusCode::SERVICE_UNAVAILABLE,
             "work queue full; retry later",
@@ -181,13 +181,13 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         }
         Ok(Ok(body)) => body,
     };
-    place.shrink(places_for(body.len()));
-    run(&server, wallet, place, body).await
+    permit.shrink(permits_for(body.len()));
+    run(&server, wallet, permit, body).await
 }
 
 /// The number of permits for a request body of `length` bytes.
-fn places_for(length: usize) -> u32 {
-    u32::try_from(length / PLACE_BYTES).map_or(u32::MAX, |more| more.saturating_add(1))
+fn permits_for(length: usize) -> u32 {
+    u32::try_from(length / BYTES_PER_PERMIT).map_or(u32::MAX, |more| more.saturating_add(1))
 }
 
 /// Extracts the percent-encoded wallet name from `/wallet/NAME`; `None` for `/`. Any other path is
@@ -223,24 +223,24 @@ fn percent_decoded(text: &str) -> Option<String> {
 
 /// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
 /// handler's token; the handler keeps its permit until it returns.
-async fn run(server: &Server, wallet: Option<String>, place: Place, body: Bytes) -> Response {
+async fn run(server: &Server, wallet: Option<String>, permit: Place, body: Bytes) -> Response {
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
-    let room = Arc::clone(&server.room);
+    let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
-    let work = move |place: &Place| {
-        let caller = Caller {
+    let work = move |permit: &Place| {
+        let scope = RequestScope {
             context: &context,
             wallet: wallet.as_deref(),
             cancelled: &cancelled,
             runtime: &runtime,
-            place,
-            room: &room,
+            permit,
+            budget: &budget,
         };
-        protocol::answer(&caller, &body)
+        protocol::handle_body(&scope, &body)
     };
-    match place.run_lending(work).await {
+    match permit.run_lending(work).await {
         Ok(reply) => into_response(reply),
         Err(error) => {
             tracing::error!(%error, "RPC handler failed");
@@ -261,13 +261,13 @@ fn into_response(reply: Reply) -> Response {
 }
 
 /// Whether there is exactly one `Authorization` header and it matches the cookie or a user.
-fn is_admitted(server: &Server, headers: &HeaderMap) -> bool {
+fn is_authenticated(server: &Server, headers: &HeaderMap) -> bool {
     let mut headers = headers.get_all(AUTHORIZATION).iter();
     let (Some(header), None) = (headers.next(), headers.next()) else {
         return false;
     };
     basic_credentials(header.as_bytes()).is_some_and(|given| {
-        server.cookie.admits(&given) || server.users.iter().any(|user| user.admits(&given))
+        server.cookie.accepts(&given) || server.users.iter().any(|user| user.accepts(&given))
     })
 }
 
@@ -276,7 +276,7 @@ fn is_admitted(server: &Server, headers: &HeaderMap) -> bool {
 /// As in Bitcoin Core, other clients are exempt from the `Host` and content type checks: in a
 /// container network the node can have any host name, Esplora sends neither header, mempool.space
 /// sends no content type, and `curl` defaults to the form type.
-fn is_of_a_page(headers: &HeaderMap) -> bool {
+fn is_from_browser(headers: &HeaderMap) -> bool {
     headers.contains_key(ORIGIN)
         || headers.contains_key(REFERER)
         || headers.contains_key("sec-fetch-site")
@@ -332,15 +332,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_bodies_take_one_place_and_two_of_the_largest_do_not_fit() {
-        assert_eq!((places_for(0), places_for(PLACE_BYTES - 1)), (1, 1));
-        assert_eq!(places_for(PLACE_BYTES), 2);
-        let largest = places_for(MAX_BODY);
-        assert!(largest <= MAX_RUNNING.into() && 2 * largest > MAX_RUNNING.into());
+    fn small_body_takes_one_permit_and_two_maximum_bodies_do_not_fit() {
+        assert_eq!((permits_for(0), permits_for(BYTES_PER_PERMIT - 1)), (1, 1));
+        assert_eq!(permits_for(BYTES_PER_PERMIT), 2);
+        let largest = permits_for(MAX_BODY);
+        assert!(largest <= MAX_PERMITS.into() && 2 * largest > MAX_PERMITS.into());
     }
 
     #[test]
-    fn the_path_names_the_wallet() {
+    fn wallet_name_is_parsed_from_the_path() {
         let name = |path| wallet_name(path).map_err(|(status, _)| status.as_u16());
         assert_eq!(name("/"), Ok(None));
         assert_eq!(name("/wallet/"), Ok(Some(String::new())));

@@ -19,25 +19,25 @@
 use serde_json::{Map, Value, json};
 
 /// Separators between alternative results. Text after one that does not parse is treated as prose.
-const MARKS: [&str; 2] = ["\n", ", or "];
+const SEPARATORS: [&str; 2] = ["\n", ", or "];
 
 /// The JSON Schema of a result description; `None` if it does not start with valid notation.
 pub(super) fn schema(text: &str) -> Option<Value> {
-    let mut reader = Reader { rest: text };
-    let mut alternatives = vec![reader.value()?];
-    let mut rest = reader.rest;
+    let mut parser = Parser { rest: text };
+    let mut alternatives = vec![parser.value()?];
+    let mut rest = parser.rest;
     loop {
-        let found = MARKS
+        let found = SEPARATORS
             .iter()
             .filter_map(|mark| Some((rest.find(mark)?, mark.len())));
         let Some(after) = found.min().and_then(|(at, length)| rest.get(at + length..)) else {
             return Some(one_of(alternatives));
         };
-        let mut reader = Reader { rest: after };
-        rest = match reader.value() {
+        let mut parser = Parser { rest: after };
+        rest = match parser.value() {
             Some(value) => {
                 alternatives.push(value);
-                reader.rest
+                parser.rest
             }
             None => after,
         };
@@ -51,13 +51,13 @@ fn one_of(mut schemas: Vec<Value>) -> Value {
     }
 }
 
-struct Reader<'a> {
+struct Parser<'a> {
     rest: &'a str,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Parser<'a> {
     /// Skips whitespace, then consumes `token` if it comes next.
-    fn take(&mut self, token: &str) -> bool {
+    fn consume(&mut self, token: &str) -> bool {
         self.rest = self.rest.trim_start();
         match self.rest.strip_prefix(token) {
             Some(rest) => {
@@ -69,16 +69,16 @@ impl<'a> Reader<'a> {
     }
 
     /// Like `consume`, but only if `token` ends at a word boundary.
-    fn take_word(&mut self, token: &str) -> bool {
+    fn consume_word(&mut self, token: &str) -> bool {
         let rest = self.rest.trim_start();
         let ends = rest
             .strip_prefix(token)
             .is_some_and(|after| !after.starts_with(|next: char| next.is_alphanumeric()));
-        ends && self.take(token)
+        ends && self.consume(token)
     }
 
     fn expect(&mut self, token: &str) -> Option<()> {
-        self.take(token).then_some(())
+        self.consume(token).then_some(())
     }
 
     /// Consumes through `end` and returns the text before it.
@@ -98,10 +98,10 @@ impl<'a> Reader<'a> {
         // The description must be on the same line, as a newline starts the next alternative.
         if let Some(rest) = self.rest.strip_prefix(" (") {
             self.rest = rest;
-            let about = self.until(')')?;
+            let description = self.until(')')?;
             schema
                 .as_object_mut()?
-                .insert("description".into(), json!(about));
+                .insert("description".into(), json!(description));
         }
         Some(schema)
     }
@@ -109,24 +109,24 @@ impl<'a> Reader<'a> {
     fn single(&mut self) -> Option<Value> {
         if ["true|false", "true", "false"]
             .iter()
-            .any(|word| self.take_word(word))
+            .any(|word| self.consume_word(word))
         {
             return Some(json!({ "type": "boolean" }));
         }
-        if self.take_word("null") {
+        if self.consume_word("null") {
             return Some(json!({ "type": "null" }));
         }
-        if self.take_word("n") {
+        if self.consume_word("n") {
             return Some(json!({ "type": "number" }));
         }
-        if self.take("*") {
+        if self.consume("*") {
             return Some(json!({}));
         }
-        if self.take("\"") {
+        if self.consume("\"") {
             let kind = self.until('"')?;
             return Some(json!({ "type": "string", "title": kind }));
         }
-        if self.take("[") {
+        if self.consume("[") {
             return self.list();
         }
         self.expect("{")?;
@@ -134,16 +134,16 @@ impl<'a> Reader<'a> {
     }
 
     fn list(&mut self) -> Option<Value> {
-        if self.take("...") {
+        if self.consume("...") {
             self.expect("]")?;
             return Some(json!({ "type": "array" }));
         }
         let mut items = Vec::new();
-        while !self.take("]") {
-            if !self.take("...") {
+        while !self.consume("]") {
+            if !self.consume("...") {
                 items.push(self.value()?);
             }
-            self.take(",");
+            self.consume(",");
         }
         Some(json!({ "type": "array", "items": one_of(items) }))
     }
@@ -151,8 +151,8 @@ impl<'a> Reader<'a> {
     fn object(&mut self) -> Option<Value> {
         let (mut members, mut required) = (Map::new(), Vec::new());
         let mut others = json!(false);
-        while !self.take("}") {
-            if self.take("...") {
+        while !self.consume("}") {
+            if self.consume("...") {
                 // After a `<key>` entry, `...` continues the map. Otherwise it allows any further
                 // members.
                 if others == json!(false) {
@@ -161,7 +161,7 @@ impl<'a> Reader<'a> {
             } else {
                 self.expect("\"")?;
                 let name = self.until('"')?;
-                let is_optional = self.take("?");
+                let is_optional = self.consume("?");
                 self.expect(":")?;
                 let value = self.value()?;
                 if name.starts_with('<') {
@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
                     }
                 }
             }
-            self.take(",");
+            self.consume(",");
         }
         Some(json!({
             "type": "object",
@@ -189,16 +189,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_notation_means_what_it_says() {
+    fn notation_parses_to_json_schema() {
         assert_eq!(
             schema("n (numeric) the height"),
             Some(json!({ "type": "number", "description": "numeric" }))
         );
         let either = schema("null, or \"str\" (string) the reason, or [n, ...]\ntrue|false")
-            .expect("it is in the notation");
+            .expect("valid notation");
         let types: Vec<&Value> = either["anyOf"]
             .as_array()
-            .expect("a list")
+            .expect("array")
             .iter()
             .map(|one| &one["type"])
             .collect();
@@ -218,7 +218,7 @@ mod tests {
         ] {
             assert_eq!(schema(with_words), Some(json!({ "type": "number" })));
         }
-        let nested = schema(r#"{"a": n, "b"?: [{"<txid>": "hex", ...}], "c": {...} (of it), "d": "x"|null, ...} (object)"#).expect("it is in the notation");
+        let nested = schema(r#"{"a": n, "b"?: [{"<txid>": "hex", ...}], "c": {...} (of it), "d": "x"|null, ...} (object)"#).expect("valid notation");
         assert_eq!(nested["required"], json!(["a", "c", "d"]));
         assert_eq!(nested["additionalProperties"], json!(true));
         assert_eq!(

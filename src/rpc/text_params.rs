@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
-use super::error::{RpcError, shown};
+use super::error::{RpcError, truncated};
 use super::method::Kind;
 use super::methods;
-use super::repeated::refuse_repeated_names;
+use super::repeated::reject_duplicate_keys;
 
 /// Converts positional arguments, as in `getblockhash 5`.
 ///
@@ -57,7 +57,7 @@ pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
 fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
     let plain = || Value::String(text.to_owned());
     if !matches!(param, Some((_, Kind::Text))) {
-        refuse_repeated_names(text.as_bytes())?;
+        reject_duplicate_keys(text.as_bytes())?;
     }
     match param {
         Some((_, Kind::Text)) => Ok(plain()),
@@ -75,7 +75,7 @@ fn value(param: Option<(&str, Kind)>, text: &str) -> Result<Value, RpcError> {
             | Kind::ListOrObject
             | Kind::IntegerOrList,
         )) => serde_json::from_str(text).map_err(|_| {
-            let text = shown(text);
+            let text = truncated(text);
             RpcError::invalid_parameter(format!(
                 "{name}: '{text}' is not valid JSON; expected a value such as 5, true or [\"a\"]"
             ))
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_says_what_is_text() {
+    fn arguments_are_converted_by_declared_type() {
         let params = positional_params("getblock", &texts(&["00", "1"]));
         assert_eq!(params, Ok(json!(["00", 1])));
         let params = positional_params("sendtoaddress", &texts(&["123", "0.1"]));

@@ -45,7 +45,9 @@ pub struct UserError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NewUserError {
     /// The user name is invalid.
-    #[error("invalid user name: expected 1 to 64 printable ASCII characters without spaces or colons")]
+    #[error(
+        "invalid user name: expected 1 to 64 printable ASCII characters without spaces or colons"
+    )]
     Name,
     /// The operating system's random number generator failed.
     #[error("system random number generator failed: {0}")]
@@ -78,7 +80,7 @@ impl RpcUser {
     }
 
     /// Checks `user:password` credentials. The hash comparison is constant-time.
-    pub(super) fn admits(&self, given: &[u8]) -> bool {
+    pub(super) fn accepts(&self, given: &[u8]) -> bool {
         let Some(at) = given.iter().position(|byte| *byte == b':') else {
             return false;
         };
@@ -147,14 +149,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_made_elsewhere_is_let_in() {
+    fn externally_generated_rpcauth_is_accepted() {
         let salt = "0123456789abcdef0123456789abcdef";
         // printf %s secret | openssl dgst -sha256 -hmac 0123456789abcdef0123456789abcdef
         let hash = "0ad814968caefdecab8a6c0c55414688fdcad02f100ee7ac5def2352aaff36e5";
         let user: RpcUser = format!("alice:{salt}${hash}")
             .parse()
-            .expect("the right form");
-        assert!(user.admits(b"alice:secret"));
+            .expect("valid rpcauth value");
+        assert!(user.accepts(b"alice:secret"));
         for wrong in [
             &b"alice:Secret"[..],
             b"alice:",
@@ -163,12 +165,12 @@ mod tests {
             b"",
             b"alice:secret ",
         ] {
-            assert!(!user.admits(wrong));
+            assert!(!user.accepts(wrong));
         }
     }
 
     #[test]
-    fn headers_of_another_form_carry_no_credentials() {
+    fn only_basic_authorization_headers_yield_credentials() {
         let encoded = STANDARD.encode("user:secret");
         for header in [format!("Basic {encoded}"), format!("bAsIc  {encoded}")] {
             let found = basic_credentials(header.as_bytes()).map(|found| found.to_vec());
@@ -187,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn r01_a_new_user_has_a_password_that_is_not_told_again() {
+    fn r01_generated_password_is_not_exposed_by_formatting() {
         let (user, password) = RpcUser::generate("bob").expect("randomness");
         assert_eq!(user.to_string().parse(), Ok(user.clone()));
-        assert!(user.admits(format!("bob:{}", *password).as_bytes()));
-        let shown = format!("{user:?} {user}");
-        assert!(!shown.contains(&*password));
+        assert!(user.accepts(format!("bob:{}", *password).as_bytes()));
+        let rendered = format!("{user:?} {user}");
+        assert!(!rendered.contains(&*password));
         assert!(!format!("{user:?}").contains(&user.salt));
         for name in ["", "a:b", "a b", &"x".repeat(65)] {
             assert_eq!(RpcUser::generate(name).err(), Some(NewUserError::Name));

@@ -9,8 +9,8 @@ use crate::primitives::{Amount, OutPoint, PubkeyHash, Script, Transaction, TxIn,
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::Arguments;
 use crate::rpc::describe;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::rpc::scan_objects;
 
 pub(super) static METHODS: &[Method] = &[Method {
@@ -26,26 +26,26 @@ pub(super) static METHODS: &[Method] = &[Method {
             Kind::List,
             "Up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
-        .such_as(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
+        .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
         optional(
             "include_mempool",
             Kind::Boolean,
             "Include unconfirmed activity",
         )
-        .or("true"),
+        .with_default("true"),
     ],
-    about: "Returns the spend and receive events of the given descriptors, in order of block height and then from the mempool.",
+    description: "Returns the spend and receive events of the given descriptors, in order of block height and then from the mempool.",
     result: "{\"activity\": [{\"type\": \"spend\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"spend_txid\": \"hex\", \"spend_vin\": n, \"prevout_txid\": \"hex\", \"prevout_vout\": n, \"prevout_spk\": {...}}, {\"type\": \"receive\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"txid\": \"hex\", \"vout\": n, \"output_spk\": {...}}, ...]} (object)",
     run: getdescriptoractivity,
 }];
 
-fn getdescriptoractivity(call: &Call<'_>) -> Answer {
+fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     let blocks = blocks(call)?;
     let objects = call.args.list("scanobjects").unwrap_or_default();
     scan_objects::check_count(objects)?;
     let mut wanted = HashSet::new();
     for object in objects {
-        call.check_running()?;
+        call.check_cancelled()?;
         let (descriptors, first, end) = scan_objects::read(call, object)?;
         wanted.extend(descriptors.iter().flat_map(|one| one.hashes(first, end)));
     }
@@ -55,7 +55,7 @@ fn getdescriptoractivity(call: &Call<'_>) -> Answer {
         events: Vec::new(),
     };
     for info in blocks.values() {
-        call.check_running()?;
+        call.check_cancelled()?;
         in_block(call, info, &mut found)?;
     }
     if call.args.boolean("include_mempool").unwrap_or(true) {
@@ -86,9 +86,9 @@ fn not_in_chain() -> RpcError {
 fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<(), RpcError> {
     let reader = call.context.reader();
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block = stored(reader.block(&info.hash))?.ok_or_else(not_available)?;
+    let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
     // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
-    let undo = stored(reader.undo(&info.hash))?;
+    let undo = db_read(reader.undo(&info.hash))?;
     let mut spent = undo.iter().flat_map(|undo| &undo.spent);
     for tx in &block.transactions {
         let txid = tx.txid();
@@ -106,17 +106,19 @@ fn in_block(call: &Call<'_>, info: &HeaderInfo, found: &mut Activity) -> Result<
 }
 
 fn in_mempool(call: &Call<'_>, found: &mut Activity) -> Result<(), RpcError> {
-    let waiting = call.context.mempool.transactions_blocking();
-    let by_id: HashMap<Txid, &Transaction> =
-        waiting.iter().map(|(txid, tx, _)| (*txid, &**tx)).collect();
-    for (txid, tx, _) in &waiting {
-        call.check_running()?;
+    let unconfirmed = call.context.mempool.transactions_blocking();
+    let by_id: HashMap<Txid, &Transaction> = unconfirmed
+        .iter()
+        .map(|(txid, tx, _)| (*txid, &**tx))
+        .collect();
+    for (txid, tx, _) in &unconfirmed {
+        call.check_cancelled()?;
         let points: Vec<OutPoint> = tx
             .inputs
             .iter()
             .map(|input| input.previous_output)
             .collect();
-        let coins = stored(call.context.reader().coins(&points))?;
+        let coins = db_read(call.context.reader().coins(&points))?;
         for ((at, input), coin) in tx.inputs.iter().enumerate().zip(coins) {
             let in_chain = coin.map(|coin| (coin.value, coin.pubkey_hash));
             let coin = in_chain.or_else(|| {

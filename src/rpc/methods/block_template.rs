@@ -17,8 +17,8 @@ use crate::miner::{CoinbaseRoom, Template, build_roomy_template_blocking};
 use crate::primitives::{Block, BlockHash, Decode, Encode, PubkeyHash, Txid};
 use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
 use crate::rpc::describe;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, RpcResult};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
@@ -31,7 +31,7 @@ const EXPIRES: u64 = 120;
 /// Weight units per non-witness byte (BIP141).
 const WEIGHT: u64 = 4;
 
-pub(super) fn getblocktemplate(call: &Call<'_>) -> Answer {
+pub(super) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
     let none = Map::new();
     let request = call.args.object("template_request").unwrap_or(&none);
     match request.get("mode") {
@@ -40,7 +40,7 @@ pub(super) fn getblocktemplate(call: &Call<'_>) -> Answer {
         Some(Value::String(mode)) if mode == "proposal" => return proposal(call, request),
         Some(_) => return Err(RpcError::invalid_parameter("Invalid mode")),
     }
-    refuse_where_it_would_fork(call.context)?;
+    check_ready_to_mine(call.context)?;
     if let Some(Value::String(id)) = request.get("longpollid") {
         long_poll(call, id)?;
     }
@@ -50,7 +50,7 @@ pub(super) fn getblocktemplate(call: &Call<'_>) -> Answer {
 /// Rejects template requests during IBD or without peers, as Bitcoin Core does outside test
 /// networks. A private network may consist of one node, so having no peers only counts if peers are
 /// configured. Regtest is exempt.
-fn refuse_where_it_would_fork(context: &RpcContext) -> Result<(), RpcError> {
+fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
     let Some(network) = &context.network else {
         return Ok(());
     };
@@ -72,7 +72,7 @@ fn refuse_where_it_would_fork(context: &RpcContext) -> Result<(), RpcError> {
 
 /// BIP23 block proposal: validates everything but the proof of work. Returns null or the reject
 /// reason.
-fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> Answer {
+fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
     let Some(Value::String(data)) = request.get("data") else {
         let message = "Missing data String key for proposal";
         return Err(RpcError::new(code::TYPE_ERROR, message));
@@ -88,12 +88,12 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> Answer {
     let now = (call.context.clock)();
     match call.context.reader().check_proposal(block, now) {
         Ok(()) => Ok(Value::Null),
-        Err(ProposalError::Storage(error)) => stored(Err(error)),
+        Err(ProposalError::Storage(error)) => db_read(Err(error)),
         Err(error) => Ok(json!(error.reject_reason())),
     }
 }
 
-fn template(call: &Call<'_>) -> Answer {
+fn template(call: &Call<'_>) -> RpcResult {
     let context = call.context;
     let now = (context.clock)();
     // Read the counter before building, so that a concurrent change ends a long poll on this ID.
@@ -142,17 +142,17 @@ fn describe_template(spec: &ChainSpec, template: &Template, changes: u64, now: u
 }
 
 fn transactions(template: &Template) -> Vec<Value> {
-    let mut places: HashMap<Txid, usize> = HashMap::new();
-    let mut shown = Vec::new();
+    let mut positions: HashMap<Txid, usize> = HashMap::new();
+    let mut rendered = Vec::new();
     for (index, entry) in (1..).zip(template.transactions()) {
         let inputs = entry.tx.inputs.iter();
         let mut depends: Vec<usize> = inputs
-            .filter_map(|input| places.get(&input.previous_output.txid).copied())
+            .filter_map(|input| positions.get(&input.previous_output.txid).copied())
             .collect();
         depends.sort_unstable();
         depends.dedup();
-        places.insert(entry.txid, index);
-        shown.push(json!({
+        positions.insert(entry.txid, index);
+        rendered.push(json!({
             "data": hex::encode(entry.tx.to_bytes()),
             "txid": entry.txid,
             "hash": entry.txid,
@@ -162,7 +162,7 @@ fn transactions(template: &Template) -> Vec<Value> {
             "weight": entry.size * WEIGHT,
         }));
     }
-    shown
+    rendered
 }
 
 /// The `longpollid`: the tip hash followed by the mempool's change counter.
@@ -185,8 +185,9 @@ fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
             "Invalid longpollid: use the value from a previous template",
         ));
     };
-    let Some(_place) = context.long_polls.take() else {
-        let message = format!("Too many long polls (maximum {MAX_LONG_POLLS}); retry without longpollid");
+    let Some(_permit) = context.long_polls.take() else {
+        let message =
+            format!("Too many long polls (maximum {MAX_LONG_POLLS}); retry without longpollid");
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
     call.wait(Some(LONG_POLL_TIME), async {
@@ -195,7 +196,7 @@ fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
             () = transactions_change(context, changes) => {}
         }
     });
-    call.check_running()
+    call.check_cancelled()
 }
 
 async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
@@ -220,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_poll_ids_are_read_as_they_are_written() {
+    fn long_poll_id_round_trips() {
         let tip = BlockHash::from_bytes([7; 32]);
         let id = long_poll_id(&tip, 42);
         assert_eq!(read_long_poll_id(&id), Some((tip, 42)));

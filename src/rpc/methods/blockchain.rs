@@ -11,36 +11,37 @@ use crate::network::sync::SyncState;
 use crate::rpc::describe::{self, difficulty};
 use crate::rpc::error::RpcError;
 use crate::rpc::method::{
-    Answer, Call, Kind, Method, SAMPLE_BLOCK, enclosed, optional, required, with_commas,
+    Call, Kind, Method, RpcResult, SAMPLE_BLOCK, join_with_commas, optional, required,
+    wrap_in_place,
 };
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::one_state::read_at_tip;
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getbestblockhash",
         params: &[],
-        about: "Returns the hash of the tip of the active chain.",
+        description: "Returns the hash of the tip of the active chain.",
         result: "\"hex\" (string) the block hash",
         run: getbestblockhash,
     },
     Method {
         name: "getblockchaininfo",
         params: &[],
-        about: "Returns the state of the block chain. Quarry: `chainid` identifies the network.",
+        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network.",
         result: "{...} (object)",
         run: getblockchaininfo,
     },
     Method {
         name: "getblockcount",
         params: &[],
-        about: "Returns the height of the active chain. The genesis block has height 0.",
+        description: "Returns the height of the active chain. The genesis block has height 0.",
         result: "n (numeric) the height",
         run: getblockcount,
     },
     Method {
         name: "getblockhash",
         params: &[required("height", Kind::Integer, "The block height")],
-        about: "Returns the hash of the active-chain block at the given height.",
+        description: "Returns the hash of the active-chain block at the given height.",
         result: "\"hex\" (string) the block hash",
         run: getblockhash,
     },
@@ -51,57 +52,57 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Text,
             "The block at which to report the deployments (default: the tip)",
         )
-        .such_as(SAMPLE_BLOCK)],
-        about: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never active; the others are active from genesis.",
+        .with_example(SAMPLE_BLOCK)],
+        description: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never active; the others are active from genesis.",
         result: "{\"hash\": \"hex\", \"height\": n, \"deployments\": {\"<name>\": {\"type\": \"buried\", \"active\": true|false, \"height\"?: n}, ...}} (object)",
         run: getdeploymentinfo,
     },
     Method {
         name: "getdifficulty",
         params: &[],
-        about: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's minimum difficulty.",
+        description: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's minimum difficulty.",
         result: "n (numeric) the difficulty",
         run: getdifficulty,
     },
     Method {
         name: "getchaintips",
         params: &[],
-        about: "Returns all known chain tips. The status is active, valid-fork, valid-headers (never fully validated, or not since reconsiderblock), headers-only or invalid.",
+        description: "Returns all known chain tips. The status is active, valid-fork, valid-headers (never fully validated, or not since reconsiderblock), headers-only or invalid.",
         result: "[{\"height\": n, \"hash\": \"hex\", \"branchlen\": n, \"status\": \"str\"}, ...] (array)",
         run: getchaintips,
     },
     Method {
         name: "invalidateblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Permanently marks a block as invalid, as if it violated a consensus rule.",
+        description: "Permanently marks a block as invalid, as if it violated a consensus rule.",
         result: "null",
         run: invalidateblock,
     },
     Method {
         name: "preciousblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Treats a block as if it had been received before all others with the same work. Quarry: the effect persists across restarts.",
+        description: "Treats a block as if it had been received before all others with the same work. Quarry: the effect persists across restarts.",
         result: "null",
         run: preciousblock,
     },
     Method {
         name: "reconsiderblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        about: "Clears the invalid status of a block, its ancestors and its descendants. Reverses invalidateblock.",
+        description: "Clears the invalid status of a block, its ancestors and its descendants. Reverses invalidateblock.",
         result: "null",
         run: reconsiderblock,
     },
 ];
 
-fn getbestblockhash(call: &Call<'_>) -> Answer {
+fn getbestblockhash(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.reader().tip().hash))
 }
 
-fn getblockcount(call: &Call<'_>) -> Answer {
+fn getblockcount(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.reader().tip().height))
 }
 
-fn getblockhash(call: &Call<'_>) -> Answer {
+fn getblockhash(call: &Call<'_>) -> RpcResult {
     let height: i64 = call.args.required_integer("height")?;
     let hash = u32::try_from(height)
         .ok()
@@ -110,9 +111,9 @@ fn getblockhash(call: &Call<'_>) -> Answer {
         .ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))
 }
 
-fn getblockchaininfo(call: &Call<'_>) -> Answer {
+fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
     let reader = call.context.reader();
-    at_one_tip(reader, |tip| Ok(chain_info(call, reader, tip)))
+    read_at_tip(reader, |tip| Ok(chain_info(call, reader, tip)))
 }
 
 fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
@@ -130,7 +131,7 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
         target: best.height,
     };
     let network = call.context.network.as_ref();
-    let told = network.is_some_and(|network| network.status().borrow().sync.is_behind());
+    let peers_are_ahead = network.is_some_and(|network| network.status().borrow().sync.is_behind());
     json!({
         "chain": reader.spec().name,
         "chainid": reader.spec().chain_id(),
@@ -143,7 +144,7 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
         "time": tip.header.time,
         "mediantime": tip.median_time_past,
         "verificationprogress": progress,
-        "initialblockdownload": known.is_behind() || told,
+        "initialblockdownload": known.is_behind() || peers_are_ahead,
         "chainwork": tip.chainwork,
         "size_on_disk": size_on_disk(&call.context.database),
         "pruned": false,
@@ -151,12 +152,12 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
     })
 }
 
-fn getdifficulty(call: &Call<'_>) -> Answer {
+fn getdifficulty(call: &Call<'_>) -> RpcResult {
     Ok(json!(difficulty(call.context.reader().tip().header.bits)))
 }
 
 /// BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are active from genesis.
-fn getdeploymentinfo(call: &Call<'_>) -> Answer {
+fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
     let tip = call.context.reader().tip();
     let (hash, height) = match call.args.block_hash("blockhash")? {
         None => (tip.hash, tip.height),
@@ -179,15 +180,15 @@ fn getdeploymentinfo(call: &Call<'_>) -> Answer {
     Ok(json!({ "hash": hash, "height": height, "deployments": deployments }))
 }
 
-fn getchaintips(call: &Call<'_>) -> Answer {
+fn getchaintips(call: &Call<'_>) -> RpcResult {
     let tips = call.context.reader().tips();
     // A chain with frequent forks has thousands of tips, so serialize them directly.
-    let shown = with_commas(tips.into_iter().map(|tip| {
+    let rendered = join_with_commas(tips.into_iter().map(|tip| {
         let (height, hash, length) = (tip.height, tip.hash, tip.branch_len);
         let status = status_name(tip.status);
         format!(r#"{{"height":{height},"hash":"{hash}","branchlen":{length},"status":"{status}"}}"#)
     }));
-    call.answer_with_text(enclosed("[", shown, "]"))
+    call.raw_result(wrap_in_place("[", rendered, "]"))
 }
 
 const fn status_name(status: TipStatus) -> &'static str {
@@ -200,7 +201,7 @@ const fn status_name(status: TipStatus) -> &'static str {
     }
 }
 
-fn invalidateblock(call: &Call<'_>) -> Answer {
+fn invalidateblock(call: &Call<'_>) -> RpcResult {
     let info = known_header(call, "blockhash")?;
     if info.height == 0 {
         return Err(RpcError::invalid_parameter(
@@ -211,21 +212,21 @@ fn invalidateblock(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn preciousblock(call: &Call<'_>) -> Answer {
+fn preciousblock(call: &Call<'_>) -> RpcResult {
     let hash = known_header(call, "blockhash")?.hash;
     call.context.chain.prefer_block_blocking(hash)?;
     Ok(Value::Null)
 }
 
-fn reconsiderblock(call: &Call<'_>) -> Answer {
+fn reconsiderblock(call: &Call<'_>) -> RpcResult {
     let hash = known_header(call, "blockhash")?.hash;
     call.context.chain.reconsider_block_blocking(hash)?;
     Ok(Value::Null)
 }
 
 /// Total size of the database files, skipping any deleted during the listing.
-pub(super) fn size_on_disk(folder: &Path) -> u64 {
-    let Ok(files) = fs::read_dir(folder) else {
+pub(super) fn size_on_disk(dir: &Path) -> u64 {
+    let Ok(files) = fs::read_dir(dir) else {
         return 0;
     };
     let sizes = files.filter_map(|file| file.ok()?.metadata().ok());

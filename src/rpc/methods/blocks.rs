@@ -4,11 +4,11 @@ use serde_json::{Map, Value, json};
 
 use crate::chain::{ChainReader, HeaderInfo, Tip};
 use crate::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode};
-use crate::rpc::block_stats::{BlockFigures, coin_bytes};
+use crate::rpc::block_stats::{BlockStats, utxo_bytes};
 use crate::rpc::describe::{self, Detail};
-use crate::rpc::error::{RpcError, code, shown, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, SAMPLE_BLOCK, optional, required};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
+use crate::rpc::one_state::read_at_tip;
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
 const STATS_SECONDS: u32 = 30 * 24 * 60 * 60;
@@ -23,10 +23,10 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Verbosity,
                 "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded transactions, 3 to add the prevout of each input",
             )
-            .or("1")
-            .also("verbose"),
+            .with_default("1")
+            .with_alias("verbose"),
         ],
-        about: "Returns a block from the active chain or a fork.",
+        description: "Returns a block from the active chain or a fork.",
         result: "\"hex\" (string) with verbosity 0
 {\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
 \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \
@@ -43,9 +43,9 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Boolean,
                 "true for an object, false for hex-encoded data",
             )
-            .or("true"),
+            .with_default("true"),
         ],
-        about: "Returns a block header from the active chain or a fork.",
+        description: "Returns a block header from the active chain or a fork.",
         result: "\"hex\" (string) if verbose is false
 {\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \"hex\", \
 \"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \
@@ -60,10 +60,10 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::IntegerOrText,
                 "The hash or height of a block on the active chain",
             )
-            .such_as("0"),
+            .with_example("0"),
             optional("stats", Kind::List, "The statistics to return (default: all)"),
         ],
-        about: "Returns statistics for a block. Amounts are in satoshis and fee rates in sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set changes.",
+        description: "Returns statistics for a block. Amounts are in satoshis and fee rates in sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set changes.",
         result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \"hex\", \
 \"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \
 \"maxfeerate\"?: n, \"maxtxsize\"?: n, \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
@@ -85,9 +85,9 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "The last block of the window (default: the tip)",
             )
-            .such_as(SAMPLE_BLOCK),
+            .with_example(SAMPLE_BLOCK),
         ],
-        about: "Returns the total number of transactions in the chain and their rate over a window of blocks.",
+        description: "Returns the total number of transactions in the chain and their rate over a window of blocks.",
         result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \"window_final_block_height\": n, \
 \"window_block_count\": n, \"window_interval\"?: n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
         run: getchaintxstats,
@@ -101,10 +101,10 @@ pub(super) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, Rp
     found.ok_or_else(|| RpcError::not_found("Block not found"))
 }
 
-fn getblockheader(call: &Call<'_>) -> Answer {
+fn getblockheader(call: &Call<'_>) -> RpcResult {
     if call.args.boolean("verbose").unwrap_or(true) {
         let reader = call.context.reader();
-        return at_one_tip(reader, |tip| {
+        return read_at_tip(reader, |tip| {
             let info = known_header(call, "blockhash")?;
             Ok(Value::Object(describe::header(reader, &info, tip)))
         });
@@ -113,22 +113,22 @@ fn getblockheader(call: &Call<'_>) -> Answer {
     Ok(json!(hex::encode(info.header.to_array())))
 }
 
-fn getblock(call: &Call<'_>) -> Answer {
+fn getblock(call: &Call<'_>) -> RpcResult {
     let verbosity = call.args.verbosity("verbosity", 1)?;
     let reader = call.context.reader();
     let hash = known_header(call, "blockhash")?.hash;
-    let raw = stored(reader.raw_block(&hash))?.ok_or_else(not_available)?;
+    let raw = db_read(reader.raw_block(&hash))?.ok_or_else(not_available)?;
     if verbosity == 0 {
         return Ok(json!(hex::encode(raw)));
     }
-    let block = stored(Block::from_bytes(&raw))?;
-    at_one_tip(reader, |tip| {
+    let block = db_read(Block::from_bytes(&raw))?;
+    read_at_tip(reader, |tip| {
         let info = known_header(call, "blockhash")?;
         if verbosity == 1 {
             return Ok(describe::block(reader, &info, tip, &block, &Detail::Ids));
         }
         // Only active-chain blocks have undo data, which fees and prevouts require.
-        let undo = stored(reader.undo(&hash))?;
+        let undo = db_read(reader.undo(&hash))?;
         let detail = Detail::Full {
             spent: undo.as_ref().map(|undo| &undo.spent[..]),
             with_prevouts: verbosity >= 3,
@@ -144,21 +144,21 @@ fn not_available() -> RpcError {
     )
 }
 
-fn getblockstats(call: &Call<'_>) -> Answer {
+fn getblockstats(call: &Call<'_>) -> RpcResult {
     let reader = call.context.reader();
-    let (info, block, spent) = at_one_tip(reader, |tip| {
+    let (info, block, spent) = read_at_tip(reader, |tip| {
         let info = block_by_hash_or_height(call, reader, tip)?;
         if !info.in_active_chain {
             let message = format!("Block is not in chain {}", reader.spec().name);
             return Err(RpcError::invalid_parameter(message));
         }
-        let block = stored(reader.block(&info.hash))?.ok_or_else(not_available)?;
-        let undo = stored(reader.undo(&info.hash))?.ok_or_else(not_available)?;
+        let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
+        let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
         Ok((info, block, undo.spent))
     })?;
-    let figures = figures(&info, &block, &spent, reader.spec().subsidy_at(info.height))?;
+    let stats = stats(&info, &block, &spent, reader.spec().subsidy_at(info.height))?;
     let Some(names) = call.args.list("stats").filter(|names| !names.is_empty()) else {
-        return Ok(Value::Object(figures));
+        return Ok(Value::Object(stats));
     };
     let mut chosen = Map::new();
     for name in names {
@@ -166,12 +166,12 @@ fn getblockstats(call: &Call<'_>) -> Answer {
             let message = "stats: each statistic name must be a string";
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
-        let Some(figure) = figures.get(name) else {
-            let name = shown(name);
+        let Some(value) = stats.get(name) else {
+            let name = truncated(name);
             let message = format!("Invalid selected statistic '{name}'");
             return Err(RpcError::invalid_parameter(message));
         };
-        chosen.insert(name.to_owned(), figure.clone());
+        chosen.insert(name.to_owned(), value.clone());
     }
     Ok(Value::Object(chosen))
 }
@@ -203,15 +203,20 @@ fn block_by_hash_or_height(
     reader.header_info(&hash).ok_or_else(above)
 }
 
-fn figures(
+fn stats(
     info: &HeaderInfo,
     block: &Block,
     spent: &[Coin],
     subsidy: Amount,
 ) -> Result<Map<String, Value>, RpcError> {
-    let damaged = || RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block");
-    let figures = BlockFigures::of(block, spent).ok_or_else(damaged)?;
-    let mut fields = figures.to_json();
+    let damaged = || {
+        RpcError::new(
+            code::DATABASE_ERROR,
+            "database: undo data does not match the block",
+        )
+    };
+    let stats = BlockStats::of(block, spent).ok_or_else(damaged)?;
+    let mut fields = stats.to_json();
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
     put("blockhash", json!(info.hash));
     put("height", json!(info.height));
@@ -223,20 +228,17 @@ fn figures(
     let (mut lost, mut lost_bytes) = (0_i64, 0_i64);
     for output in outputs.filter(|output| output.script_pubkey.as_p2pkh().is_none()) {
         lost += 1;
-        lost_bytes += coin_bytes(output.encoded_len());
+        lost_bytes += utxo_bytes(output.encoded_len());
     }
-    put("utxo_increase_actual", json!(figures.coins_made - lost));
-    put(
-        "utxo_size_inc_actual",
-        json!(figures.coin_bytes - lost_bytes),
-    );
+    put("utxo_increase_actual", json!(stats.utxo_increase - lost));
+    put("utxo_size_inc_actual", json!(stats.utxo_bytes - lost_bytes));
     fields.sort_keys();
     Ok(fields)
 }
 
-fn getchaintxstats(call: &Call<'_>) -> Answer {
+fn getchaintxstats(call: &Call<'_>) -> RpcResult {
     let reader = call.context.reader();
-    at_one_tip(reader, |tip| {
+    read_at_tip(reader, |tip| {
         let last = match call.args.block_hash("blockhash")? {
             None => tip.hash,
             Some(hash) => hash,

@@ -12,24 +12,24 @@ use crate::primitives::{
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::Arguments;
 use crate::rpc::describe;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::one_state::read_at_tip;
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "gettxout",
         params: &[
             required("txid", Kind::Text, "The transaction id"),
-            required("n", Kind::Integer, "The output index").such_as("0"),
+            required("n", Kind::Integer, "The output index").with_example("0"),
             optional(
                 "include_mempool",
                 Kind::Boolean,
                 "Include outputs created by mempool transactions, and exclude outputs spent by them",
             )
-            .or("true"),
+            .with_default("true"),
         ],
-        about: "Returns details of an unspent transaction output.",
+        description: "Returns details of an unspent transaction output.",
         result: "null if the output is spent or unknown
 {\"bestblock\": \"hex\", \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": true|false} (object)",
         run: gettxout,
@@ -38,10 +38,10 @@ pub(super) static METHODS: &[Method] = &[
         name: "gettxoutproof",
         params: &[
             required("txids", Kind::List, "The transaction ids")
-                .such_as(r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#),
+                .with_example(r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#),
             optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
         ],
-        about: "Returns a Merkle proof that the given transactions are included in one block.",
+        description: "Returns a Merkle proof that the given transactions are included in one block.",
         result: "\"hex\" (string) the proof",
         run: gettxoutproof,
     },
@@ -53,44 +53,44 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or minutes for 100 million",
             )
-            .or(r#""hash_serialized_3""#),
+            .with_default(r#""hash_serialized_3""#),
             optional("hash_or_height", Kind::IntegerOrText, "Not supported: only the UTXO set at the tip is available"),
-            optional("use_index", Kind::Boolean, "Ignored").or("true"),
+            optional("use_index", Kind::Boolean, "Ignored").with_default("true"),
         ],
-        about: "Returns statistics about the UTXO set. Scans the entire set. Quarry: `accumulator` is the incrementally updated digest that `quarry verify-chain` checks against the set.",
+        description: "Returns statistics about the UTXO set. Scans the entire set. Quarry: `accumulator` is the incrementally updated digest that `quarry verify-chain` checks against the set.",
         result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \
 \"total_amount\": n, \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
         run: gettxoutsetinfo,
     },
     Method {
         name: "verifytxoutproof",
-        params: &[required("proof", Kind::Text, "The hex-encoded proof").such_as("\"00\"")],
-        about: "Verifies a proof from gettxoutproof against the active chain.",
+        params: &[required("proof", Kind::Text, "The hex-encoded proof").with_example("\"00\"")],
+        description: "Verifies a proof from gettxoutproof against the active chain.",
         result: "[\"txid\", ...] (array) the proven transactions; empty if the proof is invalid",
         run: verifytxoutproof,
     },
 ];
 
-fn gettxout(call: &Call<'_>) -> Answer {
+fn gettxout(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let vout: u32 = call.args.required_integer("n")?;
     let outpoint = OutPoint { txid, vout };
     let with_mempool = call.args.boolean("include_mempool").unwrap_or(true);
     let (reader, mempool) = (call.context.reader(), &call.context.mempool);
-    at_one_tip(reader, |tip| {
+    read_at_tip(reader, |tip| {
         if with_mempool {
             if mempool.spends_blocking(outpoint).is_some() {
                 return Ok(Value::Null);
             }
             let made = mempool.get_blocking(txid).and_then(|tx| {
                 let output = tx.outputs.get(usize::try_from(vout).ok()?)?;
-                Some(waiting_output(call, tip, output))
+                Some(mempool_output(call, tip, output))
             });
             if let Some(made) = made {
                 return Ok(made);
             }
         }
-        let coin = stored(reader.coins(&[outpoint]))?.into_iter().next();
+        let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
         Ok(match coin.flatten() {
             Some(coin) => json!({
                 "bestblock": tip.hash,
@@ -104,7 +104,7 @@ fn gettxout(call: &Call<'_>) -> Answer {
     })
 }
 
-fn waiting_output(call: &Call<'_>, tip: &Tip, output: &TxOut) -> Value {
+fn mempool_output(call: &Call<'_>, tip: &Tip, output: &TxOut) -> Value {
     let version = call.context.spec().address_version;
     json!({
         "bestblock": tip.hash,
@@ -120,7 +120,7 @@ fn script_of(call: &Call<'_>, coin: &Coin) -> Value {
     describe::script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version)
 }
 
-fn gettxoutsetinfo(call: &Call<'_>) -> Answer {
+fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
     let hash_type = call.args.text("hash_type").unwrap_or("hash_serialized_3");
     let hash = SetHash::named(hash_type).ok_or_else(|| {
         let other: String = hash_type.chars().take(40).collect();
@@ -133,11 +133,11 @@ fn gettxoutsetinfo(call: &Call<'_>) -> Answer {
             "Querying specific block heights requires coinstatsindex, which is not supported",
         ));
     }
-    let (stats, coins) = stored(call.context.reader().all_coins())?;
+    let (stats, coins) = db_read(call.context.reader().all_coins())?;
     let mut set = SetDigest::new(hash);
     for coin in coins {
-        call.check_running()?;
-        let (outpoint, coin) = stored(coin)?;
+        call.check_cancelled()?;
+        let (outpoint, coin) = db_read(coin)?;
         set.add(&outpoint, &coin);
     }
     let total = Amount::from_units(stats.total).unwrap_or(Amount::MAX);
@@ -161,7 +161,7 @@ fn gettxoutsetinfo(call: &Call<'_>) -> Answer {
     Ok(Value::Object(fields))
 }
 
-fn gettxoutproof(call: &Call<'_>) -> Answer {
+fn gettxoutproof(call: &Call<'_>) -> RpcResult {
     let mut wanted = BTreeSet::new();
     for value in call.args.list("txids").unwrap_or_default() {
         let txid = Arguments::txid_in("txid", value)?;
@@ -182,14 +182,14 @@ fn gettxoutproof(call: &Call<'_>) -> Answer {
         }
         Some(hash) => hash,
         None => {
-            let place = stored(reader.transaction(first))?;
-            place
+            let location = db_read(reader.transaction(first))?;
+            location
                 .ok_or_else(|| RpcError::not_found("Transaction not yet in block"))?
                 .block
         }
     };
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block = stored(reader.block(&hash))?.ok_or_else(not_available)?;
+    let block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
     let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
     let found = txids.iter().filter(|txid| wanted.contains(txid)).count();
     if found != wanted.len() {
@@ -201,7 +201,7 @@ fn gettxoutproof(call: &Call<'_>) -> Answer {
     Ok(json!(hex::encode(proof.to_bytes())))
 }
 
-fn verifytxoutproof(call: &Call<'_>) -> Answer {
+fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
     let bytes = call.args.required_hex("proof", "Proof decode failed")?;
     let proof = MerkleProof::from_bytes(&bytes).map_err(|error| {
         let message = format!("Proof decode failed ({error})");

@@ -8,17 +8,17 @@ use serde_json::json;
 use super::{by_category, find, reason};
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
-use crate::rpc::error::{RpcError, shown};
-use crate::rpc::method::{Answer, Call, Kind, Method, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional};
+use crate::rpc::error::{RpcError, truncated};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional};
 use crate::rpc::openrpc::openrpc;
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getmemoryinfo",
         params: &[
-            optional("mode", Kind::Text, "Only \"stats\" is supported").or(r#""stats""#),
+            optional("mode", Kind::Text, "Only \"stats\" is supported").with_default(r#""stats""#)
         ],
-        about: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
+        description: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
         result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \"chunks_used\": n, \"chunks_free\": n}, \
 \"resident\": n|null} (object)",
         run: getmemoryinfo,
@@ -26,7 +26,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getrpcinfo",
         params: &[],
-        about: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
+        description: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
         result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
         run: getrpcinfo,
     },
@@ -37,15 +37,15 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Text,
             "The method to get help on (default: list all methods)",
         )
-        .such_as("\"getblock\"")],
-        about: "Lists all methods, or returns the help for one method.",
+        .with_example("\"getblock\"")],
+        description: "Lists all methods, or returns the help for one method.",
         result: "\"str\" (string) the help text",
         run: help,
     },
     Method {
         name: "rpc.discover",
         params: &[],
-        about: "Returns an OpenRPC document that describes all methods, parameters and results.",
+        description: "Returns an OpenRPC document that describes all methods, parameters and results.",
         result: "{...} (object) the document",
         run: discover,
     },
@@ -56,20 +56,20 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Integer,
             "Ignored; accepted for Bitcoin Core test harnesses",
         )],
-        about: "Requests a graceful shutdown of the node.",
+        description: "Requests a graceful shutdown of the node.",
         result: "\"str\" (string) a confirmation message",
         run: stop,
     },
     Method {
         name: "uptime",
         params: &[],
-        about: "Returns the time since the node started.",
+        description: "Returns the time since the node started.",
         result: "n (numeric) seconds",
         run: uptime,
     },
 ];
 
-fn help(call: &Call<'_>) -> Answer {
+fn help(call: &Call<'_>) -> RpcResult {
     let Some(name) = call.args.text("command").filter(|name| !name.is_empty()) else {
         return Ok(json!(overview()));
     };
@@ -80,9 +80,10 @@ fn help(call: &Call<'_>) -> Answer {
         ))),
         // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
-            let shown = shown(name);
-            let note = reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
-            Ok(json!(format!("help: unknown command: {shown}{note}")))
+            let rendered = truncated(name);
+            let note =
+                reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
+            Ok(json!(format!("help: unknown command: {rendered}{note}")))
         }
     }
 }
@@ -104,19 +105,19 @@ fn of_network(text: &str, spec: &ChainSpec) -> String {
     }
 }
 
-fn getrpcinfo(call: &Call<'_>) -> Answer {
+fn getrpcinfo(call: &Call<'_>) -> RpcResult {
     let active = call.context.active.list();
-    let shown = active
+    let rendered = active
         .into_iter()
         .map(|(method, duration)| json!({ "method": method, "duration": micros(duration) }));
-    Ok(json!({ "active_commands": shown.collect::<Vec<_>>(), "logpath": "" }))
+    Ok(json!({ "active_commands": rendered.collect::<Vec<_>>(), "logpath": "" }))
 }
 
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-fn getmemoryinfo(call: &Call<'_>) -> Answer {
+fn getmemoryinfo(call: &Call<'_>) -> RpcResult {
     if let Some(mode) = call.args.text("mode").filter(|mode| *mode != "stats") {
         let mode: String = mode.chars().take(40).collect();
         return Err(RpcError::invalid_parameter(format!("unknown mode {mode}")));
@@ -137,7 +138,7 @@ fn resident_bytes() -> Option<u64> {
     kilobytes.checked_mul(1024)
 }
 
-fn discover(_: &Call<'_>) -> Answer {
+fn discover(_: &Call<'_>) -> RpcResult {
     Ok(openrpc())
 }
 
@@ -150,12 +151,12 @@ fn overview() -> String {
     sections.join("\n\n")
 }
 
-fn stop(call: &Call<'_>) -> Answer {
+fn stop(call: &Call<'_>) -> RpcResult {
     // The response is still sent, because shutdown waits for requests in flight.
     call.context.stop.cancel();
     Ok(json!("Quarry stopping"))
 }
 
-fn uptime(call: &Call<'_>) -> Answer {
+fn uptime(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.started.elapsed().as_secs()))
 }

@@ -194,26 +194,26 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::CORE;
-    use crate::rpc::methods::omitted::OMITTED;
+    use crate::rpc::methods::omitted::UNSUPPORTED;
     use crate::rpc::methods::{by_category, find, reason};
 
     #[test]
-    fn each_is_here_or_left_out_and_what_is_more_says_so() {
+    fn core_methods_are_implemented_or_explained_and_extensions_are_marked() {
         assert!(CORE.is_sorted(), "the list must be sorted");
         for name in CORE {
-            let (is_here, is_left_out) = (find(name).is_some(), reason(name).is_some());
+            let (is_implemented, is_unsupported) = (find(name).is_some(), reason(name).is_some());
             assert!(
-                is_here != is_left_out,
-                "{name}: implemented {is_here}, unsupported {is_left_out}"
+                is_implemented != is_unsupported,
+                "{name}: implemented {is_implemented}, unsupported {is_unsupported}"
             );
         }
         let core: BTreeSet<&str> = CORE.iter().copied().collect();
-        for (name, _) in OMITTED {
+        for (name, _) in UNSUPPORTED {
             assert!(core.contains(name), "{name} is not a Bitcoin Core method");
         }
-        let here = by_category().into_iter().flat_map(|(_, methods)| methods);
-        for method in here.filter(|method| method.name != "rpc.discover") {
-            let is_ours = method.about.starts_with("Quarry: ");
+        let implemented = by_category().into_iter().flat_map(|(_, methods)| methods);
+        for method in implemented.filter(|method| method.name != "rpc.discover") {
+            let is_ours = method.description.starts_with("Quarry: ");
             assert_eq!(is_ours, !core.contains(method.name), "{}", method.name);
         }
     }

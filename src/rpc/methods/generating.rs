@@ -9,7 +9,7 @@ use crate::keys::Address;
 use crate::miner::{GenerateError, Wanted, generate_block_blocking, generate_within_blocking};
 use crate::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::Descriptor;
 
 const MAXTRIES: Param = optional(
@@ -23,7 +23,7 @@ const MORE: Param = optional(
     Kind::Integer,
     "Number of blocks that later calls will generate. Timestamps are backdated so that the last of those blocks has the current time",
 )
-.or("0");
+.with_default("0");
 
 pub(super) static METHODS: &[Method] = &[
     Method {
@@ -34,7 +34,7 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "The address or unranged descriptor that receives the block subsidy",
             )
-            .such_as(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
+            .with_example(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
             required(
                 "transactions",
                 Kind::List,
@@ -45,9 +45,9 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Boolean,
                 "Submit the block; if false, return it as hex instead",
             )
-            .or("true"),
+            .with_default("true"),
         ],
-        about: "Mines a block with exactly the given transactions, on one thread.",
+        description: "Mines a block with exactly the given transactions, on one thread.",
         result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, if submit is false)} (object)",
         run: generateblock,
     },
@@ -55,11 +55,15 @@ pub(super) static METHODS: &[Method] = &[
         name: "generatetoaddress",
         params: &[
             required("nblocks", Kind::Integer, "The number of blocks to mine"),
-            required("address", Kind::Text, "The address that receives the block rewards"),
+            required(
+                "address",
+                Kind::Text,
+                "The address that receives the block rewards",
+            ),
             MAXTRIES,
             MORE,
         ],
-        about: "Mines blocks to an address immediately, on one thread.",
+        description: "Mines blocks to an address immediately, on one thread.",
         result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
         run: generatetoaddress,
     },
@@ -72,24 +76,24 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "The unranged descriptor that receives the block rewards",
             )
-            .such_as(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
+            .with_example(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
             MAXTRIES,
             MORE,
         ],
-        about: "Mines blocks to a descriptor immediately, on one thread.",
+        description: "Mines blocks to a descriptor immediately, on one thread.",
         result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
         run: generatetodescriptor,
     },
 ];
 
-fn generatetoaddress(call: &Call<'_>) -> Answer {
+fn generatetoaddress(call: &Call<'_>) -> RpcResult {
     let count: u32 = call.args.required_integer("nblocks")?;
     let version = call.context.spec().address_version;
     let payout = call.args.required_address("address", version)?;
     generate(call, count, payout)
 }
 
-fn generatetodescriptor(call: &Call<'_>) -> Answer {
+fn generatetodescriptor(call: &Call<'_>) -> RpcResult {
     let count: u32 = call.args.required_integer("num_blocks")?;
     let text = call.args.required_text("descriptor")?;
     let descriptor = Descriptor::parse(text, call.context.spec())?;
@@ -107,7 +111,7 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
     descriptor.hashes(0, 1).first().copied().ok_or_else(no_key)
 }
 
-fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> Answer {
+fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
     let wanted = Wanted {
         payout,
@@ -115,14 +119,14 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> Answer {
         more: call.args.integer("more")?.unwrap_or(0),
         tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
     };
-    let found = while_wanted(call, |cancel| {
+    let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
         generate_within_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
     })?;
     Ok(json!(found))
 }
 
-fn generateblock(call: &Call<'_>) -> Answer {
+fn generateblock(call: &Call<'_>) -> RpcResult {
     let (text, spec) = (call.args.required_text("output")?, call.context.spec());
     let payout = match (
         Address::parse(text, spec.address_version),
@@ -142,7 +146,7 @@ fn generateblock(call: &Call<'_>) -> Answer {
         .map(|text| transaction(call, text))
         .collect::<Result<_, _>>()?;
     let context = call.context;
-    let block = while_wanted(call, |cancel| {
+    let block = until_cancelled(call, |cancel| {
         generate_block_blocking(&context.chain, transactions, payout, &context.clock, cancel)
     })?;
     let hash = block.hash();
@@ -164,11 +168,11 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
             .ok_or_else(|| RpcError::not_found(format!("Transaction {text} not in mempool.")));
     }
     let failed = |error: &dyn std::fmt::Display| {
-        let shown: String = text.chars().take(SHOWN).collect();
+        let rendered: String = text.chars().take(MAX_QUOTED_CHARS).collect();
         RpcError::new(
             code::DESERIALIZATION_ERROR,
             format!(
-                "Transaction decode failed for {shown}. Make sure the tx has at least one input. ({error})"
+                "Transaction decode failed for {rendered}. Make sure the tx has at least one input. ({error})"
             ),
         )
     };
@@ -178,12 +182,12 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
 }
 
 /// Maximum characters of a hex transaction quoted in an error message.
-const SHOWN: usize = 80;
+const MAX_QUOTED_CHARS: usize = 80;
 
 /// Runs `mine` with a flag that is set when the client disconnects or the node shuts down.
-fn while_wanted<T>(
+fn until_cancelled<T>(
     call: &Call<'_>,
-    search: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
+    mine: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
 ) -> Result<T, RpcError> {
     let flag = Arc::new(AtomicBool::new(false));
     let watcher = {
@@ -193,7 +197,7 @@ fn while_wanted<T>(
             flag.store(true, Ordering::Relaxed);
         })
     };
-    let found = search(&flag);
+    let found = mine(&flag);
     watcher.abort();
     found.map_err(|error| match error {
         GenerateError::Submit(error) => error.into(),

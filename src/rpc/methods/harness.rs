@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tracing::{Level, enabled};
 
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional};
 
 const fn argument(name: &'static str) -> Param {
     optional(name, Kind::Any, "Any value")
@@ -26,7 +26,7 @@ const ARGUMENTS: &[Param] = &[
 const ECHO: Method = Method {
     name: "echo",
     params: ARGUMENTS,
-    about: "Returns its arguments unchanged, for testing clients.",
+    description: "Returns its arguments unchanged, for testing clients.",
     result: "[*, ...] (array)",
     run: echo,
 };
@@ -40,7 +40,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getzmqnotifications",
         params: &[],
-        about: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
+        description: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
         result: "[...] (array)",
         run: |_| Ok(json!([])),
     },
@@ -58,61 +58,61 @@ pub(super) static METHODS: &[Method] = &[
                 "Categories to reset to the `--log-level` setting",
             ),
         ],
-        about: "Gets and sets the logging categories that log at debug level.",
+        description: "Gets and sets the logging categories that log at debug level.",
         result: "{\"<category>\": true|false, ...} (object)",
         run: logging,
     },
     Method {
         name: "syncwithvalidationinterfacequeue",
         params: &[],
-        about: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
+        description: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
         result: "null",
         run: syncwithvalidationinterfacequeue,
     },
 ];
 
-fn echo(call: &Call<'_>) -> Answer {
+fn echo(call: &Call<'_>) -> RpcResult {
     Ok(call.args.given().cloned().collect())
 }
 
 /// Defines the logging categories and a function that reports which are at `debug`. This is a macro
 /// because `tracing::enabled!` needs a literal target.
-macro_rules! parts {
+macro_rules! log_categories {
     ($($name:literal),+) => {
-        const PARTS: &[&str] = &[$($name),+];
+        const LOG_CATEGORIES: &[&str] = &[$($name),+];
 
-        fn debugged() -> Value {
+        fn debug_categories() -> Value {
             json!({ $($name: enabled!(target: concat!("quarry::", $name), Level::DEBUG)),+ })
         }
     };
 }
-parts!(
+log_categories!(
     "chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc"
 );
 
-fn logging(call: &Call<'_>) -> Answer {
+fn logging(call: &Call<'_>) -> RpcResult {
     for (list, debug) in [("include", true), ("exclude", false)] {
         if call.args.list(list).is_none() {
             continue;
         }
         let wanted = call.args.required_texts(list)?;
         let is_all = |name: &str| matches!(name, "all" | "1");
-        let unknown = |name: &&&str| !is_all(name) && !PARTS.contains(*name);
+        let unknown = |name: &&&str| !is_all(name) && !LOG_CATEGORIES.contains(*name);
         if let Some(unknown) = wanted.iter().find(unknown) {
             let unknown: String = unknown.chars().take(40).collect();
             let message = format!("unknown logging category {unknown}");
             return Err(RpcError::invalid_parameter(message));
         }
-        for part in PARTS {
-            if wanted.iter().any(|name| name == part || is_all(name)) {
-                (call.context.set_debug_log)(part, debug);
+        for category in LOG_CATEGORIES {
+            if wanted.iter().any(|name| name == category || is_all(name)) {
+                (call.context.set_debug_log)(category, debug);
             }
         }
     }
-    Ok(debugged())
+    Ok(debug_categories())
 }
 
-fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> Answer {
+fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> RpcResult {
     // The mempool responds only after processing all earlier events.
     call.context.mempool.info_blocking();
     Ok(Value::Null)

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use crate::chain::ChainReader;
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, optional};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional};
+use crate::rpc::one_state::read_at_tip;
 
 /// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
 pub(super) const HASH_RATE_BLOCKS: u32 = 120;
@@ -20,15 +20,15 @@ pub(super) static METHODS: &[Method] = &[Method {
             Kind::Integer,
             "The number of blocks to average over, or -1 for the blocks since the last multiple of 144",
         )
-        .or("120"),
-        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip").or("-1"),
+        .with_default("120"),
+        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip").with_default("-1"),
     ],
-    about: "Returns the estimated network hash rate: the work of the last blocks divided by their time span.",
+    description: "Returns the estimated network hash rate: the work of the last blocks divided by their time span.",
     result: "n (numeric) hashes per second",
     run: getnetworkhashps,
 }];
 
-fn getnetworkhashps(call: &Call<'_>) -> Answer {
+fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
     let blocks: i64 = call
         .args
         .integer("nblocks")?
@@ -40,7 +40,7 @@ fn getnetworkhashps(call: &Call<'_>) -> Answer {
         RpcError::invalid_parameter("Invalid nblocks. Must be a positive number or -1.")
     })?;
     let reader = call.context.reader();
-    at_one_tip(reader, |tip| {
+    read_at_tip(reader, |tip| {
         let last = match height {
             -1 => Some(tip.height),
             other => u32::try_from(other).ok(),

@@ -5,19 +5,22 @@ use serde_json::Value;
 use crate::chain::SubmitError;
 use crate::primitives::{BlockHeader, Decode};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, required};
 
 pub(super) static METHODS: &[Method] = &[Method {
     name: "submitheader",
-    params: &[
-        required("hexdata", Kind::Text, "The hex-encoded 80-byte block header").such_as("\"00\""),
-    ],
-    about: "Submits a block header whose parent is known. The block is then downloaded from peers that have it.",
+    params: &[required(
+        "hexdata",
+        Kind::Text,
+        "The hex-encoded 80-byte block header",
+    )
+    .with_example("\"00\"")],
+    description: "Submits a block header whose parent is known. The block is then downloaded from peers that have it.",
     result: "null",
     run: submitheader,
 }];
 
-fn submitheader(call: &Call<'_>) -> Answer {
+fn submitheader(call: &Call<'_>) -> RpcResult {
     const FAILED: &str = "Block header decode failed";
     let bytes = call.args.required_hex("hexdata", FAILED)?;
     let header = BlockHeader::from_bytes(&bytes).map_err(|error| {

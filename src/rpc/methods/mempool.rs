@@ -11,50 +11,52 @@ use crate::rpc::amount::{amount, signed_amount};
 use crate::rpc::arguments::Arguments;
 use crate::rpc::describe::WEIGHT;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
+use crate::rpc::method::{
+    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
+};
 
 const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
-const LISTED: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
+const ENTRIES_RESULT: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getmempoolancestors",
         params: &[
             required("txid", Kind::Text, "The transaction id"),
-            optional("verbose", Kind::Boolean, VERBOSE).or("false"),
+            optional("verbose", Kind::Boolean, VERBOSE).with_default("false"),
         ],
-        about: "Returns the in-mempool ancestors of a mempool transaction, parents first.",
-        result: LISTED,
+        description: "Returns the in-mempool ancestors of a mempool transaction, parents first.",
+        result: ENTRIES_RESULT,
         run: getmempoolancestors,
     },
     Method {
         name: "getmempooldescendants",
         params: &[
             required("txid", Kind::Text, "The transaction id"),
-            optional("verbose", Kind::Boolean, VERBOSE).or("false"),
+            optional("verbose", Kind::Boolean, VERBOSE).with_default("false"),
         ],
-        about: "Returns the in-mempool descendants of a mempool transaction, parents first.",
-        result: LISTED,
+        description: "Returns the in-mempool descendants of a mempool transaction, parents first.",
+        result: ENTRIES_RESULT,
         run: getmempooldescendants,
     },
     Method {
         name: "getmempoolentry",
         params: &[required("txid", Kind::Text, "The transaction id")],
-        about: "Returns the mempool entry of a transaction.",
+        description: "Returns the mempool entry of a transaction.",
         result: "{...} (object)",
         run: getmempoolentry,
     },
     Method {
         name: "getmempoolinfo",
         params: &[],
-        about: "Returns the state of the mempool. Fee rates are in coins/kvB.",
+        description: "Returns the state of the mempool. Fee rates are in coins/kvB.",
         result: "{...} (object)",
         run: getmempoolinfo,
     },
     Method {
         name: "getprioritisedtransactions",
         params: &[],
-        about: "Returns the fee deltas set by prioritisetransaction, in satoshis.",
+        description: "Returns the fee deltas set by prioritisetransaction, in satoshis.",
         result: "{\"<txid>\": {\"fee_delta\": n, \"in_mempool\": true|false, \"modified_fee\"?: n}, ...} (object)",
         run: getprioritisedtransactions,
     },
@@ -66,24 +68,24 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Integer,
                 "0 for txids, 1 to add sizes and source peers, 2 to add the transaction hex",
             )
-            .or("0"),
+            .with_default("0"),
         ],
-        about: "Returns the orphan transactions, whose parents are unknown. `from` holds the sender's `id` in `getpeerinfo`, and is empty once that peer has disconnected.",
+        description: "Returns the orphan transactions, whose parents are unknown. `from` holds the sender's `id` in `getpeerinfo`, and is empty once that peer has disconnected.",
         result: "[\"txid\", ...] (array), or [{\"txid\": \"hex\", \"wtxid\": \"hex\", \"bytes\": n, \"vsize\": n, \"weight\": n, \"from\": [n, ...], \"hex\"?: \"hex\"}, ...] (array)",
         run: getorphantxs,
     },
     Method {
         name: "getrawmempool",
         params: &[
-            optional("verbose", Kind::Boolean, VERBOSE).or("false"),
+            optional("verbose", Kind::Boolean, VERBOSE).with_default("false"),
             optional(
                 "mempool_sequence",
                 Kind::Boolean,
                 "Return the txids together with the mempool sequence number",
             )
-            .or("false"),
+            .with_default("false"),
         ],
-        about: "Returns all transactions in the mempool, in the order of their priority for block inclusion.",
+        description: "Returns all transactions in the mempool, in the order of their priority for block inclusion.",
         result: "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object), or {\"txids\": [\"txid\", ...], \"mempool_sequence\": n} (object)",
         run: getrawmempool,
     },
@@ -95,11 +97,11 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::List,
                 "The outputs to check, each as {\"txid\": \"hex\", \"vout\": n}",
             )
-            .such_as(
+            .with_example(
                 "[{\"txid\": \"0000000000000000000000000000000000000000000000000000000000000001\", \"vout\": 0}]",
             ),
         ],
-        about: "Returns the mempool transactions that spend the given outputs.",
+        description: "Returns the mempool transactions that spend the given outputs.",
         result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
     },
@@ -116,14 +118,14 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Object,
                 "Import options",
             )
-            .with(&[&[optional(
+            .with_options(&[&[optional(
                 "use_current_time",
                 Kind::Boolean,
                 "Use the current time as the entry time instead of the time stored in the file",
             )
-            .or("true")]]),
+            .with_default("true")]]),
         ],
-        about: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat.",
+        description: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat.",
         result: "{} (object)",
         run: importmempool,
     },
@@ -138,20 +140,20 @@ pub(super) static METHODS: &[Method] = &[
                 "Satoshis to add to the fee (negative to subtract), on top of any earlier delta",
             ),
         ],
-        about: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet.",
+        description: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet.",
         result: "true (boolean)",
         run: prioritisetransaction,
     },
     Method {
         name: "savemempool",
         params: &[],
-        about: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown.",
+        description: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown.",
         result: "{\"filename\": \"path\"} (object)",
         run: savemempool,
     },
 ];
 
-fn getmempoolinfo(call: &Call<'_>) -> Answer {
+fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
     let stopped = || RpcError::new(code::MISC_ERROR, "the node is shutting down");
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
     Ok(json!({
@@ -169,7 +171,7 @@ fn getmempoolinfo(call: &Call<'_>) -> Answer {
     }))
 }
 
-fn getrawmempool(call: &Call<'_>) -> Answer {
+fn getrawmempool(call: &Call<'_>) -> RpcResult {
     let mempool = &call.context.mempool;
     let is_verbose = call.args.boolean("verbose").unwrap_or(false);
     if call.args.boolean("mempool_sequence").unwrap_or(false) {
@@ -188,7 +190,7 @@ fn getrawmempool(call: &Call<'_>) -> Answer {
     }
 }
 
-fn getorphantxs(call: &Call<'_>) -> Answer {
+fn getorphantxs(call: &Call<'_>) -> RpcResult {
     let verbosity: i64 = call.args.integer("verbosity")?.unwrap_or(0);
     if !(0..=2).contains(&verbosity) {
         return Err(RpcError::invalid_parameter(format!(
@@ -207,7 +209,7 @@ fn getorphantxs(call: &Call<'_>) -> Answer {
             return json!(orphan.txid);
         }
         let size = orphan.tx.encoded_len();
-        let mut shown = json!({
+        let mut rendered = json!({
             "txid": orphan.txid,
             "wtxid": orphan.txid,
             "bytes": size,
@@ -216,49 +218,49 @@ fn getorphantxs(call: &Call<'_>) -> Answer {
             "from": Vec::from_iter(numbers.get(&*orphan.peer)),
         });
         if verbosity == 2 {
-            shown["hex"] = json!(hex::encode(orphan.tx.to_bytes()));
+            rendered["hex"] = json!(hex::encode(orphan.tx.to_bytes()));
         }
-        shown
+        rendered
     };
     Ok(orphans.iter().map(show).collect())
 }
 
 /// Formats entries as an object keyed by txid if verbose, or else as an array of txids.
-fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> Answer {
+fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> RpcResult {
     if !is_verbose {
         return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
     }
     let member = |entry: &EntryInfo| format!("\"{}\":{}", entry.txid, describe(entry));
-    let members = with_commas(entries.iter().map(member));
-    call.answer_with_text(enclosed("{", members, "}"))
+    let members = join_with_commas(entries.iter().map(member));
+    call.raw_result(wrap_in_place("{", members, "}"))
 }
 
-fn getmempoolancestors(call: &Call<'_>) -> Answer {
+fn getmempoolancestors(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     relatives(call, call.context.mempool.ancestors_blocking(txid))
 }
 
-fn getmempooldescendants(call: &Call<'_>) -> Answer {
+fn getmempooldescendants(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     relatives(call, call.context.mempool.descendants_blocking(txid))
 }
 
-fn relatives(call: &Call<'_>, found: Option<Vec<EntryInfo>>) -> Answer {
+fn relatives(call: &Call<'_>, found: Option<Vec<EntryInfo>>) -> RpcResult {
     let is_verbose = call.args.boolean("verbose").unwrap_or(false);
-    listed(call, &found.ok_or_else(not_here)?, is_verbose)
+    listed(call, &found.ok_or_else(not_in_mempool)?, is_verbose)
 }
 
-fn getmempoolentry(call: &Call<'_>) -> Answer {
+fn getmempoolentry(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let entry = call.context.mempool.entry_blocking(txid);
-    Ok(describe(&entry.ok_or_else(not_here)?))
+    Ok(describe(&entry.ok_or_else(not_in_mempool)?))
 }
 
-fn not_here() -> RpcError {
+fn not_in_mempool() -> RpcError {
     RpcError::not_found("Transaction not in mempool")
 }
 
-fn gettxspendingprevout(call: &Call<'_>) -> Answer {
+fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     let list = call.args.list("outputs").unwrap_or_default();
     if list.is_empty() {
         return Err(RpcError::invalid_parameter(
@@ -293,7 +295,7 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
     }
 }
 
-fn prioritisetransaction(call: &Call<'_>) -> Answer {
+fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     if call
         .args
@@ -305,19 +307,15 @@ fn prioritisetransaction(call: &Call<'_>) -> Answer {
         ));
     }
     let delta: Option<i64> = call.args.integer("fee_delta")?;
-    let delta = delta.ok_or_else(|| {
-        RpcError::new(
-            code::MISC_ERROR,
-            "Missing fee_delta (third parameter)",
-        )
-    })?;
+    let delta = delta
+        .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing fee_delta (third parameter)"))?;
     match call.context.mempool.prioritise_blocking(txid, delta) {
         Ok(()) => Ok(json!(true)),
         Err(error) => Err(RpcError::new(code::MISC_ERROR, error)),
     }
 }
 
-fn getprioritisedtransactions(call: &Call<'_>) -> Answer {
+fn getprioritisedtransactions(call: &Call<'_>) -> RpcResult {
     let mut lines = Map::new();
     for priority in call.context.mempool.priorities_blocking() {
         let mut line = json!({ "fee_delta": priority.delta, "in_mempool": priority.fee.is_some() });
@@ -330,7 +328,7 @@ fn getprioritisedtransactions(call: &Call<'_>) -> Answer {
     Ok(Value::Object(lines))
 }
 
-fn savemempool(call: &Call<'_>) -> Answer {
+fn savemempool(call: &Call<'_>) -> RpcResult {
     match call.context.mempool.save_blocking() {
         Ok(path) => Ok(json!({ "filename": path.display().to_string() })),
         Err(error) => Err(RpcError::new(
@@ -340,7 +338,7 @@ fn savemempool(call: &Call<'_>) -> Answer {
     }
 }
 
-fn importmempool(call: &Call<'_>) -> Answer {
+fn importmempool(call: &Call<'_>) -> RpcResult {
     let path = PathBuf::from(call.args.required_text("filepath")?);
     let options = call.args.options("options")?;
     let as_new = options.boolean("use_current_time").unwrap_or(true);

@@ -8,8 +8,8 @@ use crate::miner::{MinerHandle, WorkerInfo};
 use crate::primitives::{Block, Decode};
 use crate::rpc::describe::{self, difficulty};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::one_state::read_at_tip;
 
 use super::block_template::getblocktemplate;
 use super::hash_rate::{HASH_RATE_BLOCKS, hash_rate};
@@ -22,28 +22,28 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Object,
             "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
         )],
-        about: "Returns the data needed to build a block (BIP22, BIP23). With a longpollid, waits until the template is outdated. In proposal mode, validates a block except for its proof of work. Quarry: `rules` is not required, and `mintime` and `maxtime` bound the timestamps for which `bits` is valid.",
+        description: "Returns the data needed to build a block (BIP22, BIP23). With a longpollid, waits until the template is outdated. In proposal mode, validates a block except for its proof of work. Quarry: `rules` is not required, and `mintime` and `maxtime` bound the timestamps for which `bits` is valid.",
         result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) the BIP22 reject reason of a proposal",
         run: getblocktemplate,
     },
     Method {
         name: "getmininginfo",
         params: &[],
-        about: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
+        description: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
         result: "{...} (object)",
         run: getmininginfo,
     },
     Method {
         name: "getminingstatus",
         params: &[],
-        about: "Quarry: returns the status of the built-in CPU miner.",
+        description: "Quarry: returns the status of the built-in CPU miner.",
         result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null} (object)",
         run: getminingstatus,
     },
     Method {
         name: "getstratuminfo",
         params: &[],
-        about: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
+        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
         result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, ...]} (object)",
         run: getstratuminfo,
     },
@@ -51,30 +51,26 @@ pub(super) static METHODS: &[Method] = &[
         name: "submitblock",
         params: &[
             required("hexdata", Kind::Text, "The hex-encoded block"),
-            optional(
-                "dummy",
-                Kind::Text,
-                "Ignored; reserved by BIP22",
-            ),
+            optional("dummy", Kind::Text, "Ignored; reserved by BIP22"),
         ],
-        about: "Submits a new block.",
+        description: "Submits a new block.",
         result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \"duplicate\", \"inconclusive\" or \"high-hash\"",
         run: submitblock,
     },
 ];
 
-fn getmininginfo(call: &Call<'_>) -> Answer {
-    let waiting = call
+fn getmininginfo(call: &Call<'_>) -> RpcResult {
+    let unconfirmed = call
         .context
         .mempool
         .info_blocking()
         .map_or(0, |info| info.count);
-    at_one_tip(call.context.reader(), |tip| {
-        Ok(mining_info(call, tip, waiting))
+    read_at_tip(call.context.reader(), |tip| {
+        Ok(mining_info(call, tip, unconfirmed))
     })
 }
 
-fn mining_info(call: &Call<'_>, tip: &Tip, waiting: usize) -> Value {
+fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
     let reader = call.context.reader();
     let parent = reader.parent_context();
     let now = u32::try_from((call.context.clock)())
@@ -88,7 +84,7 @@ fn mining_info(call: &Call<'_>, tip: &Tip, waiting: usize) -> Value {
         "target": describe::target(tip.header.bits),
         "networkhashps": hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
         "miner": miner_status(call),
-        "pooledtx": waiting,
+        "pooledtx": unconfirmed,
         "chain": reader.spec().name,
         "next": {
             "height": tip.height.saturating_add(1),
@@ -100,7 +96,7 @@ fn mining_info(call: &Call<'_>, tip: &Tip, waiting: usize) -> Value {
     })
 }
 
-fn getminingstatus(call: &Call<'_>) -> Answer {
+fn getminingstatus(call: &Call<'_>) -> RpcResult {
     Ok(miner_status(call))
 }
 
@@ -123,7 +119,7 @@ fn miner_status(call: &Call<'_>) -> Value {
     })
 }
 
-fn getstratuminfo(call: &Call<'_>) -> Answer {
+fn getstratuminfo(call: &Call<'_>) -> RpcResult {
     let Some(stratum) = &call.context.stratum else {
         return Ok(json!({ "enabled": false, "workers": [] }));
     };
@@ -161,7 +157,7 @@ fn getstratuminfo(call: &Call<'_>) -> Answer {
 }
 
 /// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
-fn submitblock(call: &Call<'_>) -> Answer {
+fn submitblock(call: &Call<'_>) -> RpcResult {
     let bytes = call.args.required_hex("hexdata", "Block decode failed")?;
     let block = Block::from_bytes(&bytes).map_err(|error| {
         RpcError::new(

@@ -29,7 +29,7 @@ mod verify;
 mod waiting;
 mod wallet;
 
-use super::method::{Answer, Call, Method};
+use super::method::{Call, Method, RpcResult};
 
 pub(super) use core_list::CORE;
 pub(super) use omitted::reason;
@@ -68,11 +68,11 @@ pub(super) fn find(name: &str) -> Option<&'static Method> {
 }
 
 /// Handles several calls of one method at once.
-pub(super) type Together = fn(&[Call<'_>]) -> Vec<Answer>;
+pub(super) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
 
 /// The handler for consecutive batch requests to a method, if it has a faster one. The results are
 /// the same as for sequential calls.
-pub(super) fn together(name: &str) -> Option<Together> {
+pub(super) fn batch_handler(name: &str) -> Option<BatchHandler> {
     (name == "sendrawtransaction").then_some(transactions::send)
 }
 

@@ -11,20 +11,20 @@ use crate::network::{NetworkHandle, PeerInfo};
 use crate::primitives::Amount;
 use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getconnectioncount",
         params: &[],
-        about: "Returns the number of connected peers.",
+        description: "Returns the number of connected peers.",
         result: "n (numeric)",
         run: getconnectioncount,
     },
     Method {
         name: "getnetworkinfo",
         params: &[],
-        about: "Returns the state of P2P networking. `version` is the Bitcoin Core version whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use their own protocol, so `protocolversion` refers only to the block and transaction formats.",
+        description: "Returns the state of P2P networking. `version` is the Bitcoin Core version whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use their own protocol, so `protocolversion` refers only to the block and transaction formats.",
         result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \"localservices\": \"hex\", \
 \"localservicesnames\": [\"str\", ...], \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
 \"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
@@ -36,7 +36,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getnettotals",
         params: &[],
-        about: "Returns the bytes sent and received since startup. Counts stream payloads of authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
+        description: "Returns the bytes sent and received since startup. Counts stream payloads of authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
         result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \"uploadtarget\": {\"timeframe\": n, \
 \"target\": n, \"target_reached\": true|false, \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
 \"time_left_in_cycle\": n}} (object)",
@@ -45,10 +45,19 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getnodeaddresses",
         params: &[
-            optional("count", Kind::Integer, "The maximum number of addresses to return, or 0 for all").or("1"),
-            optional("network", Kind::Text, "Return only ipv4 or only ipv6 addresses (default: both)"),
+            optional(
+                "count",
+                Kind::Integer,
+                "The maximum number of addresses to return, or 0 for all",
+            )
+            .with_default("1"),
+            optional(
+                "network",
+                Kind::Text,
+                "Return only ipv4 or only ipv6 addresses (default: both)",
+            ),
         ],
-        about: "Returns a random sample of the address book, spread over network groups. Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
+        description: "Returns a random sample of the address book, spread over network groups. Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
         result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \"network\": \"str\", \"peerid\": \"str\", \
 \"multiaddress\": \"str\"}, ...] (array)",
         run: getnodeaddresses,
@@ -56,7 +65,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getpeerinfo",
         params: &[],
-        about: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
+        description: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
         result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \"services\": \"hex\", \
 \"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \
 \"bytesrecv\": n, \"conntime\": n, \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \"subver\": \"str\", \
@@ -71,7 +80,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "ping",
         params: &[],
-        about: "Has no effect: peers are already pinged every few seconds. See getpeerinfo for the results.",
+        description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo for the results.",
         result: "null",
         run: ping,
     },
@@ -82,7 +91,7 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Boolean,
             "true to enable networking, false to close all connections and reject new ones",
         )],
-        about: "Enables or disables all P2P activity. Partitions that mine separately fork, and reorg when they reconnect.",
+        description: "Enables or disables all P2P activity. Partitions that mine separately fork, and reorg when they reconnect.",
         result: "true|false (boolean) the new state",
         run: setnetworkactive,
     },
@@ -98,13 +107,13 @@ pub(super) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError
     call.context.network.as_ref().ok_or_else(none)
 }
 
-fn setnetworkactive(call: &Call<'_>) -> Answer {
+fn setnetworkactive(call: &Call<'_>) -> RpcResult {
     let active = call.args.boolean("state").unwrap_or(true);
     call.runtime.block_on(network(call)?.set_active(active));
     Ok(json!(active))
 }
 
-fn getconnectioncount(call: &Call<'_>) -> Answer {
+fn getconnectioncount(call: &Call<'_>) -> RpcResult {
     let peers = network(call)?.status().borrow().peers;
     Ok(json!(peers))
 }
@@ -114,7 +123,7 @@ const CORE_VERSION: u32 = 290_000;
 /// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
 const FORMAT_VERSION: u32 = 70_016;
 
-fn getnetworkinfo(call: &Call<'_>) -> Answer {
+fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     let status = network(call)
         .map(|network| network.status().borrow().clone())
         .ok();
@@ -123,11 +132,11 @@ fn getnetworkinfo(call: &Call<'_>) -> Answer {
         .map_or((0, 0), |status| (status.peers, status.inbound));
     let active = status.as_ref().is_some_and(|status| status.active);
     let reached = status.map_or_else(Vec::new, |status| {
-        each_once([status.external, status.listening].concat())
+        deduplicated([status.external, status.listening].concat())
     });
     let sockets = reached.iter().filter_map(|address| socket(address));
     // TCP and QUIC may listen on the same port.
-    let local: Vec<Value> = each_once(sockets)
+    let local: Vec<Value> = deduplicated(sockets)
         .into_iter()
         .map(|(address, port)| json!({ "address": address, "port": port, "score": 1 }))
         .collect();
@@ -178,7 +187,7 @@ fn subversion() -> String {
 }
 
 /// Removes duplicates, keeping the first occurrence.
-fn each_once<T: Eq + Hash + Clone>(all: impl IntoIterator<Item = T>) -> Vec<T> {
+fn deduplicated<T: Eq + Hash + Clone>(all: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut seen = HashSet::new();
     let new = all.into_iter().filter(|one| seen.insert(one.clone()));
     new.collect()
@@ -198,11 +207,11 @@ pub(super) fn socket_text(multiaddress: &str) -> String {
     socket.map_or_else(|| multiaddress.to_owned(), |socket| socket.to_string())
 }
 
-fn ping(call: &Call<'_>) -> Answer {
+fn ping(call: &Call<'_>) -> RpcResult {
     network(call).map(|_| Value::Null)
 }
 
-fn getnodeaddresses(call: &Call<'_>) -> Answer {
+fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
     let count: i64 = call.args.integer("count")?.unwrap_or(1);
     let count = usize::try_from(count)
         .map_err(|_| RpcError::invalid_parameter("Address count out of range"))?;
@@ -213,7 +222,7 @@ fn getnodeaddresses(call: &Call<'_>) -> Answer {
         return Err(RpcError::invalid_parameter(message));
     }
     let known = call.runtime.block_on(network(call)?.known_peers());
-    let shown = known.iter().filter_map(|peer| {
+    let rendered = known.iter().filter_map(|peer| {
         let (address, port) = socket(&peer.address)?;
         let network = network_name(&peer.address);
         wanted.is_none_or(|wanted| wanted == network).then(|| {
@@ -229,17 +238,17 @@ fn getnodeaddresses(call: &Call<'_>) -> Answer {
         })
     });
     let most = if count == 0 { usize::MAX } else { count };
-    Ok(shown.take(most).collect())
+    Ok(rendered.take(most).collect())
 }
 
-fn getpeerinfo(call: &Call<'_>) -> Answer {
+fn getpeerinfo(call: &Call<'_>) -> RpcResult {
     let mut peers = call.runtime.block_on(network(call)?.peers());
     peers.sort_by(|a, b| (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id)));
     let now = (call.context.clock)();
     Ok(peers.iter().map(|peer| describe(peer, now)).collect())
 }
 
-fn getnettotals(call: &Call<'_>) -> Answer {
+fn getnettotals(call: &Call<'_>) -> RpcResult {
     let bytes = network(call)?.traffic();
     let seconds = (call.context.clock)();
     Ok(json!({
@@ -264,7 +273,7 @@ fn describe(peer: &PeerInfo, now: u64) -> Value {
         (false, true) => "manual",
         (false, false) => "outbound-full-relay",
     };
-    let mut shown = json!({
+    let mut rendered = json!({
         "id": peer.number,
         "addr": socket_text(&peer.address),
         "network": network_name(&peer.address),
@@ -298,15 +307,16 @@ fn describe(peer: &PeerInfo, now: u64) -> Value {
         ("minping", peer.least_latency_ms),
     ];
     for (name, milliseconds) in times {
-        if let (Some(milliseconds), Some(fields)) = (milliseconds, shown.as_object_mut()) {
+        if let (Some(milliseconds), Some(fields)) = (milliseconds, rendered.as_object_mut()) {
             let seconds = Duration::from_millis(milliseconds).as_secs_f64();
             fields.insert(name.into(), json!(seconds));
         }
     }
-    if let (Some(fields), Value::Object(more)) = (shown.as_object_mut(), for_typed_clients(peer)) {
+    if let (Some(fields), Value::Object(more)) = (rendered.as_object_mut(), for_typed_clients(peer))
+    {
         fields.extend(more);
     }
-    shown
+    rendered
 }
 
 /// Fields that typed clients (`bitcoincore-rpc`, `corepc-types`) require. Most are placeholders,
@@ -346,7 +356,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_told_once_whatever_is_spoken_there() {
+    fn local_addresses_are_deduplicated_across_transports() {
         let reached = [
             "/ip4/203.0.113.5/tcp/7667",
             "/ip4/10.0.0.7/tcp/7667",
@@ -355,21 +365,21 @@ mod tests {
             "/ip6/::1/tcp/7667",
         ];
         assert_eq!(
-            each_once(reached),
+            deduplicated(reached),
             [reached[0], reached[1], reached[2], reached[4]]
         );
-        let sockets = each_once(reached.iter().filter_map(|address| socket(address)));
-        let shown = sockets
+        let sockets = deduplicated(reached.iter().filter_map(|address| socket(address)));
+        let rendered = sockets
             .iter()
             .map(|(address, port)| format!("{address} {port}"));
         assert_eq!(
-            shown.collect::<Vec<_>>(),
+            rendered.collect::<Vec<_>>(),
             ["203.0.113.5 7667", "10.0.0.7 7667", "::1 7667"]
         );
     }
 
     #[test]
-    fn the_version_is_one_that_clients_can_compare() {
+    fn subversion_passes_the_btcd_version_check() {
         let version = subversion();
         let bare = version.trim_end_matches('/').strip_prefix("/Satoshi:");
         // The same string comparison as in btcd's RPC client.
@@ -378,13 +388,13 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_at_an_address_and_a_port() {
-        for (multiaddress, shown) in [
+    fn multiaddress_is_formatted_as_ip_and_port() {
+        for (multiaddress, rendered) in [
             ("/ip4/10.0.0.7/tcp/7667", "10.0.0.7:7667"),
             ("/ip6/::1/udp/7667/quic-v1", "[::1]:7667"),
             ("/memory/7", "/memory/7"),
         ] {
-            assert_eq!(socket_text(multiaddress), shown);
+            assert_eq!(socket_text(multiaddress), rendered);
         }
     }
 }

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use crate::mempool::{Accepted, FeeRate, Offer, PackageAnswer, RejectError};
 use crate::primitives::{Amount, Decode, Encode, OutPoint, Transaction, Txid};
 use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, shown};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::transactions::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
 
@@ -30,7 +30,7 @@ pub(super) static METHODS: &[Method] = &[
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
-        about: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
+        description: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
         result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \"replaced-transactions\": [\"txid\", ...]} (object)",
         run: submitpackage,
     },
@@ -47,53 +47,57 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Amount,
                 "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
             )
-            .or("0.1"),
+            .with_default("0.1"),
         ],
-        about: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
+        description: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
         result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
         run: testmempoolaccept,
     },
 ];
 
-fn testmempoolaccept(call: &Call<'_>) -> Answer {
+fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
     let offers = offers(call, "rawtxs")?;
     let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
     if let Some(error) = package_error(&offers, &txids) {
-        let line = |txid| json!({ "txid": txid, "wtxid": txid, "package-error": error });
-        return Ok(txids.iter().map(line).collect());
+        let entry = |txid| json!({ "txid": txid, "wtxid": txid, "package-error": error });
+        return Ok(txids.iter().map(entry).collect());
     }
-    let answers = call.context.mempool.test_accept_blocking(offers);
-    let mut lines = Vec::new();
+    let responses = call.context.mempool.test_accept_blocking(offers);
+    let mut entries = Vec::new();
     let mut failed = false;
-    for (txid, answer) in txids.iter().zip(answers) {
-        let mut line = Map::new();
-        line.insert("txid".into(), json!(txid));
-        line.insert("wtxid".into(), json!(txid));
+    for (txid, response) in txids.iter().zip(responses) {
+        let mut entry = Map::new();
+        entry.insert("txid".into(), json!(txid));
+        entry.insert("wtxid".into(), json!(txid));
         // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
         // on it.
         if !failed {
-            failed = answer.is_err();
-            verdict(&mut line, txid, &answer);
+            failed = response.is_err();
+            put_acceptance(&mut entry, txid, &response);
         }
-        lines.push(Value::Object(line));
+        entries.push(Value::Object(entry));
     }
-    Ok(Value::Array(lines))
+    Ok(Value::Array(entries))
 }
 
-fn verdict(line: &mut Map<String, Value>, txid: &Txid, answer: &Result<Accepted, RejectError>) {
-    line.insert("allowed".into(), json!(answer.is_ok()));
-    match answer {
+fn put_acceptance(
+    entry: &mut Map<String, Value>,
+    txid: &Txid,
+    response: &Result<Accepted, RejectError>,
+) {
+    entry.insert("allowed".into(), json!(response.is_ok()));
+    match response {
         Ok(accepted) => {
-            line.insert("vsize".into(), json!(accepted.size));
+            entry.insert("vsize".into(), json!(accepted.size));
             let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
-            line.insert("fees".into(), fees(accepted.fee, rate, &[*txid]));
+            entry.insert("fees".into(), fees(accepted.fee, rate, &[*txid]));
         }
         Err(error) => {
             let reason = error.reject_reason();
-            line.insert("reject-reason".into(), json!(reason));
+            entry.insert("reject-reason".into(), json!(reason));
             if !matches!(error, RejectError::MissingInputs { .. }) {
                 let details = format!("{reason}, {error}");
-                line.insert("reject-details".into(), json!(details));
+                entry.insert("reject-details".into(), json!(details));
             }
         }
     }
@@ -108,7 +112,7 @@ fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> Value {
     })
 }
 
-fn submitpackage(call: &Call<'_>) -> Answer {
+fn submitpackage(call: &Call<'_>) -> RpcResult {
     call.args.amount(MAX_BURN_AMOUNT.name)?;
     let offers = offers(call, "package")?;
     let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
@@ -119,13 +123,13 @@ fn submitpackage(call: &Call<'_>) -> Answer {
         ));
     }
     if let Some(error) = package_error(&offers, &txids) {
-        let line = |txid: &Txid| {
-            let line = json!({ "txid": txid, "error": "package-not-validated" });
-            (txid.to_string(), line)
+        let entry = |txid: &Txid| {
+            let entry = json!({ "txid": txid, "error": "package-not-validated" });
+            (txid.to_string(), entry)
         };
-        let lines: Map<String, Value> = txids.iter().map(line).collect();
+        let entries: Map<String, Value> = txids.iter().map(entry).collect();
         return Ok(
-            json!({ "package_msg": error, "tx-results": lines, "replaced-transactions": [] }),
+            json!({ "package_msg": error, "tx-results": entries, "replaced-transactions": [] }),
         );
     }
     let outcome = call.context.mempool.submit_package_blocking(offers);
@@ -134,19 +138,19 @@ fn submitpackage(call: &Call<'_>) -> Answer {
     } else {
         "transaction failed"
     };
-    let lines = txids.iter().zip(&outcome.answers);
-    let lines: Map<String, Value> = lines
-        .map(|(txid, answer)| (txid.to_string(), result(txid, answer, &outcome)))
+    let entries = txids.iter().zip(&outcome.answers);
+    let entries: Map<String, Value> = entries
+        .map(|(txid, response)| (txid.to_string(), result(txid, response, &outcome)))
         .collect();
     Ok(json!({
         "package_msg": message,
-        "tx-results": lines,
+        "tx-results": entries,
         "replaced-transactions": outcome.replaced,
     }))
 }
 
-fn result(txid: &Txid, answer: &Result<Accepted, RejectError>, outcome: &PackageAnswer) -> Value {
-    let accepted = match answer {
+fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageAnswer) -> Value {
+    let accepted = match response {
         Ok(accepted) => accepted,
         Err(error) => {
             let error = format!("{}, {error}", error.reject_reason());
@@ -183,9 +187,9 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
             return Err(RpcError::new(code::TYPE_ERROR, message));
         };
         let failed = || {
-            let shown = shown(text);
+            let rendered = truncated(text);
             let message =
-                format!("TX decode failed: {shown} Make sure the tx has at least one input.");
+                format!("TX decode failed: {rendered} Make sure the tx has at least one input.");
             RpcError::new(code::DESERIALIZATION_ERROR, message)
         };
         let bytes = hex::decode(text.trim()).map_err(|_| failed())?;

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::network::{network, socket_text};
 use crate::network::BanTarget;
-use crate::rpc::error::{RpcError, code, shown};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// Default duration of a manual ban in seconds, as in Bitcoin Core.
 const BAN_TIME: u64 = 86_400;
@@ -19,27 +19,27 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or /ip4/10.0.0.7/udp/7667/quic-v1",
             )
-            .such_as(r#""10.0.0.7:7667""#),
+            .with_example(r#""10.0.0.7:7667""#),
             required(
                 "command",
                 Kind::Text,
                 "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
             )
-            .such_as(r#""add""#),
+            .with_example(r#""add""#),
             optional(
                 "v2transport",
                 Kind::Boolean,
                 "Ignored: all connections are encrypted",
             ),
         ],
-        about: "Adds or removes a manual peer, which is always kept connected, or tries one connection. Added peers last until shutdown; use `--peer` to keep one across restarts.",
+        description: "Adds or removes a manual peer, which is always kept connected, or tries one connection. Added peers last until shutdown; use `--peer` to keep one across restarts.",
         result: "null",
         run: addnode,
     },
     Method {
         name: "clearbanned",
         params: &[],
-        about: "Clears all bans, including those for misbehavior.",
+        description: "Clears all bans, including those for misbehavior.",
         result: "null",
         run: clearbanned,
     },
@@ -53,7 +53,7 @@ pub(super) static METHODS: &[Method] = &[
             ),
             optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
         ],
-        about: "Disconnects the peer given by either address or nodeid. The peer may reconnect, and a manual peer is redialed; use `setban` to keep it away.",
+        description: "Disconnects the peer given by either address or nodeid. The peer may reconnect, and a manual peer is redialed; use `setban` to keep it away.",
         result: "null",
         run: disconnectnode,
     },
@@ -64,7 +64,7 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Text,
             "Return only this peer, as passed to addnode (default: all)",
         )],
-        about: "Returns the manual peers and their connection status.",
+        description: "Returns the manual peers and their connection status.",
         result: "[{\"addednode\": \"str\", \"connected\": true|false, \"addresses\": [{\"address\": \"str\", \
 \"connected\": \"str\" (inbound or outbound)}, ...]}, ...] (array)",
         run: getaddednodeinfo,
@@ -72,7 +72,7 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "listbanned",
         params: &[],
-        about: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
+        description: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
         result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \"ban_duration\": n, \
 \"time_remaining\": n}, ...] (array)",
         run: listbanned,
@@ -85,23 +85,23 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Text,
                 "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) a peer ID",
             )
-            .such_as(r#""10.0.0.7""#),
-            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban").such_as(r#""add""#),
-            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours").or("0"),
+            .with_example(r#""10.0.0.7""#),
+            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban").with_example(r#""add""#),
+            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours").with_default("0"),
             optional(
                 "absolute",
                 Kind::Boolean,
                 "Interpret bantime as the Unix time at which the ban expires",
             )
-            .or("false"),
+            .with_default("false"),
         ],
-        about: "Adds or removes a ban. Bans persist across restarts. A manual peer must be removed with `addnode` before it can be banned.",
+        description: "Adds or removes a ban. Bans persist across restarts. A manual peer must be removed with `addnode` before it can be banned.",
         result: "null",
         run: setban,
     },
 ];
 
-fn addnode(call: &Call<'_>) -> Answer {
+fn addnode(call: &Call<'_>) -> RpcResult {
     let node = call.args.required_text("node")?;
     let network = network(call)?;
     match call.args.required_text("command")? {
@@ -132,7 +132,7 @@ fn unknown_command(command: &str, right: &str) -> RpcError {
     RpcError::invalid_parameter(format!("Invalid command '{command}': expected {right}"))
 }
 
-fn disconnectnode(call: &Call<'_>) -> Answer {
+fn disconnectnode(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let number: Option<u64> = call.args.integer("nodeid")?;
     // Bitcoin Core accepts an empty address together with a node ID.
@@ -152,7 +152,7 @@ fn disconnectnode(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn getaddednodeinfo(call: &Call<'_>) -> Answer {
+fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
     let mut added = call.runtime.block_on(network(call)?.added_peers());
     if let Some(node) = call.args.text("node") {
         added.retain(|peer| peer.address == node);
@@ -161,7 +161,7 @@ fn getaddednodeinfo(call: &Call<'_>) -> Answer {
             return Err(RpcError::new(code::CLIENT_NODE_NOT_ADDED, message));
         }
     }
-    let shown = added.iter().map(|peer| {
+    let rendered = added.iter().map(|peer| {
         let addresses: Vec<Value> = peer
             .connections
             .iter()
@@ -176,13 +176,13 @@ fn getaddednodeinfo(call: &Call<'_>) -> Answer {
             "addresses": addresses,
         })
     });
-    Ok(shown.collect())
+    Ok(rendered.collect())
 }
 
-fn listbanned(call: &Call<'_>) -> Answer {
+fn listbanned(call: &Call<'_>) -> RpcResult {
     let bans = call.runtime.block_on(network(call)?.bans());
     let now = crate::primitives::unix_now();
-    let shown = bans.iter().map(|ban| {
+    let rendered = bans.iter().map(|ban| {
         json!({
             "address": ban.target,
             "ban_created": ban.created,
@@ -191,10 +191,10 @@ fn listbanned(call: &Call<'_>) -> Answer {
             "time_remaining": ban.until.saturating_sub(now),
         })
     });
-    Ok(shown.collect())
+    Ok(rendered.collect())
 }
 
-fn setban(call: &Call<'_>) -> Answer {
+fn setban(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let invalid = |message: String| RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message);
     let text = call.args.required_text("subnet")?;
@@ -212,9 +212,9 @@ fn setban(call: &Call<'_>) -> Answer {
                 _ if time == 0 => now.saturating_add(BAN_TIME),
                 _ => now.saturating_add(time),
             };
-            let shown = target.to_string();
+            let rendered = target.to_string();
             let bans = call.runtime.block_on(network.bans());
-            if bans.iter().any(|ban| ban.target == shown) {
+            if bans.iter().any(|ban| ban.target == rendered) {
                 let message = "Error: IP/Subnet already banned";
                 return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
             }
@@ -235,13 +235,13 @@ fn setban(call: &Call<'_>) -> Answer {
 }
 
 fn no_ban_target(text: &str) -> String {
-    let shown = shown(text);
+    let rendered = truncated(text);
     format!(
-        "Error: Invalid IP/Subnet: '{shown}'; expected an IP such as 10.0.0.7, a subnet such as 10.0.0.0/8, or a peer ID"
+        "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such as 10.0.0.0/8, or a peer ID"
     )
 }
 
-fn clearbanned(call: &Call<'_>) -> Answer {
+fn clearbanned(call: &Call<'_>) -> RpcResult {
     call.runtime.block_on(network(call)?.clear_bans());
     Ok(Value::Null)
 }

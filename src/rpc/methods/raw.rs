@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 
 use crate::keys::SighashCache;
 use crate::primitives::{Encode, OutPoint, Script, Transaction};
-use crate::rpc::describe::{self, Shown};
+use crate::rpc::describe::{self, TxView};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, required};
 use crate::rpc::payments;
 use crate::rpc::raw_transaction::{
-    ISWITNESS, PARTS, assemble, check_size, decode, decode_unfunded, is_signed,
+    CREATE_PARAMS, ISWITNESS, assemble, check_size, decode, decode_unfunded, is_signed,
 };
 
 /// An example transaction with one input and one output.
@@ -18,25 +18,30 @@ const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "combinerawtransaction",
-        params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
-        about: "Combines partially signed copies of one transaction into a single transaction.",
+        params: &[required(
+            "txs",
+            Kind::List,
+            "The hex-encoded, partially signed transactions",
+        )],
+        description: "Combines partially signed copies of one transaction into a single transaction.",
         result: "\"hex\" (string) the transaction",
         run: combinerawtransaction,
     },
     Method {
         name: "createrawtransaction",
-        params: PARTS,
-        about: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
+        params: CREATE_PARAMS,
+        description: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
         result: "\"hex\" (string) the transaction",
         run: createrawtransaction,
     },
     Method {
         name: "decoderawtransaction",
         params: &[
-            required("hexstring", Kind::Text, "The hex-encoded transaction").such_as(SAMPLE_TX),
+            required("hexstring", Kind::Text, "The hex-encoded transaction")
+                .with_example(SAMPLE_TX),
             ISWITNESS,
         ],
-        about: "Decodes a hex-encoded transaction.",
+        description: "Decodes a hex-encoded transaction.",
         result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \
 \"vin\": [{...}, ...], \"vout\": [{\"value\": *, \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
         run: decoderawtransaction,
@@ -44,44 +49,44 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "decodescript",
         params: &[required("hexstring", Kind::Text, "The hex-encoded script")
-            .such_as(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
-        about: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
+            .with_example(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
+        description: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
         result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} (object)",
         run: decodescript,
     },
 ];
 
-fn createrawtransaction(call: &Call<'_>) -> Answer {
+fn createrawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     Ok(json!(hex::encode(tx.to_bytes())))
 }
 
-fn decoderawtransaction(call: &Call<'_>) -> Answer {
+fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
-    let shown = Shown {
+    let rendered = TxView {
         tx: &tx,
         txid: tx.txid(),
         spent: None,
         with_prevouts: false,
     };
     let version = call.context.spec().address_version;
-    Ok(Value::Object(describe::transaction(&shown, version)))
+    Ok(Value::Object(describe::transaction(&rendered, version)))
 }
 
-fn decodescript(call: &Call<'_>) -> Answer {
+fn decodescript(call: &Call<'_>) -> RpcResult {
     let bytes = call
         .args
         .required_hex("hexstring", "argument must be hexadecimal string")?;
-    let mut shown =
+    let mut rendered =
         describe::script_pubkey(&Script::from(bytes), call.context.spec().address_version);
-    if let Some(fields) = shown.as_object_mut() {
+    if let Some(fields) = rendered.as_object_mut() {
         // `decodescript` does not echo its input.
         fields.remove("hex");
     }
-    Ok(shown)
+    Ok(rendered)
 }
 
-fn combinerawtransaction(call: &Call<'_>) -> Answer {
+fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
     let mut copies = Vec::new();
     for value in call.args.list("txs").unwrap_or_default() {
         let text = value.as_str().ok_or_else(|| {
@@ -111,7 +116,7 @@ fn combinerawtransaction(call: &Call<'_>) -> Answer {
     // The signature hash excludes scriptSigs, so one cache serves every copy.
     let digests = SighashCache::new(&combined);
     for (index, coin) in coins.iter().enumerate() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let Some(coin) = coin else {
             let message = "Input not found or already spent";
             return Err(RpcError::new(code::VERIFY_ERROR, message));

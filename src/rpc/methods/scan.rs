@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::consensus::ChainSpec;
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script};
 use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::rpc::one_state::read_at_tip;
 use crate::rpc::scan_objects;
 use crate::wallet::Descriptor;
 
@@ -21,20 +21,20 @@ pub(super) static METHODS: &[Method] = &[Method {
             Kind::Text,
             "\"start\" to scan. \"abort\" and \"status\" never find a scan in progress, because results come from the address index",
         )
-        .such_as("\"start\""),
+        .with_example("\"start\""),
         optional(
             "scanobjects",
             Kind::List,
             "Required for \"start\": up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
-        .such_as(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
+        .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
     ],
-    about: "Returns the UTXOs that match the given descriptors. The mempool is ignored.",
+    description: "Returns the UTXOs that match the given descriptors. The mempool is ignored.",
     result: "{\"success\": true|false, \"txouts\": n (size of the UTXO set), \"height\": n, \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": n} (object), or true|false for \"abort\", or null for \"status\"",
     run: scantxoutset,
 }];
 
-fn scantxoutset(call: &Call<'_>) -> Answer {
+fn scantxoutset(call: &Call<'_>) -> RpcResult {
     match call.args.required_text("action")? {
         "status" => Ok(Value::Null),
         "abort" => Ok(json!(false)),
@@ -48,7 +48,7 @@ fn scantxoutset(call: &Call<'_>) -> Answer {
     }
 }
 
-fn start(call: &Call<'_>) -> Answer {
+fn start(call: &Call<'_>) -> RpcResult {
     let objects = call.args.list("scanobjects").ok_or_else(|| {
         RpcError::new(
             code::MISC_ERROR,
@@ -56,20 +56,20 @@ fn start(call: &Call<'_>) -> Answer {
         )
     })?;
     scan_objects::check_count(objects)?;
-    let mut wanted = Wanted::default();
+    let mut wanted = ScanTargets::default();
     for object in objects {
-        call.check_running()?;
+        call.check_cancelled()?;
         wanted.add(call, object)?;
     }
     let (reader, spec) = (call.context.reader(), call.context.spec());
-    let (tip, count, mut coins) = at_one_tip(reader, |tip| {
+    let (tip, count, mut coins) = read_at_tip(reader, |tip| {
         let mut coins: Vec<(OutPoint, Coin, Option<BlockHash>)> = Vec::new();
-        for hash in wanted.places.keys() {
-            call.check_running()?;
-            let found = stored(reader.address_coins(hash))?.into_iter();
+        for hash in wanted.origins.keys() {
+            call.check_cancelled()?;
+            let found = db_read(reader.address_coins(hash))?.into_iter();
             coins.extend(found.map(|(point, coin)| (point, coin, reader.hash_at(coin.height))));
         }
-        Ok((*tip, stored(reader.coin_stats())?.coins, coins))
+        Ok((*tip, db_read(reader.coin_stats())?.coins, coins))
     })?;
     coins.sort_by_key(|(point, ..)| *point);
     let mut texts: HashMap<PubkeyHash, Option<String>> = HashMap::new();
@@ -106,20 +106,20 @@ fn start(call: &Call<'_>) -> Answer {
 /// The addresses to scan for. Derivation takes about 50 µs, so each is derived once, and its
 /// descriptor string is built only if it has coins.
 #[derive(Default)]
-struct Wanted {
+struct ScanTargets {
     descriptors: Vec<Descriptor>,
     /// For each address, the index of the first descriptor that has it, and its derivation index.
-    places: HashMap<PubkeyHash, (usize, u32)>,
+    origins: HashMap<PubkeyHash, (usize, u32)>,
 }
 
-impl Wanted {
+impl ScanTargets {
     /// Adds the addresses of one scan object.
     fn add(&mut self, call: &Call<'_>, object: &Value) -> Result<(), RpcError> {
         let (descriptors, first, end) = scan_objects::read(call, object)?;
         for descriptor in descriptors {
             let number = self.descriptors.len();
             for (index, hash) in (first..end).zip(descriptor.hashes(first, end)) {
-                self.places.entry(hash).or_insert((number, index));
+                self.origins.entry(hash).or_insert((number, index));
             }
             self.descriptors.push(descriptor);
         }
@@ -128,7 +128,7 @@ impl Wanted {
 
     /// The descriptor of a single address.
     fn text(&self, hash: &PubkeyHash, spec: &ChainSpec) -> Option<String> {
-        let (number, index) = self.places.get(hash)?;
+        let (number, index) = self.origins.get(hash)?;
         Some(self.descriptors.get(*number)?.text_at(*index, spec))
     }
 }

@@ -108,7 +108,7 @@ mod tests {
     /// The expected values were computed independently in Python from Bitcoin Core's `TxOutSer`
     /// layout: outpoint, `height * 2 + is_coinbase`, output.
     #[test]
-    fn both_hashes_are_of_the_layout_of_bitcoin_core() {
+    fn utxo_set_hashes_match_bitcoin_core_serialization() {
         let (first, mut second) = (coin(0x11, 1, 0x22, 50 * COIN), coin(0x33, 0, 0x44, 1));
         (second.1.height, second.1.is_coinbase) = (7, false);
         let digest = |name: &str, coins: &[(OutPoint, Coin)]| {

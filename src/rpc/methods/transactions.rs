@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::chain::TxLocation;
 use crate::mempool::{Offer, RejectClass, RejectError, TxSource};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid};
-use crate::rpc::describe::{self, Shown};
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::describe::{self, TxView};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`: 0.1 coins/kvB).
 const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
@@ -19,13 +19,13 @@ pub(super) const MAX_FEE_RATE: Param = optional(
     Kind::Amount,
     "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
 )
-.or("0.1");
+.with_default("0.1");
 pub(super) const MAX_BURN_AMOUNT: Param = optional(
     "maxburnamount",
     Kind::Amount,
     "The maximum value of provably unspendable outputs. Has no effect, as this chain allows none",
 )
-.or("0");
+.with_default("0");
 
 pub(super) static METHODS: &[Method] = &[
     Method {
@@ -37,15 +37,15 @@ pub(super) static METHODS: &[Method] = &[
                 Kind::Verbosity,
                 "0 for hex-encoded data, 1 for an object, 2 to add the fee and prevouts",
             )
-            .or("0")
-            .also("verbose"),
+            .with_default("0")
+            .with_alias("verbose"),
             optional(
                 "blockhash",
                 Kind::Text,
                 "The block to search, on the active chain or a fork",
             ),
         ],
-        about: "Returns a transaction from the mempool, the active chain or the given block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
+        description: "Returns a transaction from the mempool, the active chain or the given block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
         result: "\"hex\" (string), or {...} (object)",
         run: getrawtransaction,
     },
@@ -60,7 +60,7 @@ pub(super) static METHODS: &[Method] = &[
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
-        about: "Submits a signed transaction to the mempool and relays it to peers.",
+        description: "Submits a signed transaction to the mempool and relays it to peers.",
         result: "\"hex\" (string) the transaction id",
         run: sendrawtransaction,
     },
@@ -70,10 +70,10 @@ pub(super) static METHODS: &[Method] = &[
 struct Found {
     tx: Transaction,
     /// The containing block and the index in it; `None` for a mempool transaction.
-    place: Option<(BlockHash, usize)>,
+    location: Option<(BlockHash, usize)>,
 }
 
-fn getrawtransaction(call: &Call<'_>) -> Answer {
+fn getrawtransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbosity = call.args.verbosity("verbosity", 0)?;
     let block = call.args.block_hash("blockhash")?;
@@ -90,21 +90,21 @@ fn getrawtransaction(call: &Call<'_>) -> Answer {
     } else {
         None
     };
-    let shown = Shown {
+    let rendered = TxView {
         tx: &found.tx,
         txid,
         spent: spent.as_deref(),
         with_prevouts: true,
     };
-    let mut fields = describe::transaction(&shown, call.context.spec().address_version);
+    let mut fields = describe::transaction(&rendered, call.context.spec().address_version);
     fields.insert("hex".into(), json!(hex::encode(found.tx.to_bytes())));
-    if let Some((hash, _)) = found.place {
+    if let Some((hash, _)) = found.location {
         let tip = reader.tip();
         if let Some(info) = reader.header_info(&hash) {
             if block.is_some() {
                 fields.insert("in_active_chain".into(), json!(info.in_active_chain));
             }
-            describe::put_place(&mut fields, &hash, &info, &tip);
+            describe::put_block_fields(&mut fields, &hash, &info, &tip);
         }
     }
     Ok(Value::Object(fields))
@@ -118,25 +118,25 @@ fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
     if let Some(found) = find_in_chain(call, txid)? {
         return Ok(found);
     }
-    let waiting = mempool
+    let unconfirmed = mempool
         .glimpse(txid)
         .or_else(|| mempool.get_blocking(*txid));
-    if let Some(tx) = waiting {
+    if let Some(tx) = unconfirmed {
         let tx = (*tx).clone();
-        return Ok(Found { tx, place: None });
+        return Ok(Found { tx, location: None });
     }
     find_in_chain(call, txid)?
         .ok_or_else(|| RpcError::not_found("No such mempool or blockchain transaction. Use gettransaction for wallet transactions."))
 }
 
 fn find_in_chain(call: &Call<'_>, txid: &Txid) -> Result<Option<Found>, RpcError> {
-    let found = stored(call.context.reader().transaction(txid))?;
+    let found = db_read(call.context.reader().transaction(txid))?;
     let found = found.map(
         |TxLocation {
              tx, block, index, ..
          }| Found {
             tx,
-            place: Some((block, usize::try_from(index).unwrap_or(usize::MAX))),
+            location: Some((block, usize::try_from(index).unwrap_or(usize::MAX))),
         },
     );
     Ok(found)
@@ -148,7 +148,7 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
         return Err(RpcError::not_found("Block hash not found"));
     }
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block: Block = stored(reader.block(&hash))?.ok_or_else(not_available)?;
+    let block: Block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
     let found = block
         .transactions
         .into_iter()
@@ -158,18 +158,18 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
         .ok_or_else(|| RpcError::not_found("No such transaction found in the provided block"))?;
     Ok(Found {
         tx,
-        place: Some((hash, index)),
+        location: Some((hash, index)),
     })
 }
 
 /// The coins that a transaction spent, from its block's undo data. Only available on the active
 /// chain.
 fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
-    let Some((hash, index)) = found.place.filter(|_| !found.tx.is_coinbase()) else {
+    let Some((hash, index)) = found.location.filter(|_| !found.tx.is_coinbase()) else {
         return Ok(None);
     };
     let reader = call.context.reader();
-    let (Some(undo), Some(block)) = (stored(reader.undo(&hash))?, stored(reader.block(&hash))?)
+    let (Some(undo), Some(block)) = (db_read(reader.undo(&hash))?, db_read(reader.block(&hash))?)
     else {
         return Ok(None);
     };
@@ -188,32 +188,32 @@ fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcE
     Ok(coins.map(<[Coin]>::to_vec))
 }
 
-fn sendrawtransaction(call: &Call<'_>) -> Answer {
-    let mut answers = send(std::slice::from_ref(call));
-    answers
+fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
+    let mut responses = send(std::slice::from_ref(call));
+    responses
         .pop()
         .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
 }
 
 /// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
 /// their signatures are verified in parallel.
-pub(super) fn send(calls: &[Call<'_>]) -> Vec<Answer> {
+pub(super) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
     let Some(first) = calls.first() else {
         return Vec::new();
     };
     let offers: Vec<Result<Offer, RpcError>> = calls.iter().map(offer).collect();
     let sent = offers.iter().flatten().cloned().collect();
     let mempool = &first.context.mempool;
-    let mut verdicts = mempool.offer_blocking(sent, TxSource::Local).into_iter();
-    let answer = |offer: Result<Offer, RpcError>| {
+    let mut outcomes = mempool.offer_blocking(sent, TxSource::Local).into_iter();
+    let response = |offer: Result<Offer, RpcError>| {
         offer?;
-        match verdicts.next() {
+        match outcomes.next() {
             Some(Ok(accepted)) => Ok(json!(accepted.txid)),
             Some(Err(error)) => Err(rejected(&error)),
             None => Err(rejected(&RejectError::Stopped)),
         }
     };
-    offers.into_iter().map(answer).collect()
+    offers.into_iter().map(response).collect()
 }
 
 fn offer(call: &Call<'_>) -> Result<Offer, RpcError> {

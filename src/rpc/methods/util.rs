@@ -7,14 +7,14 @@ use crate::mempool::MAX_TARGET;
 use crate::primitives::{Amount, Script};
 use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(super) const ESTIMATE_MODE: Param = optional(
     "estimate_mode",
     Kind::Text,
     "\"unset\", \"economical\" or \"conservative\"; all modes give the same estimate",
 )
-.or(r#""unset""#);
+.with_default(r#""unset""#);
 
 pub(super) static METHODS: &[Method] = &[
     Method {
@@ -27,14 +27,14 @@ pub(super) static METHODS: &[Method] = &[
             ),
             ESTIMATE_MODE,
         ],
-        about: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met.",
+        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met.",
         result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
         run: estimatesmartfee,
     },
     Method {
         name: "getindexinfo",
         params: &[optional("index_name", Kind::Text, "Return only this index")],
-        about: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address.",
+        description: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address.",
         result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
         run: getindexinfo,
     },
@@ -45,14 +45,14 @@ pub(super) static METHODS: &[Method] = &[
             Kind::Integer,
             "Unix time, or 0 to return to the system clock",
         )],
-        about: "Freezes the node's clock at the given time (regtest only).",
+        description: "Freezes the node's clock at the given time (regtest only).",
         result: "null",
         run: setmocktime,
     },
     Method {
         name: "validateaddress",
         params: &[required("address", Kind::Text, "The address to validate")],
-        about: "Validates an address. If it is invalid, `error` gives the reason.",
+        description: "Validates an address. If it is invalid, `error` gives the reason.",
         result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \"isscript\"?: true|false, \
 \"iswitness\"?: true|false, \"error\"?: \"str\", \"error_locations\"?: [n, ...]} (object)",
         run: validateaddress,
@@ -62,12 +62,16 @@ pub(super) static METHODS: &[Method] = &[
 /// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
 const MAX_CONF_TARGET: u32 = 1008;
 
-fn estimatesmartfee(call: &Call<'_>) -> Answer {
+fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
     let target: u32 = call.args.required_integer("conf_target")?;
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
-    let room = call.context.reader().spec().max_block_size;
-    match call.context.mempool.estimate_fee_blocking(target, room) {
+    let block_size = call.context.reader().spec().max_block_size;
+    match call
+        .context
+        .mempool
+        .estimate_fee_blocking(target, block_size)
+    {
         Some(found) => {
             let rate = Amount::from_units(found.rate).unwrap_or(Amount::MAX);
             Ok(json!({ "feerate": amount(rate), "blocks": found.blocks }))
@@ -105,17 +109,17 @@ pub(super) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> 
     }
 }
 
-fn getindexinfo(call: &Call<'_>) -> Answer {
+fn getindexinfo(call: &Call<'_>) -> RpcResult {
     let height = call.context.reader().tip().height;
     let wanted = call.args.text("index_name").filter(|name| !name.is_empty());
     let names = ["txindex", "addressindex"].into_iter();
     let found = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
     let state = json!({ "synced": true, "best_block_height": height });
-    let shown: Map<String, Value> = found.map(|name| (name.to_owned(), state.clone())).collect();
-    Ok(Value::Object(shown))
+    let rendered: Map<String, Value> = found.map(|name| (name.to_owned(), state.clone())).collect();
+    Ok(Value::Object(rendered))
 }
 
-fn setmocktime(call: &Call<'_>) -> Answer {
+fn setmocktime(call: &Call<'_>) -> RpcResult {
     let time: i64 = call.args.required_integer("timestamp")?;
     let Some(clock) = &call.context.mock_time else {
         let message = "setmocktime is for regression testing (--chain regtest) only";
@@ -131,7 +135,7 @@ fn setmocktime(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn validateaddress(call: &Call<'_>) -> Answer {
+fn validateaddress(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("address")?;
     Ok(
         match Address::parse(text, call.context.spec().address_version) {

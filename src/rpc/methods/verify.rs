@@ -11,8 +11,8 @@ use crate::consensus::{
     connect_block,
 };
 use crate::primitives::{BlockUndo, Coin, OutPoint, Txid};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional};
-use crate::rpc::one_state::at_one_tip;
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional};
+use crate::rpc::one_state::read_at_tip;
 
 /// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
 const DEFAULT_BLOCKS: u32 = 6;
@@ -27,15 +27,15 @@ pub(super) static METHODS: &[Method] = &[Method {
             Kind::Integer,
             "How thorough the check is; each level includes the previous ones. 0: read the blocks; 1: context-free checks; 2: read the undo data; 3: contextual checks and reconnection against the undo data; 4: signatures",
         )
-        .or("3"),
-        optional("nblocks", Kind::Integer, "The number of most recent blocks to check, or 0 for all").or("6"),
+        .with_default("3"),
+        optional("nblocks", Kind::Integer, "The number of most recent blocks to check, or 0 for all").with_default("6"),
     ],
-    about: "Revalidates the most recent blocks of the active chain. For a full database check, stop the node and run `quarry verify-chain`.",
+    description: "Revalidates the most recent blocks of the active chain. For a full database check, stop the node and run `quarry verify-chain`.",
     result: "true|false whether verification succeeded; failures are detailed in the node's log",
     run: verifychain,
 }];
 
-fn verifychain(call: &Call<'_>) -> Answer {
+fn verifychain(call: &Call<'_>) -> RpcResult {
     let level: u8 = call.args.integer::<i64>("checklevel")?.map_or(3, |level| {
         u8::try_from(level.clamp(0, HIGHEST_LEVEL.into())).unwrap_or(0)
     });
@@ -50,17 +50,19 @@ fn verifychain(call: &Call<'_>) -> Answer {
         Ok(blocks) => blocks.min(tip),
     };
     for height in (tip - blocks + 1..=tip).rev() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let found = match verify(reader, height, level) {
             // Retry at a stable tip: the database is updated just before the block index, and the
             // chain may have reorged away and back.
-            Err(Fault::Unsound(_)) => at_one_tip(reader, |_| Ok(verify(reader, height, level)))?,
+            Err(VerifyError::Invalid(_)) => {
+                read_at_tip(reader, |_| Ok(verify(reader, height, level)))?
+            }
             found => found,
         };
         match found {
             Ok(()) => {}
-            Err(Fault::Moved) => break,
-            Err(Fault::Unsound(reason)) => {
+            Err(VerifyError::Disconnected) => break,
+            Err(VerifyError::Invalid(reason)) => {
                 tracing::error!(height, reason, "verifychain: block failed verification");
                 return Ok(json!(false));
             }
@@ -70,21 +72,21 @@ fn verifychain(call: &Call<'_>) -> Answer {
 }
 
 /// Why a block did not pass verification.
-enum Fault {
+enum VerifyError {
     /// A reorg disconnected the block and its descendants during the check.
-    Moved,
+    Disconnected,
     /// The block or its undo data is corrupt or invalid, for this reason.
-    Unsound(String),
+    Invalid(String),
 }
 
-fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
-    let hash = reader.hash_at(height).ok_or(Fault::Moved)?;
-    let unsound = |reason: String| match reader.hash_at(height) == Some(hash) {
-        true => Fault::Unsound(reason),
-        false => Fault::Moved,
+fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyError> {
+    let hash = reader.hash_at(height).ok_or(VerifyError::Disconnected)?;
+    let invalid = |reason: String| match reader.hash_at(height) == Some(hash) {
+        true => VerifyError::Invalid(reason),
+        false => VerifyError::Disconnected,
     };
-    let broken = |error: &dyn std::error::Error| unsound(error.to_string());
-    let missing = |what: &str| unsound(format!("the {what} is missing"));
+    let broken = |error: &dyn std::error::Error| invalid(error.to_string());
+    let missing = |what: &str| invalid(format!("the {what} is missing"));
     let block = reader.block(&hash).map_err(|error| broken(&error))?;
     let block = Arc::new(block.ok_or_else(|| missing("block"))?);
     if level < 1 {
@@ -107,7 +109,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
     check_block_in_parent_context(&checked, height, median_time_past)
         .map_err(|error| broken(&error))?;
     let coins = spent_coins(&checked, &undo)
-        .ok_or_else(|| unsound("the undo data does not match the block".to_owned()))?;
+        .ok_or_else(|| invalid("the undo data does not match the block".to_owned()))?;
     let context = ConnectContext {
         height,
         median_time_past,
@@ -116,7 +118,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), Fault> {
     let effect = connect_block(spec, &checked, &context, &coins, &|_| false)
         .map_err(|error| broken(&error))?;
     if effect.undo != undo {
-        return Err(unsound(
+        return Err(invalid(
             "the undo data differs from the coins that the block spent".to_owned(),
         ));
     }

@@ -7,70 +7,69 @@ use serde_json::json;
 use crate::chain::Tip;
 use crate::primitives::BlockHash;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const TIMEOUT: Param = optional(
     "timeout",
     Kind::Integer,
     "The time to wait in milliseconds, or 0 for no timeout",
 )
-.or("0");
+.with_default("0");
 
-const RESULT: &str =
-    "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
+const RESULT: &str = "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
 
 pub(super) static METHODS: &[Method] = &[
     Method {
         name: "waitforblock",
         params: &[required("blockhash", Kind::Text, "The block hash"), TIMEOUT],
-        about: "Waits until the given block is the chain tip.",
+        description: "Waits until the given block is the chain tip.",
         result: RESULT,
         run: waitforblock,
     },
     Method {
         name: "waitforblockheight",
         params: &[
-            required("height", Kind::Integer, "The block height to wait for").such_as("0"),
+            required("height", Kind::Integer, "The block height to wait for").with_example("0"),
             TIMEOUT,
         ],
-        about: "Waits until the chain reaches at least the given height.",
+        description: "Waits until the chain reaches at least the given height.",
         result: RESULT,
         run: waitforblockheight,
     },
     Method {
         name: "waitfornewblock",
         params: &[
-            TIMEOUT.such_as("1000"),
+            TIMEOUT.with_example("1000"),
             optional(
                 "current_tip",
                 Kind::Text,
                 "Wait until the tip differs from this hash (default: the current tip)",
             ),
         ],
-        about: "Waits until the chain tip changes.",
+        description: "Waits until the chain tip changes.",
         result: RESULT,
         run: waitfornewblock,
     },
 ];
 
-fn waitfornewblock(call: &Call<'_>) -> Answer {
+fn waitfornewblock(call: &Call<'_>) -> RpcResult {
     let given = call.args.block_hash("current_tip")?;
     let known: BlockHash = given.unwrap_or_else(|| call.context.reader().tip().hash);
     wait_for_tip(call, |tip| tip.hash != known)
 }
 
-fn waitforblock(call: &Call<'_>) -> Answer {
+fn waitforblock(call: &Call<'_>) -> RpcResult {
     let hash = call.args.required_block_hash("blockhash")?;
     wait_for_tip(call, |tip| tip.hash == hash)
 }
 
-fn waitforblockheight(call: &Call<'_>) -> Answer {
+fn waitforblockheight(call: &Call<'_>) -> RpcResult {
     let height: i64 = call.args.required_integer("height")?;
     wait_for_tip(call, |tip| i64::from(tip.height) >= height)
 }
 
 /// Returns the tip once it satisfies `is_wanted` or the timeout expires.
-fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> Answer {
+fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult {
     let milliseconds: i64 = call.args.integer("timeout")?.unwrap_or(0);
     let milliseconds = u64::try_from(milliseconds)
         .map_err(|_| RpcError::new(code::MISC_ERROR, "Negative timeout"))?;

@@ -10,7 +10,7 @@ use crate::primitives::Encode;
 ///       \ 2'
 /// ```
 #[test]
-fn r06_reads_are_right_on_every_kind_of_block() {
+fn r06_block_queries_handle_active_stale_and_unknown_blocks() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let side = node.chain.block_on(blocks[0].hash(), Vec::new(), 9);
@@ -26,13 +26,17 @@ fn r06_reads_are_right_on_every_kind_of_block() {
     assert_eq!(node.code("getblock", json!(["00".repeat(32)])), -5);
     assert_eq!(node.code("getblockheader", json!(["00".repeat(32)])), -5);
 
-    let shown = node.call("getblock", json!([side.hash()]));
+    let rendered = node.call("getblock", json!([side.hash()]));
     assert_eq!(
-        (&shown["confirmations"], &shown["height"], &shown["nTx"]),
+        (
+            &rendered["confirmations"],
+            &rendered["height"],
+            &rendered["nTx"]
+        ),
         (&json!(-1), &json!(2), &json!(1))
     );
     assert_eq!(
-        (shown.get("nextblockhash"), &shown["tx"][0]),
+        (rendered.get("nextblockhash"), &rendered["tx"][0]),
         (None, &json!(side.transactions[0].txid()))
     );
     let genesis = node.call(
@@ -125,7 +129,7 @@ fn blocks_can_be_submitted_invalidated_and_reconsidered() {
 ///       \ 2'- 3'
 /// ```
 #[test]
-fn a_precious_block_wins_a_tie_and_no_more() {
+fn preciousblock_only_breaks_ties() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let second = node.chain.block_on(blocks[0].hash(), Vec::new(), 9);
@@ -133,7 +137,11 @@ fn a_precious_block_wins_a_tie_and_no_more() {
     let third = node.chain.block_on(second.hash(), Vec::new(), 9);
     node.chain.submit(&third).expect("a valid block");
     let tip = |node: &Node| node.call("getbestblockhash", json!([]));
-    assert_eq!(tip(&node), json!(blocks[2].hash()), "the first-seen tip wins");
+    assert_eq!(
+        tip(&node),
+        json!(blocks[2].hash()),
+        "the first-seen tip wins"
+    );
     for (hash, winner) in [
         (second.hash(), blocks[2].hash()),
         (third.hash(), third.hash()),
@@ -152,7 +160,7 @@ fn a_precious_block_wins_a_tie_and_no_more() {
 }
 
 #[test]
-fn what_is_missing_is_said() {
+fn node_without_network_or_miner_reports_that() {
     let node = Node::new();
     assert_eq!(node.code("getpeerinfo", json!([])), -31);
     assert_eq!(node.code("addnode", json!(["127.0.0.1:1", "add"])), -31);
@@ -169,7 +177,7 @@ fn what_is_missing_is_said() {
 }
 
 #[test]
-fn stop_answers_and_stops() {
+fn stop_responds_and_shuts_down() {
     let node = Node::new();
     assert_eq!(node.call("stop", json!([])), json!("Quarry stopping"));
     assert!(node.stop.is_cancelled());

@@ -12,9 +12,9 @@ use crate::primitives::{Block, COIN, Encode, Transaction};
 
 /// Calls a method and checks the result against its schema.
 fn call(node: &Node, method: &str, params: Value) -> Value {
-    let answer = node.call(method, params);
-    assert_as_described(method, &answer);
-    answer
+    let response = node.call(method, params);
+    assert_as_described(method, &response);
+    response
 }
 
 fn hex_of(tx: &Transaction) -> String {
@@ -22,23 +22,23 @@ fn hex_of(tx: &Transaction) -> String {
 }
 
 /// Three empty blocks, then one with two transactions that pay fees of 1,000 and 5,000 satoshis.
-fn with_payments() -> (Node, Block) {
+fn with_transactions() -> (Node, Block) {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let spend =
         |block: &Block, units: u64| pay(1, &[coinbase_coin(block)], &[(2, COIN), (3, units)]);
-    let payments = vec![
+    let transfers = vec![
         spend(&blocks[0], 49 * COIN - 1_000),
         spend(&blocks[1], 49 * COIN - 5_000),
     ];
-    let block = node.chain.block_on(blocks[2].hash(), payments, 0);
+    let block = node.chain.block_on(blocks[2].hash(), transfers, 0);
     node.chain.submit(&block).expect("a valid block");
     (node, block)
 }
 
 #[test]
-fn a_block_has_figures() {
-    let (node, block) = with_payments();
+fn getblockstats_reports_fees_sizes_and_utxo_changes() {
+    let (node, block) = with_transactions();
     let all = call(&node, "getblockstats", json!([4]));
     assert_eq!(all, call(&node, "getblockstats", json!([block.hash()])));
     let size: usize = block.transactions[1..]
@@ -67,7 +67,7 @@ fn a_block_has_figures() {
     ] {
         assert_eq!(all[name], value, "{name}");
     }
-    let rates = all["feerate_percentiles"].as_array().expect("a list");
+    let rates = all["feerate_percentiles"].as_array().expect("array");
     assert_eq!(
         (&rates[0], &rates[4]),
         (&all["minfeerate"], &all["maxfeerate"])
@@ -96,8 +96,8 @@ fn a_block_has_figures() {
 }
 
 #[test]
-fn transactions_are_counted_over_time() {
-    let (node, block) = with_payments();
+fn getchaintxstats_counts_transactions_in_a_window() {
+    let (node, block) = with_transactions();
     let stats = call(&node, "getchaintxstats", json!([]));
     assert_eq!(
         (
@@ -129,8 +129,8 @@ fn transactions_are_counted_over_time() {
 }
 
 #[test]
-fn coins_are_shown_with_and_without_the_mempool() {
-    let (node, block) = with_payments();
+fn utxo_queries_work_with_and_without_the_mempool() {
+    let (node, block) = with_transactions();
     let paid = &block.transactions[1];
     let coin = call(&node, "gettxout", json!([paid.txid(), 0]));
     assert_eq!(
@@ -155,8 +155,8 @@ fn coins_are_shown_with_and_without_the_mempool() {
         call(&node, "gettxout", json!([paid.txid(), 0, false])),
         coin
     );
-    let waiting = call(&node, "gettxout", json!([spender.txid(), 0]));
-    assert_eq!(waiting["confirmations"], json!(0));
+    let unconfirmed = call(&node, "gettxout", json!([spender.txid(), 0]));
+    assert_eq!(unconfirmed["confirmations"], json!(0));
     assert_eq!(
         call(&node, "gettxout", json!([spender.txid(), 0, false])),
         Value::Null
@@ -191,8 +191,8 @@ fn coins_are_shown_with_and_without_the_mempool() {
 }
 
 #[test]
-fn transactions_are_proven() {
-    let (node, block) = with_payments();
+fn merkle_proofs_are_created_and_verified() {
+    let (node, block) = with_transactions();
     let txids: Vec<Value> = block
         .transactions
         .iter()
@@ -209,7 +209,7 @@ fn transactions_are_proven() {
             proof
         );
         // Overstate the transaction count, which could let an inner Merkle node pass as a txid.
-        let mut bytes = hex::decode(proof.as_str().expect("a text")).expect("hex");
+        let mut bytes = hex::decode(proof.as_str().expect("string")).expect("hex");
         bytes[80] += 1;
         let changed = node.call("verifytxoutproof", json!([hex::encode(&bytes)]));
         assert_eq!(changed, json!([]));
@@ -239,7 +239,7 @@ fn transactions_are_proven() {
 }
 
 #[test]
-fn whoever_waits_is_told() {
+fn wait_methods_return_on_new_block_or_timeout() {
     let node = Node::new();
     let over = call(&node, "waitfornewblock", json!([50]));
     assert_eq!(over["height"], json!(0));
@@ -251,8 +251,8 @@ fn whoever_waits_is_told() {
         std::thread::sleep(Duration::from_millis(50));
         let block = node.chain.extend(1).remove(0);
         for wait in waits {
-            let told = wait.join().expect("it is answered");
-            assert_eq!(told, json!({ "hash": block.hash(), "height": 1 }));
+            let reported = wait.join().expect("request completes");
+            assert_eq!(reported, json!({ "hash": block.hash(), "height": 1 }));
         }
         let at_once = call(&node, "waitforblock", json!([block.hash(), 0]));
         assert_eq!(at_once["height"], json!(1));
@@ -265,7 +265,7 @@ fn whoever_waits_is_told() {
 }
 
 #[test]
-fn raw_transactions_are_made_and_read() {
+fn raw_transactions_are_created_decoded_and_combined() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let to = Address::new(key_hash(5), node.chain.reader().spec().address_version).to_string();
@@ -305,9 +305,9 @@ fn raw_transactions_are_made_and_read() {
     );
 
     // Two signers sign one input each.
-    let bytes = hex::decode(made.as_str().expect("a text")).expect("hex");
+    let bytes = hex::decode(made.as_str().expect("string")).expect("hex");
     let unsigned =
-        <Transaction as crate::primitives::Decode>::from_bytes(&bytes).expect("it was just made");
+        <Transaction as crate::primitives::Decode>::from_bytes(&bytes).expect("valid transaction");
     let signed = |index: usize| {
         let mut tx = unsigned.clone();
         crate::keys::sign_input(&mut tx, index, &key(1));
@@ -325,9 +325,9 @@ fn raw_transactions_are_made_and_read() {
     );
 
     let script = read["vout"][0]["scriptPubKey"]["hex"].clone();
-    let shown = call(&node, "decodescript", json!([script]));
+    let rendered = call(&node, "decodescript", json!([script]));
     assert_eq!(
-        (&shown["address"], &shown["type"]),
+        (&rendered["address"], &rendered["type"]),
         (&json!(to), &json!("pubkeyhash"))
     );
     assert_eq!(
@@ -395,7 +395,7 @@ fn raw_transactions_are_made_and_read() {
 }
 
 #[test]
-fn the_node_tells_of_itself() {
+fn node_info_and_unsupported_methods_are_reported() {
     let node = Node::new();
     assert_eq!(
         call(&node, "getindexinfo", json!([]))["txindex"]["synced"],
@@ -415,22 +415,22 @@ fn the_node_tells_of_itself() {
         Value::Null
     );
     assert_eq!(node.code("setmocktime", json!([-1])), -8);
-    let refused = node.request("pruneblockchain", json!([1]));
-    let message = refused["error"]["message"].as_str().expect("a message");
+    let rejected = node.request("pruneblockchain", json!([1]));
+    let message = rejected["error"]["message"].as_str().expect("a message");
     assert!(
         message.contains("not supported: blocks are never pruned"),
         "{message}"
     );
     assert_eq!(node.code("pruneblockchain", json!([1])), -32601);
     // `help` returns text rather than an error, as clients that probe for methods expect.
-    for (name, says) in [
+    for (name, expected) in [
         ("pruneblockchain", "(not supported: blocks are never pruned"),
         ("nonsense", "help: unknown command: nonsense"),
     ] {
         let help = node.call("help", json!([name]));
-        let help = help.as_str().expect("a text");
+        let help = help.as_str().expect("string");
         assert!(
-            help.starts_with("help: unknown command: ") && help.contains(says),
+            help.starts_with("help: unknown command: ") && help.contains(expected),
             "{help}"
         );
     }

@@ -10,7 +10,7 @@ use crate::rpc::{Client, ClientError, Cookie, NodeFile};
 #[test]
 fn a_running_node_is_found_and_called() {
     let node = Node::new();
-    let client = Client::find(node.folder.path()).expect("it runs");
+    let client = Client::find(node.dir.path()).expect("running node");
     assert_eq!(
         client
             .get::<u32>("getblockcount", json!([]))
@@ -31,31 +31,31 @@ fn a_running_node_is_found_and_called() {
 }
 
 #[test]
-fn no_node_a_gone_node_and_another_node_are_told_apart() {
+fn client_distinguishes_missing_stale_and_foreign_nodes() {
     let node = Node::new();
-    let empty = tempfile::tempdir().expect("a temporary folder");
+    let empty = tempfile::tempdir().expect("temporary directory");
     let missing = Client::find(empty.path());
     assert!(matches!(&missing, Err(error @ ClientError::NotRunning(_)) if error.is_offline()));
 
     // A copy of the data directory.
     for name in ["node.json", ".cookie"] {
         let copy = empty.path().join(name);
-        fs::copy(node.folder.path().join(name), &copy).expect("a writable folder");
+        fs::copy(node.dir.path().join(name), &copy).expect("writable directory");
     }
     let copied = Client::find(empty.path());
     assert!(matches!(copied, Err(ClientError::NotRunning(_))));
-    fs::remove_file(empty.path().join(".cookie")).expect("a writable folder");
+    fs::remove_file(empty.path().join(".cookie")).expect("writable directory");
 
     // A different cookie, as if another node were listening at the address.
-    let theirs = NodeFile::read(node.folder.path())
+    let theirs = NodeFile::read(node.dir.path())
         .expect("readable")
-        .expect("written at the start");
-    theirs.write(empty.path()).expect("a writable folder");
+        .expect("written at startup");
+    theirs.write(empty.path()).expect("writable directory");
     assert!(
         matches!(Client::find(empty.path()), Err(ClientError::Stale { .. })),
         "no cookie"
     );
-    let _cookie = Cookie::create(empty.path()).expect("the folder has none");
+    let _cookie = Cookie::create(empty.path()).expect("no existing cookie");
     assert!(matches!(
         Client::find(empty.path()),
         Err(ClientError::Unauthorized(_))
@@ -66,11 +66,11 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
         pid: u32::MAX,
         ..theirs.clone()
     };
-    dead.write(empty.path()).expect("a writable folder");
+    dead.write(empty.path()).expect("writable directory");
     assert!(matches!(Client::find(empty.path()), Err(error) if error.is_offline()));
 
-    let folder = node.folder.path().to_owned();
-    let text = Cookie::read(&folder).expect("it is there").to_string();
+    let dir = node.dir.path().to_owned();
+    let text = Cookie::read(&dir).expect("file exists").to_string();
     let free = std::net::TcpListener::bind("127.0.0.1:0")
         .and_then(|listener| listener.local_addr())
         .expect("a free port");
@@ -78,18 +78,18 @@ fn no_node_a_gone_node_and_another_node_are_told_apart() {
         rpc: free,
         ..theirs
     }
-    .write(&folder)
-    .expect("a writable folder");
+    .write(&dir)
+    .expect("writable directory");
     assert!(
-        matches!(Client::find(&folder), Err(ClientError::Stale { address, .. }) if address == free)
+        matches!(Client::find(&dir), Err(ClientError::Stale { address, .. }) if address == free)
     );
     assert!(
-        !format!("{:?}", Client::find(&folder).err()).contains(&text[11..]),
+        !format!("{:?}", Client::find(&dir).err()).contains(&text[11..]),
         "no secret in errors"
     );
     for damage in ["", "{", "garbage", "{}"] {
-        fs::write(folder.join("node.json"), damage).expect("a writable folder");
-        match Client::find(&folder) {
+        fs::write(dir.join("node.json"), damage).expect("writable directory");
+        match Client::find(&dir) {
             Err(error @ ClientError::File { .. }) if error.is_offline() => {
                 let text = error.to_string();
                 assert!(

@@ -6,34 +6,37 @@ use serde_json::{Value, json};
 use super::Node;
 use crate::wallet::{KdfParams, Wallet};
 
-const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 /// Asserts that a call fails with `code` and a message containing `expected`.
-fn assert_refused(node: &Node, method: &str, params: Value, code: i32, says: &str) {
-    let answer = node.request(method, params);
-    let (found, message) = (&answer["error"]["code"], &answer["error"]["message"]);
+fn assert_rejected(node: &Node, method: &str, params: Value, code: i32, expected: &str) {
+    let response = node.request(method, params);
+    let (found, message) = (&response["error"]["code"], &response["error"]["message"]);
     let Some(message) = message.as_str() else {
-        panic!("{method} succeeded: {answer}");
+        panic!("{method} succeeded: {response}");
     };
     assert_eq!(*found, json!(code), "{method}: {message}");
-    assert!(message.contains(says), "{method}: {message}");
+    assert!(message.contains(expected), "{method}: {message}");
 }
 
 #[test]
-fn errors_have_the_sentences_that_clients_look_for() {
+fn errors_use_bitcoin_core_wording() {
     let node = Node::new();
-    let mine = node.rich("", 1);
-    let coin = node.ask("", "listunspent", json!([]))[0].clone();
+    let mine = node.mine_to_wallet("", 1);
+    let coin = node.wallet_call("", "listunspent", json!([]))[0].clone();
     let coin = json!({ "txid": coin["txid"], "vout": coin["vout"] });
     let unknown = "00".repeat(32);
-    let raw = node.call("createrawtransaction", json!([[coin], { STRANGER: 60 }]));
-    let orphan = json!([[{ "txid": "11".repeat(32), "vout": 1 }], { STRANGER: 1 }]);
+    let raw = node.call(
+        "createrawtransaction",
+        json!([[coin], { EXTERNAL_ADDRESS: 60 }]),
+    );
+    let orphan = json!([[{ "txid": "11".repeat(32), "vout": 1 }], { EXTERNAL_ADDRESS: 1 }]);
     let orphan = node.call("createrawtransaction", orphan);
     let contradiction = json!({ "txid": unknown, "vout": 0, "sequence": u32::MAX - 1 });
-    for (method, params, code, says) in [
+    for (method, params, code, expected) in [
         (
             "sendtoaddress",
-            json!([STRANGER, 60]),
+            json!([EXTERNAL_ADDRESS, 60]),
             -6,
             "Insufficient funds",
         ),
@@ -51,17 +54,22 @@ fn errors_have_the_sentences_that_clients_look_for() {
         ),
         (
             "sendmany",
-            json!(["", { STRANGER: 1 }, 1, "", [mine]]),
+            json!(["", { EXTERNAL_ADDRESS: 1 }, 1, "", [mine]]),
             -8,
             "not found in tx outputs",
         ),
         (
             "sendmany",
-            json!(["", { STRANGER: 1 }, 1, "", [false]]),
+            json!(["", { EXTERNAL_ADDRESS: 1 }, 1, "", [false]]),
             -8,
             "invalid value type: bool",
         ),
-        ("send", json!([{ STRANGER: 60 }]), -4, "Insufficient funds"),
+        (
+            "send",
+            json!([{ EXTERNAL_ADDRESS: 60 }]),
+            -4,
+            "Insufficient funds",
+        ),
         (
             "fundrawtransaction",
             json!([raw, { "add_inputs": false }]),
@@ -149,7 +157,7 @@ fn errors_have_the_sentences_that_clients_look_for() {
         ),
         (
             "sendtoaddress",
-            json!({ "address": STRANGER, "amount": 0.001, "fee_rate": 100_000 }),
+            json!({ "address": EXTERNAL_ADDRESS, "amount": 0.001, "fee_rate": 100_000 }),
             -4,
             "Fee exceeds maximum configured by user",
         ),
@@ -166,30 +174,30 @@ fn errors_have_the_sentences_that_clients_look_for() {
             "Invalid address or descriptor",
         ),
     ] {
-        assert_refused(&node, method, params, code, says);
+        assert_rejected(&node, method, params, code, expected);
     }
 }
 
 #[test]
-fn a_locked_wallet_says_what_to_call() {
+fn locked_wallet_errors_use_bitcoin_core_wording() {
     let node = Node::without_wallet();
-    let path = node.folder.path().join("wallet.json");
-    let cheap = KdfParams::new(8, 1, 1).expect("allowed");
-    let mut made = Wallet::create_with(&path, Some("open sesame"), cheap).expect("no file");
-    made.new_address(1).expect("it is unlocked");
+    let path = node.dir.path().join("wallet.json");
+    let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
+    let mut made = Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
+    made.new_address(1).expect("unlocked wallet");
     drop(made);
-    let pay = json!([STRANGER, 1]);
+    let pay = json!([EXTERNAL_ADDRESS, 1]);
     let locked = "Please enter the wallet passphrase with walletpassphrase first";
-    assert_refused(&node, "sendtoaddress", pay, -13, locked);
+    assert_rejected(&node, "sendtoaddress", pay, -13, locked);
     let wrong = "wallet passphrase entered was incorrect";
-    assert_refused(&node, "walletpassphrase", json!(["x", 1]), -14, wrong);
+    assert_rejected(&node, "walletpassphrase", json!(["x", 1]), -14, wrong);
 }
 
 /// Harnesses and clients pass parameters that have no effect in Quarry.
 #[test]
-fn parameters_without_effect_are_taken() {
+fn ignored_parameters_are_accepted() {
     let node = Node::new();
-    let raw = node.call("createrawtransaction", json!([[], { STRANGER: 1 }]));
+    let raw = node.call("createrawtransaction", json!([[], { EXTERNAL_ADDRESS: 1 }]));
     node.call("decoderawtransaction", json!([raw, true]));
     let dial = json!({ "node": "10.0.0.7:7667", "command": "onetry", "v2transport": true });
     assert_eq!(node.code("addnode", dial), -31, "networking is disabled");
@@ -197,16 +205,16 @@ fn parameters_without_effect_are_taken() {
 }
 
 #[test]
-fn a_wallet_without_keys_says_so() {
+fn empty_watch_only_wallet_reports_no_available_keys() {
     let node = Node::without_wallet();
     node.call("createwallet", json!(["watch", true]));
     let none = "This wallet has no available keys";
-    assert_refused(&node, "getnewaddress", json!([]), -4, none);
+    assert_rejected(&node, "getnewaddress", json!([]), -4, none);
 }
 
 /// Sparrow sets `avoid_reuse` on its watch-only wallet and gives up if that is rejected.
 #[test]
-fn a_wallet_that_watches_is_made_as_sparrow_does_it() {
+fn createwallet_accepts_sparrow_arguments() {
     let node = Node::new();
     let asked = json!({
         "wallet_name": "cormorant", "disable_private_keys": true, "blank": true, "passphrase": "",
@@ -220,39 +228,42 @@ fn a_wallet_that_watches_is_made_as_sparrow_does_it() {
 }
 
 #[test]
-fn answers_have_the_fields_that_clients_insist_on() {
+fn results_have_the_fields_that_clients_require() {
     let node = Node::new();
-    let mine = node.rich("", 3);
-    let txid = node.ask("", "sendtoaddress", json!([STRANGER, 1]));
-    let info = node.ask("", "getwalletinfo", json!([]));
-    assert_eq!(info["balance"], node.ask("", "getbalance", json!([])));
+    let mine = node.mine_to_wallet("", 3);
+    let txid = node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 1]));
+    let info = node.wallet_call("", "getwalletinfo", json!([]));
+    assert_eq!(
+        info["balance"],
+        node.wallet_call("", "getbalance", json!([]))
+    );
     assert_eq!(info["immature_balance"].to_string(), "0.00000000");
     assert_eq!(info["unconfirmed_balance"].to_string(), "0.00000000");
 
-    let listed = node.ask("", "listtransactions", json!(["*", 100]));
-    for entry in listed.as_array().expect("a list") {
+    let listed = node.wallet_call("", "listtransactions", json!(["*", 100]));
+    for entry in listed.as_array().expect("array") {
         assert_eq!(entry["abandoned"], json!(false), "{entry}");
     }
     let output = node.call("gettxout", json!([txid, 0]))["scriptPubKey"].clone();
     let decoded = node.call("decodescript", json!([output["hex"]]));
-    let descriptor = format!("addr({})", output["address"].as_str().expect("a text"));
-    let told = node.call("getdescriptorinfo", json!([descriptor]));
+    let descriptor = format!("addr({})", output["address"].as_str().expect("string"));
+    let reported = node.call("getdescriptorinfo", json!([descriptor]));
     assert_eq!(
         (&output["desc"], &decoded["desc"]),
-        (&told["descriptor"], &told["descriptor"])
+        (&reported["descriptor"], &reported["descriptor"])
     );
 
     // Labelling a change address makes it a receiving address.
-    let change = node.ask("", "getrawchangeaddress", json!([]));
+    let change = node.wallet_call("", "getrawchangeaddress", json!([]));
     for (label, is_change) in [(None, true), (Some("told"), false)] {
         if let Some(label) = label {
-            node.ask("", "setlabel", json!([change, label]));
+            node.wallet_call("", "setlabel", json!([change, label]));
         }
-        let info = node.ask("", "getaddressinfo", json!([change]));
+        let info = node.wallet_call("", "getaddressinfo", json!([change]));
         assert_eq!(info["ischange"], json!(is_change));
     }
 
-    let descriptor = format!("addr({})", mine.as_str().expect("a text"));
+    let descriptor = format!("addr({})", mine.as_str().expect("string"));
     let made = node.call("generateblock", json!([descriptor, []]));
     let block = node.call("getblock", json!([made["hash"], 2]));
     assert_eq!(block["tx"][0]["vout"][0]["scriptPubKey"]["address"], mine);

@@ -8,7 +8,7 @@ use crate::chain::testing::{coinbase_coin, key, pay};
 use crate::keys::Address;
 use crate::primitives::{COIN, Encode, OutPoint, Transaction};
 
-const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 const RANGED: &str = "pkh(tprv8ZgxMBicQKsPd7Uf69XL1XwhmjHopUGep8GuEiJDZmbQz6o58LninorQAfcKZWARbtRtfnLcJ5MQ2AtHcQJCCRUcMRvmDUjyEmNUWwx8UbK/0/*)";
 
 /// The `addr()` descriptor of test key `number`.
@@ -23,7 +23,7 @@ fn hex_of(tx: &Transaction) -> Value {
 }
 
 fn next(node: &Node, psbt: &Value) -> Value {
-    node.ask("", "analyzepsbt", json!([psbt]))["next"].clone()
+    node.wallet_call("", "analyzepsbt", json!([psbt]))["next"].clone()
 }
 
 #[test]
@@ -31,18 +31,21 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(2);
     let inputs = json!([{ "txid": coinbase_coin(&blocks[0]).txid, "vout": 0 }]);
-    let made = node.call("createpsbt", json!([inputs, { STRANGER: "49.9999" }]));
+    let made = node.call(
+        "createpsbt",
+        json!([inputs, { EXTERNAL_ADDRESS: "49.9999" }]),
+    );
     let wif = key(1).to_wif(0xef);
     let private = format!("pkh({})", wif.as_str());
     let public = hex::encode(key(1).public_key().to_bytes());
-    let process = |params: Value| node.ask("", "descriptorprocesspsbt", params);
+    let process = |params: Value| node.wallet_call("", "descriptorprocesspsbt", params);
 
     let filled = process(json!([made, [format!("pkh({public})")]]));
     assert_eq!(filled["complete"], json!(false));
     assert_eq!(next(&node, &filled["psbt"]), json!("signer"));
-    let shown = node.call("decodepsbt", json!([filled["psbt"]]));
+    let rendered = node.call("decodepsbt", json!([filled["psbt"]]));
     assert_eq!(
-        shown["inputs"][0]["bip32_derivs"][0]["pubkey"],
+        rendered["inputs"][0]["bip32_derivs"][0]["pubkey"],
         json!(public)
     );
 
@@ -53,8 +56,8 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
     );
     assert_eq!(next(&node, &signed["psbt"]), json!("finalizer"));
     let without = process(json!([made, [private], "ALL", false, false]));
-    let shown = node.call("decodepsbt", json!([without["psbt"]]));
-    assert_eq!(shown["inputs"][0].get("bip32_derivs"), None);
+    let rendered = node.call("decodepsbt", json!([without["psbt"]]));
+    assert_eq!(rendered["inputs"][0].get("bip32_derivs"), None);
 
     let done = process(json!([made, [owner(&node, 2), { "desc": private }]]));
     assert_eq!(done["complete"], json!(true));
@@ -77,7 +80,7 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
 /// Each input embeds its whole previous transaction, so a request of a few hundred kB could expand
 /// to gigabytes.
 #[test]
-fn what_a_psbt_spends_is_bounded() {
+fn psbt_previous_transactions_are_bounded_in_size() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(2);
     let large = pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN / 50); 2_500]);
@@ -85,7 +88,7 @@ fn what_a_psbt_spends_is_bounded() {
     let spending = |count: u32| {
         let inputs = (0..count).map(|vout| json!({ "txid": large.txid(), "vout": vout }));
         let inputs: Vec<Value> = inputs.collect();
-        node.call("createpsbt", json!([inputs, { STRANGER: 1 }]))
+        node.call("createpsbt", json!([inputs, { EXTERNAL_ADDRESS: 1 }]))
     };
     let (few, many) = (spending(3), spending(1_000));
     assert!(node.call("utxoupdatepsbt", json!([few])).is_string());
@@ -95,7 +98,7 @@ fn what_a_psbt_spends_is_bounded() {
 
 /// Finalized inputs have no use for key origins.
 #[test]
-fn keys_of_descriptors_are_put_to_inputs_that_lack_a_signature_and_to_outputs() {
+fn key_origins_are_added_to_unfinalized_inputs_and_to_outputs() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(2);
     let version = node.chain.reader().spec().address_version;
@@ -107,8 +110,8 @@ fn keys_of_descriptors_are_put_to_inputs_that_lack_a_signature_and_to_outputs() 
     let public = format!("pkh({public})");
     let private = format!("pkh({})", key(1).to_wif(0xef).as_str());
     let keys = |psbt: &Value| {
-        let shown = node.call("decodepsbt", json!([psbt]));
-        ["inputs", "outputs"].map(|side| shown[side][0].get("bip32_derivs").is_some())
+        let rendered = node.call("decodepsbt", json!([psbt]));
+        ["inputs", "outputs"].map(|side| rendered[side][0].get("bip32_derivs").is_some())
     };
     let filled = node.call("utxoupdatepsbt", json!([made, [public]]));
     assert_eq!(keys(&filled), [true, true]);
@@ -122,29 +125,30 @@ fn keys_of_descriptors_are_put_to_inputs_that_lack_a_signature_and_to_outputs() 
 
 /// The wallet's private descriptors can sign its PSBT and identify its change output.
 #[test]
-fn a_wallets_descriptors_sign_its_payment() {
+fn wallet_descriptors_sign_the_wallets_psbt() {
     let node = Node::new();
-    node.rich("", 2);
-    let to = json!([{ STRANGER: 12 }]);
+    node.mine_to_wallet("", 2);
+    let to = json!([{ EXTERNAL_ADDRESS: 12 }]);
     let options = json!({ "fee_rate": 3 });
-    let funded = node.ask(
+    let funded = node.wallet_call(
         "",
         "walletcreatefundedpsbt",
         json!([[], to, 0, options, false]),
     );
-    let listed = node.ask("", "listdescriptors", json!([true]));
-    let listed = listed["descriptors"].as_array().expect("a list").iter();
+    let listed = node.wallet_call("", "listdescriptors", json!([true]));
+    let listed = listed["descriptors"].as_array().expect("array").iter();
     let texts: Vec<Value> = listed.map(|one| one["desc"].clone()).collect();
-    let done = node.ask("", "descriptorprocesspsbt", json!([funded["psbt"], texts]));
+    let done = node.wallet_call("", "descriptorprocesspsbt", json!([funded["psbt"], texts]));
     assert_eq!(done["complete"], json!(true));
-    let change = usize::try_from(funded["changepos"].as_u64().expect("change")).expect("small");
-    let shown = node.call("decodepsbt", json!([done["psbt"]]));
+    let change =
+        usize::try_from(funded["changepos"].as_u64().expect("change")).expect("fits in usize");
+    let rendered = node.call("decodepsbt", json!([done["psbt"]]));
     assert_eq!(
-        shown["outputs"][change]["bip32_derivs"][0]["path"],
+        rendered["outputs"][change]["bip32_derivs"][0]["path"],
         json!("m/44h/1h/0h/1/0")
     );
     let txid = node.call("sendrawtransaction", json!([done["hex"]]));
-    let sent = node.ask("", "gettransaction", json!([txid]));
+    let sent = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(text(&sent["amount"]), "-12.00000000");
 }
 
@@ -153,32 +157,32 @@ fn a_wallets_descriptors_sign_its_payment() {
 ///       └ 3'
 /// ```
 #[test]
-fn what_descriptors_received_and_spent_is_told() {
+fn getdescriptoractivity_lists_receives_and_spends() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(3);
     let spend = |from: u8, txid, to: u8, units: u64| {
         pay(from, &[OutPoint { txid, vout: 0 }], &[(to, units)])
     };
-    let payment = spend(1, coinbase_coin(&blocks[0]).txid, 2, COIN);
+    let transfer = spend(1, coinbase_coin(&blocks[0]).txid, 2, COIN);
     let block = node
         .chain
-        .block_on(blocks[2].hash(), vec![payment.clone()], 0);
+        .block_on(blocks[2].hash(), vec![transfer.clone()], 0);
     node.chain.submit(&block).expect("a valid block");
     let beside = node.chain.block_on(blocks[1].hash(), Vec::new(), 9);
     node.chain.submit(&beside).expect("a valid block");
-    let waiting = spend(2, payment.txid(), 4, COIN - 1_000);
-    let child = spend(4, waiting.txid(), 5, COIN - 2_000);
-    for tx in [&waiting, &child] {
+    let unconfirmed = spend(2, transfer.txid(), 4, COIN - 1_000);
+    let child = spend(4, unconfirmed.txid(), 5, COIN - 2_000);
+    for tx in [&unconfirmed, &child] {
         node.call("sendrawtransaction", json!([hex_of(tx)]));
     }
 
     let look = |params: Value| {
-        let answer = node.ask("", "getdescriptoractivity", params);
-        answer["activity"].as_array().expect("a list").clone()
+        let response = node.wallet_call("", "getdescriptoractivity", params);
+        response["activity"].as_array().expect("array").clone()
     };
     let named = json!([block.hash(), blocks[0].hash(), block.hash()]);
     let of_two = look(json!([named, [owner(&node, 2)]]));
-    let script = json!(hex::encode(payment.outputs[0].script_pubkey.as_bytes()));
+    let script = json!(hex::encode(transfer.outputs[0].script_pubkey.as_bytes()));
     for event in &of_two {
         assert_eq!(event["amount"].to_string(), "1.00000000");
     }
@@ -199,7 +203,7 @@ fn what_descriptors_received_and_spent_is_told() {
             &received["vout"],
             &received["output_spk"]["hex"]
         ),
-        (&json!(payment.txid()), &json!(0), &script)
+        (&json!(transfer.txid()), &json!(0), &script)
     );
     assert_eq!(
         (&spent["type"], spent.get("blockhash"), spent.get("height")),
@@ -207,7 +211,7 @@ fn what_descriptors_received_and_spent_is_told() {
     );
     assert_eq!(
         (&spent["spend_txid"], &spent["spend_vin"]),
-        (&json!(waiting.txid()), &json!(0))
+        (&json!(unconfirmed.txid()), &json!(0))
     );
     assert_eq!(
         (
@@ -215,7 +219,7 @@ fn what_descriptors_received_and_spent_is_told() {
             &spent["prevout_vout"],
             &spent["prevout_spk"]["hex"]
         ),
-        (&json!(payment.txid()), &json!(0), &script)
+        (&json!(transfer.txid()), &json!(0), &script)
     );
     assert_eq!(look(json!([named, [owner(&node, 2)], false])), of_two[..1]);
     let kinds = |params: Value| -> Vec<(Value, Value)> {
@@ -246,15 +250,15 @@ fn what_descriptors_received_and_spent_is_told() {
 }
 
 #[test]
-fn blocks_pay_a_descriptor() {
+fn generatetodescriptor_pays_the_descriptor() {
     let node = Node::without_wallet();
-    let to = format!("addr({STRANGER})");
-    let made = node.ask("", "generatetodescriptor", json!([2, to]));
+    let to = format!("addr({EXTERNAL_ADDRESS})");
+    let made = node.wallet_call("", "generatetodescriptor", json!([2, to]));
     assert_eq!(made.as_array().map(Vec::len), Some(2));
     let block = node.call("getblock", json!([made[1], 2]));
     assert_eq!(
         block["tx"][0]["vout"][0]["scriptPubKey"]["address"],
-        json!(STRANGER)
+        json!(EXTERNAL_ADDRESS)
     );
     let none = json!({ "num_blocks": 1, "descriptor": to, "maxtries": 0 });
     assert_eq!(node.call("generatetodescriptor", none), json!([]));
@@ -269,14 +273,14 @@ fn blocks_pay_a_descriptor() {
 #[test]
 fn extended_keys_are_listed_with_their_descriptors() {
     let node = Node::new();
-    node.ask("", "getnewaddress", json!([]));
+    node.wallet_call("", "getnewaddress", json!([]));
     let descriptors = |private: bool| {
-        let listed = node.ask("", "listdescriptors", json!([private]));
-        listed["descriptors"].as_array().expect("a list").clone()
+        let listed = node.wallet_call("", "listdescriptors", json!([private]));
+        listed["descriptors"].as_array().expect("array").clone()
     };
-    let keys = node.ask("", "gethdkeys", json!([]));
+    let keys = node.wallet_call("", "gethdkeys", json!([]));
     assert_eq!(keys.as_array().map(Vec::len), Some(1));
-    let xpub = keys[0]["xpub"].as_str().expect("a text");
+    let xpub = keys[0]["xpub"].as_str().expect("string");
     assert!(xpub.starts_with("tpub"), "{xpub}");
     assert_eq!(
         (&keys[0]["has_private"], keys[0].get("xprv")),
@@ -285,92 +289,92 @@ fn extended_keys_are_listed_with_their_descriptors() {
     let public = descriptors(false);
     assert_eq!(keys[0]["descriptors"].as_array().map(Vec::len), Some(2));
     for one in &public {
-        let shown = json!({ "desc": one["desc"], "active": true });
-        let listed = keys[0]["descriptors"].as_array().expect("a list");
-        assert!(listed.contains(&shown), "{keys} lacks {shown}");
-        assert!(one["desc"].as_str().expect("a text").contains(xpub));
+        let rendered = json!({ "desc": one["desc"], "active": true });
+        let listed = keys[0]["descriptors"].as_array().expect("array");
+        assert!(listed.contains(&rendered), "{keys} lacks {rendered}");
+        assert!(one["desc"].as_str().expect("string").contains(xpub));
     }
-    let private = node.ask("", "gethdkeys", json!([{ "private": true }]));
+    let private = node.wallet_call("", "gethdkeys", json!([{ "private": true }]));
     assert_eq!(private[0]["descriptors"], keys[0]["descriptors"]);
-    let xprv = private[0]["xprv"].as_str().expect("a text");
+    let xprv = private[0]["xprv"].as_str().expect("string");
     let first = descriptors(true)[0]["desc"].clone();
-    assert!(first.as_str().expect("a text").contains(xprv));
+    assert!(first.as_str().expect("string").contains(xprv));
 
     node.call("createwallet", json!(["watch", true]));
     let requests: Vec<Value> = public
         .iter()
         .map(|one| json!({ "desc": one["desc"], "timestamp": "now", "range": [0, 5] }))
         .collect();
-    node.ask("watch", "importdescriptors", json!([requests]));
-    let watched = node.ask("watch", "gethdkeys", json!([{ "private": true }]));
+    node.wallet_call("watch", "importdescriptors", json!([requests]));
+    let watched = node.wallet_call("watch", "gethdkeys", json!([{ "private": true }]));
     assert_eq!(
         (&watched[0]["xpub"], &watched[0]["has_private"]),
         (&json!(xpub), &json!(false))
     );
     assert_eq!(watched[0].get("xprv"), None);
-    let active = node.ask("watch", "gethdkeys", json!([{ "active_only": true }]));
+    let active = node.wallet_call("watch", "gethdkeys", json!([{ "active_only": true }]));
     assert_eq!(active, json!([]));
 
-    node.ask("", "encryptwallet", json!(["one"]));
+    node.wallet_call("", "encryptwallet", json!(["one"]));
     assert_eq!(
-        node.refusal("", "gethdkeys", json!([{ "private": true }])),
+        node.wallet_error_code("", "gethdkeys", json!([{ "private": true }])),
         -13
     );
-    assert_eq!(node.ask("", "gethdkeys", json!([])), keys);
+    assert_eq!(node.wallet_call("", "gethdkeys", json!([])), keys);
     for wrong in [json!([{ "privat": true }]), json!([{ "private": 1 }])] {
-        assert_eq!(node.refusal("", "gethdkeys", wrong), -3);
+        assert_eq!(node.wallet_error_code("", "gethdkeys", wrong), -3);
     }
 }
 
 /// Bitcoin Core clients import and scan for a key with `combo()`.
 #[test]
-fn all_that_pays_a_key_is_what_pays_its_hash() {
+fn combo_descriptor_is_treated_as_pkh() {
     let node = Node::new();
     let blocks = node.chain.extend(1);
     let secret = key(1).to_wif(0xef);
-    let told = |function: &str| {
+    let reported = |function: &str| {
         let text = format!("{function}({})", secret.as_str());
         (node.call("getdescriptorinfo", json!([text])), text)
     };
-    let ((combo, text), (plain, _)) = (told("combo"), told("pkh"));
+    let ((combo, text), (plain, _)) = (reported("combo"), reported("pkh"));
     assert_eq!(combo["descriptor"], plain["descriptor"]);
     let found = node.call("scantxoutset", json!(["start", [text]]));
     assert_eq!(
         found["unspents"][0]["txid"],
         json!(blocks[0].transactions[0].txid())
     );
-    let checked = format!("{text}#{}", combo["checksum"].as_str().expect("a text"));
+    let checked = format!("{text}#{}", combo["checksum"].as_str().expect("string"));
     let request = json!([{ "desc": checked, "timestamp": 0 }]);
-    let imported = node.ask("", "importdescriptors", json!([request]));
+    let imported = node.wallet_call("", "importdescriptors", json!([request]));
     assert_eq!(imported, json!([{ "success": true }]));
 }
 
 /// Wallets use one multipath descriptor for receiving and change (BIP389). It must work for
 /// checksums, derivation and scans. A range on an unranged descriptor must be accepted too.
 #[test]
-fn a_list_of_steps_is_as_many_descriptors_everywhere() {
+fn multipath_descriptors_are_expanded_by_every_method() {
     let node = Node::new();
     let list = RANGED.replace("/0/*", "/<0;1>/*");
-    let told = node.ask("", "getdescriptorinfo", json!([list]));
-    let alone = node.ask("", "getdescriptorinfo", json!([RANGED]));
-    let paths = &told["multipath_expansion"];
+    let reported = node.wallet_call("", "getdescriptorinfo", json!([list]));
+    let alone = node.wallet_call("", "getdescriptorinfo", json!([RANGED]));
+    let paths = &reported["multipath_expansion"];
     assert_eq!(paths.as_array().map(Vec::len), Some(2));
     assert_eq!(
-        (&told["descriptor"], &paths[0]),
+        (&reported["descriptor"], &paths[0]),
         (&alone["descriptor"], &alone["descriptor"])
     );
-    let checked = format!("{list}#{}", told["checksum"].as_str().expect("a text"));
-    let addresses = node.ask("", "deriveaddresses", json!([checked, 0]));
+    let checked = format!("{list}#{}", reported["checksum"].as_str().expect("string"));
+    let addresses = node.wallet_call("", "deriveaddresses", json!([checked, 0]));
     for address in [&addresses[0][0], &addresses[1][0]] {
         node.call("generatetoaddress", json!([1, address]));
     }
     let found = |object: Value| {
-        let found = node.ask("", "scantxoutset", json!(["start", [object]]));
+        let found = node.wallet_call("", "scantxoutset", json!(["start", [object]]));
         found["unspents"].as_array().map(Vec::len)
     };
     assert_eq!(found(json!(list)), Some(2));
     assert_eq!(found(json!({ "desc": paths[1], "range": 0 })), Some(1));
-    let address = addresses[1][0].as_str().expect("a text");
+    let address = addresses[1][0].as_str().expect("string");
     let single = json!({ "desc": format!("addr({address})"), "range": 1000 });
     assert_eq!(found(single), Some(1));
     let wide = json!(["start", [{ "desc": list, "range": 10_000 }]]);

@@ -13,58 +13,62 @@ use crate::rpc::arguments::Arguments;
 use crate::rpc::method::Call;
 use crate::rpc::methods;
 
-const SOMEBODY: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 /// Asserts that a call that normally succeeds aborts if its client has disconnected.
-fn assert_left(node: &Node, name: &str, params: &Value) {
+fn assert_cancelled(node: &Node, name: &str, params: &Value) {
     node.call(name, params.clone());
-    let places = Places::new(1, Duration::from_secs(20));
-    let place = node.runtime.block_on(places.take()).expect("it is free");
+    let permits = Places::new(1, Duration::from_secs(20));
+    let permit = node.runtime.block_on(permits.take()).expect("free permit");
     let gone = CancellationToken::new();
     gone.cancel();
-    let method = methods::find(name).expect("it is in the table");
-    let args = Arguments::bind(method.params, params.clone(), || method.help()).expect("as above");
+    let method = methods::find(name).expect("known method");
+    let args =
+        Arguments::bind(method.params, params.clone(), || method.help()).expect("valid arguments");
     let call = Call {
         context: &node.context,
         args: &args,
         cancelled: &gone,
         runtime: node.runtime.handle(),
         wallet: None,
-        place: &place,
-        written: Cell::new(None),
+        permit: &permit,
+        raw_json: Cell::new(None),
     };
-    let answer = (method.run)(&call).map_err(|error| error.message);
-    assert_eq!(answer, Err("Shutting down".to_owned()), "{name}");
+    let response = (method.run)(&call).map_err(|error| error.message);
+    assert_eq!(response, Err("Shutting down".to_owned()), "{name}");
 }
 
 /// Without cancellation, four abandoned PSBTs of 13,000 signed inputs block the server for over a
 /// minute.
 #[test]
-fn psbts_that_nobody_waits_for_are_left() {
+fn psbt_processing_stops_on_client_disconnect() {
     let node = Node::new();
     let inputs = json!([{ "txid": "11".repeat(32), "vout": 0 }]);
-    let psbt = node.call("createpsbt", json!([inputs, { SOMEBODY: 1 }]));
+    let psbt = node.call("createpsbt", json!([inputs, { EXTERNAL_ADDRESS: 1 }]));
     for name in ["analyzepsbt", "finalizepsbt"] {
-        assert_left(&node, name, &json!([psbt]));
+        assert_cancelled(&node, name, &json!([psbt]));
     }
 }
 
 /// Signature hashing is quadratic, so the 120,000 inputs that fit in a request would take minutes.
 #[test]
-fn inputs_are_signed_for_those_who_wait_and_for_blocks_that_take_them() {
+fn signing_stops_on_disconnect_and_rejects_oversized_transactions() {
     let node = Node::new();
     let coin = json!({
         "txid": "11".repeat(32),
         "vout": 0,
-        "scriptPubKey": node.call("validateaddress", json!([SOMEBODY]))["scriptPubKey"],
+        "scriptPubKey": node.call("validateaddress", json!([EXTERNAL_ADDRESS]))["scriptPubKey"],
     });
     let made = |count: usize| {
         let inputs = vec![coin.clone(); count];
-        node.call("createrawtransaction", json!([inputs, { SOMEBODY: 1 }]))
+        node.call(
+            "createrawtransaction",
+            json!([inputs, { EXTERNAL_ADDRESS: 1 }]),
+        )
     };
     let keys = json!([key(1).to_wif(0xef).as_str()]);
     let name = "signrawtransactionwithkey";
-    assert_left(&node, name, &json!([made(2), keys, [coin]]));
+    assert_cancelled(&node, name, &json!([made(2), keys, [coin]]));
 
     // This many inputs fit in a 1,000,000-byte block only while unsigned.
     let many = made(24_000);
@@ -73,6 +77,6 @@ fn inputs_are_signed_for_those_who_wait_and_for_blocks_that_take_them() {
     let inputs: Vec<Value> = (0..10_000)
         .map(|vout| json!({ "txid": "11".repeat(32), "vout": vout }))
         .collect();
-    let psbt = node.call("createpsbt", json!([inputs, { SOMEBODY: 1 }]));
+    let psbt = node.call("createpsbt", json!([inputs, { EXTERNAL_ADDRESS: 1 }]));
     assert_eq!(node.code("finalizepsbt", json!([psbt])), -26);
 }

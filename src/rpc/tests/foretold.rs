@@ -7,8 +7,8 @@ use super::Node;
 
 /// The simulated change in a wallet's balance.
 fn change(node: &Node, wallet: &str, transactions: &[&Value]) -> f64 {
-    let answer = node.ask(wallet, "simulaterawtransaction", json!([transactions]));
-    answer["balance_change"].as_f64().expect("a number")
+    let response = node.wallet_call(wallet, "simulaterawtransaction", json!([transactions]));
+    response["balance_change"].as_f64().expect("a number")
 }
 
 fn assert_near(found: f64, expected: f64) {
@@ -19,18 +19,18 @@ fn assert_near(found: f64, expected: f64) {
 }
 
 #[test]
-fn the_change_of_a_balance_is_foretold() {
+fn simulaterawtransaction_reports_the_balance_change() {
     let node = Node::new();
     node.call("createwallet", json!(["shop"]));
     node.call("createwallet", json!(["watch", true]));
-    let mine = node.rich("", 3);
+    let mine = node.mine_to_wallet("", 3);
     let (one, two) = (
-        node.ask("shop", "getnewaddress", json!([])),
-        node.ask("shop", "getnewaddress", json!([])),
+        node.wallet_call("shop", "getnewaddress", json!([])),
+        node.wallet_call("shop", "getnewaddress", json!([])),
     );
-    node.ask("watch", "importaddress", json!([one]));
+    node.wallet_call("watch", "importaddress", json!([one]));
     let make = |inputs: Value, to: &Value, amount: &str| {
-        let to = to.as_str().expect("a text");
+        let to = to.as_str().expect("string");
         node.call("createrawtransaction", json!([inputs, { to: amount }]))
     };
     let (first, second) = (make(json!([]), &one, "5"), make(json!([]), &two, "10"));
@@ -40,7 +40,7 @@ fn the_change_of_a_balance_is_foretold() {
     assert_near(change(&node, "shop", &[]), 0.0);
 
     let options = json!({ "fee_rate": 2 });
-    let funded = node.ask("", "fundrawtransaction", json!([first, options]));
+    let funded = node.wallet_call("", "fundrawtransaction", json!([first, options]));
     let (first, fee) = (funded["hex"].clone(), &funded["fee"]);
     let fee = fee.as_f64().expect("a number");
     assert!(fee > 0.0);
@@ -58,7 +58,7 @@ fn the_change_of_a_balance_is_foretold() {
     assert_near(change(&node, "shop", &[&first, &back]), 0.0);
     assert_near(change(&node, "", &[&first, &away]), -5.0 - fee);
     assert_near(change(&node, "shop", &[&first, &away]), 4.9999);
-    let refused = |params: Value| node.refusal("", "simulaterawtransaction", params);
+    let rejected = |params: Value| node.wallet_error_code("", "simulaterawtransaction", params);
     for (params, code) in [
         (json!([[back]]), -8),
         (json!([[first, first]]), -8),
@@ -69,39 +69,43 @@ fn the_change_of_a_balance_is_foretold() {
         (json!([[first], { "watchonly": true }]), -3),
         (json!([]), -1),
     ] {
-        assert_eq!(refused(params.clone()), code, "{params}");
+        assert_eq!(rejected(params.clone()), code, "{params}");
     }
     let options = json!({ "rawtxs": [first], "options": { "include_watchonly": true } });
-    node.ask("watch", "simulaterawtransaction", options);
+    node.wallet_call("watch", "simulaterawtransaction", options);
 
-    let signed = node.ask("", "signrawtransactionwithwallet", json!([first]));
+    let signed = node.wallet_call("", "signrawtransactionwithwallet", json!([first]));
     assert_eq!(signed["complete"], json!(true));
     node.call("sendrawtransaction", json!([signed["hex"]]));
     assert_near(change(&node, "", &[&first]), -5.0 - fee);
     node.call("generatetoaddress", json!([1, mine]));
-    assert_eq!(refused(json!([[first]])), -8, "the transaction is confirmed");
+    assert_eq!(
+        rejected(json!([[first]])),
+        -8,
+        "the transaction is confirmed"
+    );
 }
 
 /// Before `fundrawtransaction` a transaction has no inputs, which looks like the segwit marker.
 #[test]
 fn a_transaction_without_inputs_is_read_and_funded() {
     let node = Node::new();
-    let mine = node.rich("", 2);
-    let to = mine.as_str().expect("a text");
+    let mine = node.mine_to_wallet("", 2);
+    let to = mine.as_str().expect("string");
     let made = node.call("createrawtransaction", json!([[], { to: 1 }]));
-    let shown = node.ask("", "decoderawtransaction", json!([made]));
+    let rendered = node.wallet_call("", "decoderawtransaction", json!([made]));
     assert_eq!(
-        (&shown["vin"], shown["vout"].as_array().map(Vec::len)),
+        (&rendered["vin"], rendered["vout"].as_array().map(Vec::len)),
         (&json!([]), Some(1))
     );
-    let funded = node.ask("", "fundrawtransaction", json!([made]));
-    let signed = node.ask("", "signrawtransactionwithwallet", json!([funded["hex"]]));
+    let funded = node.wallet_call("", "fundrawtransaction", json!([made]));
+    let signed = node.wallet_call("", "signrawtransactionwithwallet", json!([funded["hex"]]));
     node.call("sendrawtransaction", json!([signed["hex"]]));
     for (method, params) in [
         ("sendrawtransaction", json!([made])),
         (
             "decoderawtransaction",
-            json!([format!("{}00", made.as_str().expect("a text"))]),
+            json!([format!("{}00", made.as_str().expect("string"))]),
         ),
     ] {
         assert_eq!(node.code(method, params), -22, "{method}");

@@ -11,9 +11,9 @@ fn hex(tx: &Transaction) -> Value {
 }
 
 /// The error code and message of a call that must fail.
-fn refusal(node: &Node, method: &str, params: Value) -> (i64, String) {
-    let answer = node.request(method, params);
-    let error = &answer["error"];
+fn error_of(node: &Node, method: &str, params: Value) -> (i64, String) {
+    let response = node.request(method, params);
+    let error = &response["error"];
     let message = error["message"].as_str().unwrap_or_default().to_owned();
     (error["code"].as_i64().unwrap_or_default(), message)
 }
@@ -23,9 +23,9 @@ fn a_block_is_generated_with_the_given_transactions() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let address = node.call("getnewaddress", json!([]));
-    let payment = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]);
-    let (waiting, other, raw) = (payment(0), payment(1), payment(2));
-    let txids = [&waiting, &other].map(|tx| node.call("sendrawtransaction", json!([hex(tx)])));
+    let transfer = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]);
+    let (unconfirmed, other, raw) = (transfer(0), transfer(1), transfer(2));
+    let txids = [&unconfirmed, &other].map(|tx| node.call("sendrawtransaction", json!([hex(tx)])));
 
     // With `submit=false` the chain is unchanged, and the block can be submitted later.
     let made = node.call("generateblock", json!([address, [], false]));
@@ -48,7 +48,7 @@ fn a_block_is_generated_with_the_given_transactions() {
 }
 
 #[test]
-fn what_makes_no_block_is_refused_and_changes_nothing() {
+fn invalid_generateblock_is_rejected_without_effect() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let address = node.call("getnewaddress", json!([]));
@@ -64,7 +64,7 @@ fn what_makes_no_block_is_refused_and_changes_nothing() {
     let txid = node.call("sendrawtransaction", json!([hex(&parent)]));
     let missing = "00".repeat(32);
     let long = "zz".repeat(100_000);
-    for (transactions, code, says) in [
+    for (transactions, code, expected) in [
         (
             json!([hex(&child), txid]),
             -25,
@@ -95,13 +95,13 @@ fn what_makes_no_block_is_refused_and_changes_nothing() {
     ] {
         for submit in [true, false] {
             let params = json!([address, transactions, submit]);
-            let (found, message) = refusal(&node, "generateblock", params);
+            let (found, message) = error_of(&node, "generateblock", params);
             assert_eq!(found, code, "{message}");
-            assert!(message.contains(&says), "{message}");
+            assert!(message.contains(&expected), "{message}");
             assert!(message.len() < 500);
         }
     }
-    let bad = refusal(&node, "generateblock", json!(["1234", []]));
+    let bad = error_of(&node, "generateblock", json!(["1234", []]));
     assert_eq!(bad.0, -5, "{}", bad.1);
     assert_eq!(node.code("generateblock", json!([address])), -1);
     assert_eq!(node.call("getblockcount", json!([])), json!(3));
@@ -109,13 +109,13 @@ fn what_makes_no_block_is_refused_and_changes_nothing() {
     // In topological order the same transactions form a valid block.
     let params = json!([address, [txid, hex(&child)], false]);
     let made = node.call("generateblock", params);
-    let bytes = hex::decode(made["hex"].as_str().expect("text")).expect("hex");
+    let bytes = hex::decode(made["hex"].as_str().expect("string")).expect("hex");
     let block = Block::from_bytes(&bytes).expect("a block");
     assert_eq!(block.transactions[1..], [parent, child]);
 }
 
 #[test]
-fn blocks_are_generated_from_several_sides_at_a_time() {
+fn blocks_can_be_generated_concurrently() {
     let node = Node::new();
     let address = node.call("getnewaddress", json!([]));
     std::thread::scope(|scope| {
@@ -138,11 +138,11 @@ fn blocks_are_generated_from_several_sides_at_a_time() {
 }
 
 #[test]
-fn a_thousand_blocks_come_with_one_call() {
+fn one_call_generates_a_thousand_blocks() {
     let node = Node::new();
     let address = node.call("getnewaddress", json!([]));
     let hashes = node.call("generatetoaddress", json!([1000, address]));
-    let hashes = hashes.as_array().expect("a list");
+    let hashes = hashes.as_array().expect("array");
     assert_eq!(hashes.len(), 1000);
     for (index, height) in [(0, 1), (499, 500), (999, 1000)] {
         let found = node.call("getblockhash", json!([height]));

@@ -24,7 +24,7 @@ fn request(first: &str, headers: &str) -> Vec<u8> {
 }
 
 #[test]
-fn r01_only_the_cookie_opens_the_door_and_knocking_is_slow() {
+fn r01_bad_credentials_get_a_delayed_401() {
     let node = Node::new();
     let base = "Host: localhost\r\nContent-Type: application/json\r\n";
     let right = node.authorization();
@@ -40,10 +40,10 @@ fn r01_only_the_cookie_opens_the_door_and_knocking_is_slow() {
         &right.repeat(2),
     ] {
         let start = Instant::now();
-        let answer = exchange(node.address, &request("POST /", &format!("{base}{wrong}")));
-        assert_eq!(answer.status, 401, "{wrong}");
+        let response = exchange(node.address, &request("POST /", &format!("{base}{wrong}")));
+        assert_eq!(response.status, 401, "{wrong}");
         assert!(
-            answer
+            response
                 .head
                 .contains("www-authenticate: basic realm=\"jsonrpc\"")
         );
@@ -54,7 +54,7 @@ fn r01_only_the_cookie_opens_the_door_and_knocking_is_slow() {
 /// Only sixteen failed logins are delayed at a time and the rest are rejected immediately, so an
 /// authenticated client still gets through.
 #[test]
-fn r01_many_who_knock_keep_nobody_out() {
+fn r01_failed_logins_do_not_block_authenticated_clients() {
     let node = Node::new();
     let wrong = request("POST /", "Host: localhost\r\n");
     let right = format!(
@@ -62,12 +62,12 @@ fn r01_many_who_knock_keep_nobody_out() {
         node.authorization()
     );
     std::thread::scope(|scope| {
-        let knock = || scope.spawn(|| exchange(node.address, &wrong).status);
-        let knocking: Vec<_> = (0..60).map(|_| knock()).collect();
-        let answer = exchange(node.address, &request("POST /", &right));
-        assert_eq!(answer.status, 200);
-        for knocked in knocking {
-            let status = knocked.join().expect("it is answered");
+        let attempt = || scope.spawn(|| exchange(node.address, &wrong).status);
+        let attempts: Vec<_> = (0..60).map(|_| attempt()).collect();
+        let response = exchange(node.address, &request("POST /", &right));
+        assert_eq!(response.status, 200);
+        for attempted in attempts {
+            let status = attempted.join().expect("request completes");
             assert!([401, 503].contains(&status), "{status}");
         }
     });
@@ -75,7 +75,7 @@ fn r01_many_who_knock_keep_nobody_out() {
 
 /// A password grants the same access as the cookie, and the node holds only its salted hash.
 #[test]
-fn r01_a_user_is_let_in_by_password() {
+fn r01_rpcauth_user_authenticates_by_password() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");
     let node = Node::with_users(vec![user]);
     let status = |credentials: String| {
@@ -98,7 +98,7 @@ fn r01_a_user_is_let_in_by_password() {
 }
 
 #[test]
-fn r02_pages_of_other_sites_are_turned_away() {
+fn r02_cross_origin_browser_requests_are_rejected() {
     let node = Node::new();
     let good = format!("{}Content-Type: application/json\r\n", node.authorization());
     for (headers, status) in [
@@ -113,16 +113,16 @@ fn r02_pages_of_other_sites_are_turned_away() {
         ("", 200),
         ("Host: 127.0.0.1:1\r\nOrigin: http://127.0.0.1:1\r\n", 200),
     ] {
-        let answer = exchange(
+        let response = exchange(
             node.address,
             &request("POST /", &format!("{headers}{good}")),
         );
-        assert_eq!(answer.status, status, "{headers}");
+        assert_eq!(response.status, status, "{headers}");
     }
 }
 
 #[test]
-fn r02_other_methods_paths_and_types_are_refused() {
+fn r02_wrong_http_methods_paths_and_content_types_are_rejected() {
     let node = Node::new();
     let host = format!("Host: localhost\r\n{}", node.authorization());
     let json = "Content-Type: application/json; charset=utf-8\r\n";
@@ -148,8 +148,8 @@ fn r02_other_methods_paths_and_types_are_refused() {
         ),
         ("POST /", "Sec-Fetch-Site: cross-site\r\n", 415),
     ] {
-        let answer = exchange(node.address, &request(first, &format!("{host}{kind}")));
-        assert_eq!(answer.status, status, "{first} {kind}");
+        let response = exchange(node.address, &request(first, &format!("{host}{kind}")));
+        assert_eq!(response.status, status, "{first} {kind}");
     }
 }
 
@@ -157,7 +157,7 @@ fn r02_other_methods_paths_and_types_are_refused() {
 /// `Host` or content type, reuse one connection, and expect a one-line body and a `Content-Length`
 /// header in exactly this case.
 #[test]
-fn programs_with_an_http_of_their_own_are_answered() {
+fn minimal_http_clients_are_served() {
     let node = Node::new();
     let stream = TcpStream::connect(node.address).expect("the server listens");
     let limit = Some(Duration::from_secs(30));
@@ -169,13 +169,13 @@ fn programs_with_an_http_of_their_own_are_answered() {
     );
     let mut lines = BufReader::new(&stream).lines();
     let mut line = || {
-        let line = lines.next().expect("it stays open");
-        line.expect("an answer")
+        let line = lines.next().expect("connection stays open");
+        line.expect("response")
     };
     for _ in 0..2 {
         (&stream)
             .write_all(request.as_bytes())
-            .expect("a short write");
+            .expect("socket write");
         assert_eq!(line(), "HTTP/1.1 200 OK");
         let mut head = Vec::new();
         while head.last().is_none_or(|last: &String| !last.is_empty()) {
@@ -189,7 +189,7 @@ fn programs_with_an_http_of_their_own_are_answered() {
 }
 
 #[test]
-fn r03_too_much_is_refused_while_it_comes() {
+fn r03_oversized_bodies_and_headers_are_rejected_while_streaming() {
     let node = Node::new();
     let head = format!(
         "POST / HTTP/1.1\r\nHost: localhost\r\n{}Content-Type: application/json\r\n",
@@ -207,8 +207,11 @@ fn r03_too_much_is_refused_while_it_comes() {
 
     // Bytes beyond `Content-Length` are not part of the body.
     let lying = format!("{head}Content-Length: 2\r\n\r\n{BODY}");
-    let answer = exchange(node.address, lying.as_bytes());
-    assert_eq!(answer.status, 500, "the two-byte body is invalid JSON: {answer:?}");
+    let response = exchange(node.address, lying.as_bytes());
+    assert_eq!(
+        response.status, 500,
+        "the two-byte body is invalid JSON: {response:?}"
+    );
 
     let long = format!("{head}X-Long: {}\r\n\r\n", "a".repeat(20_000));
     assert_eq!(exchange(node.address, long.as_bytes()).status, 431);
@@ -221,7 +224,7 @@ fn r03_too_much_is_refused_while_it_comes() {
 
 /// Clients disconnect after every possible prefix of a request.
 #[test]
-fn r07_clients_that_hang_up_do_no_harm() {
+fn r07_disconnects_mid_request_are_harmless() {
     let node = Node::new();
     let whole = format!(
         "POST / HTTP/1.1\r\nHost: localhost\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{BODY}",
@@ -232,14 +235,14 @@ fn r07_clients_that_hang_up_do_no_harm() {
         let mut stream = TcpStream::connect(node.address).expect("the server listens");
         stream
             .write_all(&whole.as_bytes()[..end])
-            .expect("a short write");
+            .expect("socket write");
     }
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 0);
 }
 
 /// A client that never reads its large response must not block other clients.
 #[test]
-fn r07_a_slow_reader_keeps_nobody_waiting() {
+fn r07_slow_readers_do_not_block_other_clients() {
     let node = Node::new();
     let call = r#"{"jsonrpc":"2.0","id":1,"method":"rpc.discover"}"#;
     let body = format!("[{}]", vec![call; 30].join(","));
@@ -251,8 +254,8 @@ fn r07_a_slow_reader_keeps_nobody_waiting() {
     let slow: Vec<_> = (0..20)
         .map(|_| {
             let mut stream = TcpStream::connect(node.address).expect("the server listens");
-            stream.write_all(head.as_bytes()).expect("a short write");
-            stream.write_all(body.as_bytes()).expect("a short write");
+            stream.write_all(head.as_bytes()).expect("socket write");
+            stream.write_all(body.as_bytes()).expect("socket write");
             stream
         })
         .collect();
@@ -263,11 +266,11 @@ fn r07_a_slow_reader_keeps_nobody_waiting() {
 /// A call that waits for a block releases its permit, so more calls can wait than there are
 /// permits.
 #[test]
-fn r07_waiting_calls_leave_room() {
+fn r07_waiting_calls_release_their_permits() {
     let node = Node::new();
     std::thread::scope(|scope| {
         let wait = || node.call("waitforblockheight", serde_json::json!([1, 120_000]));
-        let waiting: Vec<_> = (0..40).map(|_| scope.spawn(wait)).collect();
+        let unconfirmed: Vec<_> = (0..40).map(|_| scope.spawn(wait)).collect();
         let all_wait = || {
             let info = node.call("getrpcinfo", serde_json::json!([]));
             let active = info["active_commands"].as_array().map_or(0, Vec::len);
@@ -281,9 +284,9 @@ fn r07_waiting_calls_leave_room() {
             );
         }
         node.chain.extend(1);
-        for answer in waiting {
-            let answer = answer.join().expect("it is answered");
-            assert_eq!(answer["height"], serde_json::json!(1));
+        for response in unconfirmed {
+            let response = response.join().expect("request completes");
+            assert_eq!(response["height"], serde_json::json!(1));
         }
     });
 }
@@ -292,7 +295,7 @@ fn r07_waiting_calls_leave_room() {
 /// are gone every connection slot is free again: the maximum number can be busy at once, and only
 /// the next one gets a 503.
 #[test]
-fn r07_idle_connections_make_way_and_leave_nothing_behind() {
+fn r07_idle_connections_are_evicted_without_leaking_slots() {
     allow_many_connections();
     let node = Node::new();
     let connect = || {
@@ -323,7 +326,7 @@ fn r07_idle_connections_make_way_and_leave_nothing_behind() {
         )
     };
     let send = |stream: &mut TcpStream, text: String| {
-        stream.write_all(text.as_bytes()).expect("a short write");
+        stream.write_all(text.as_bytes()).expect("socket write");
     };
     let mut busy: Vec<TcpStream> = (1..MAX_CONNECTIONS).map(|_| connect()).collect();
     for stream in &mut busy {
@@ -345,27 +348,27 @@ fn r07_idle_connections_make_way_and_leave_nothing_behind() {
             && last.read_exact(&mut asked).is_ok()
             && asked == *b"HTTP/1.1 100 Continue\r\n\r\n"
     });
-    let answer = |mut stream: TcpStream| {
+    let response = |mut stream: TcpStream| {
         let mut text = String::new();
-        stream.read_to_string(&mut text).expect("an answer");
+        stream.read_to_string(&mut text).expect("response");
         text
     };
-    let refused = answer(connect());
-    assert!(refused.starts_with("HTTP/1.1 503 "), "{refused}");
+    let rejected = response(connect());
+    assert!(rejected.starts_with("HTTP/1.1 503 "), "{rejected}");
 
     send(&mut last, BODY.to_owned());
     node.chain.extend(1);
     for stream in busy.into_iter().chain([last]) {
-        let told = answer(stream);
-        assert!(told.starts_with("HTTP/1.1 200 "), "{told}");
+        let reported = response(stream);
+        assert!(reported.starts_with("HTTP/1.1 200 "), "{reported}");
     }
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 1);
 }
 
 /// Polls until `condition` holds, failing after 60 seconds.
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let begun = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(begun.elapsed() < Duration::from_secs(60), "{what}");
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -373,15 +376,15 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 
 /// No method's response may contain the cookie secret, a password or a password hash.
 #[test]
-fn r13_no_answer_tells_a_secret() {
+fn r13_no_response_leaks_credentials() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");
     let hash = user.to_string();
-    let (_, hash) = hash.split_once('$').expect("its form");
+    let (_, hash) = hash.split_once('$').expect("USER:SALT$HASH");
     let debug = format!("{user:?}");
     let node = Node::with_users(vec![user]);
-    let cookie = Cookie::read(node.folder.path()).expect("it was written at the start");
+    let cookie = Cookie::read(node.dir.path()).expect("cookie written at startup");
     let secret = cookie.split(':').nth(1).expect("user and secret");
-    let mut told = vec![debug];
+    let mut reported = vec![debug];
     for (_, methods) in by_category() {
         for method in methods {
             let waits = method.params.iter().any(|param| param.name == "timeout");
@@ -393,12 +396,12 @@ fn r13_no_answer_tells_a_secret() {
                     r#"{{"jsonrpc":"2.0","id":1,"method":"{}","params":[{params}]}}"#,
                     method.name
                 );
-                told.push(node.post(&body).body);
+                reported.push(node.post(&body).body);
             }
         }
     }
-    assert!(told.len() > 60);
-    for text in told {
+    assert!(reported.len() > 60);
+    for text in reported {
         for secret in [secret, hash, &password] {
             assert!(!text.contains(secret), "{text}");
         }

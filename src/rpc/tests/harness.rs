@@ -11,7 +11,7 @@ use crate::mempool::TxSource;
 use crate::primitives::{COIN, Encode, OutPoint};
 
 #[test]
-fn parameters_come_back_as_they_were_given() {
+fn echo_returns_its_arguments() {
     let node = Node::new();
     for method in ["echo", "echojson"] {
         for (given, expected) in [
@@ -21,31 +21,35 @@ fn parameters_come_back_as_they_were_given() {
             (json!({ "arg9": null }), json!(vec![Value::Null; 10])),
             (json!({ "args": [true], "arg2": 2 }), json!([true, null, 2])),
         ] {
-            assert_eq!(node.ask("", method, given), expected);
+            assert_eq!(node.wallet_call("", method, given), expected);
         }
         assert_eq!(node.code(method, json!(vec![0; 11])), -1);
     }
 }
 
 #[test]
-fn what_there_is_nothing_to_do_for_is_done() {
+fn no_op_compatibility_methods_succeed() {
     let node = Node::new();
-    for (method, answer) in [
+    for (method, response) in [
         ("getzmqnotifications", json!([])),
         ("keypoolrefill", Value::Null),
         ("syncwithvalidationinterfacequeue", Value::Null),
     ] {
-        assert_eq!(node.ask("", method, json!([])), answer, "{method}");
+        assert_eq!(
+            node.wallet_call("", method, json!([])),
+            response,
+            "{method}"
+        );
     }
     assert_eq!(node.code("setnetworkactive", json!([false])), -31);
-    let parts = node.ask("", "logging", json!([["all"], ["network"]]));
+    let parts = node.wallet_call("", "logging", json!([["all"], ["network"]]));
     assert!(parts["network"].is_boolean());
     assert_eq!(node.code("logging", json!([["nothing"]])), -8);
     assert_eq!(node.code("logging", json!([[1]])), -3);
 }
 
 #[test]
-fn a_transaction_that_waits_for_its_parent_is_listed() {
+fn getorphantxs_lists_an_orphan_until_its_parent_arrives() {
     let node = Node::new();
     let block = &node.chain.extend(2)[0];
     let parent = pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]);
@@ -56,9 +60,9 @@ fn a_transaction_that_waits_for_its_parent_is_listed() {
     let child = pay(2, &[coin], &[(3, 50 * COIN)]);
     let mempool = node._mempool.handle();
     let peer = TxSource::Peer("peer".into());
-    let refused = mempool.submit_blocking(Arc::new(child.clone()), peer);
-    assert!(refused.is_err());
-    let list = |verbosity: u8| node.ask("", "getorphantxs", json!([verbosity]));
+    let rejected = mempool.submit_blocking(Arc::new(child.clone()), peer);
+    assert!(rejected.is_err());
+    let list = |verbosity: u8| node.wallet_call("", "getorphantxs", json!([verbosity]));
     assert_eq!(list(0), json!([child.txid()]));
     // Typed clients expect numeric peer IDs here, and the sender is not connected.
     assert_eq!(list(1)[0]["from"], json!([]));
@@ -68,14 +72,17 @@ fn a_transaction_that_waits_for_its_parent_is_listed() {
         "sendrawtransaction",
         json!([hex::encode(parent.to_bytes())]),
     );
-    let waiting = || {
+    let unconfirmed = || {
         node.call("getrawmempool", json!([]))
             .as_array()
             .map(Vec::len)
     };
     let begun = Instant::now();
-    while waiting() != Some(2) {
-        assert!(begun.elapsed() < Duration::from_secs(60), "the orphan was not accepted");
+    while unconfirmed() != Some(2) {
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "the orphan was not accepted"
+        );
     }
     assert_eq!(list(0), json!([]));
 }

@@ -6,7 +6,7 @@ use super::Node;
 use crate::chain::testing::{coinbase_coin, key};
 
 #[test]
-fn payments_are_joined_and_signed_anew() {
+fn joined_psbt_drops_signatures_and_can_be_signed_again() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(3);
     let wif = key(1).to_wif(0xef);
@@ -20,26 +20,30 @@ fn payments_are_joined_and_signed_anew() {
     };
     let one = part(0, "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn", 2);
     let two = part(1, "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8", 1);
-    let joined = node.ask("", "joinpsbts", json!([[one, two]]));
-    let shown = node.ask("", "decodepsbt", json!([joined]));
-    assert_eq!(shown["tx"]["locktime"], json!(1));
-    assert_eq!(shown["fee"].to_string(), "0.00020000");
-    for list in [&shown["tx"]["vin"], &shown["tx"]["vout"], &shown["inputs"]] {
+    let joined = node.wallet_call("", "joinpsbts", json!([[one, two]]));
+    let rendered = node.wallet_call("", "decodepsbt", json!([joined]));
+    assert_eq!(rendered["tx"]["locktime"], json!(1));
+    assert_eq!(rendered["fee"].to_string(), "0.00020000");
+    for list in [
+        &rendered["tx"]["vin"],
+        &rendered["tx"]["vout"],
+        &rendered["inputs"],
+    ] {
         assert_eq!(list.as_array().map(Vec::len), Some(2));
     }
     for at in 0..2 {
-        let input = &shown["inputs"][at];
+        let input = &rendered["inputs"][at];
         assert_eq!(
-            input["non_witness_utxo"]["txid"], shown["tx"]["vin"][at]["txid"],
+            input["non_witness_utxo"]["txid"], rendered["tx"]["vin"][at]["txid"],
             "each input keeps its previous transaction"
         );
         assert_eq!(input.get("final_scriptSig"), None);
     }
     assert_eq!(
-        node.ask("", "analyzepsbt", json!([joined]))["next"],
+        node.wallet_call("", "analyzepsbt", json!([joined]))["next"],
         json!("signer")
     );
-    let done = node.ask("", "descriptorprocesspsbt", json!([joined, [private]]));
+    let done = node.wallet_call("", "descriptorprocesspsbt", json!([joined, [private]]));
     let txid = node.call("sendrawtransaction", json!([done["hex"]]));
     assert_eq!(node.call("getrawmempool", json!([])), json!([txid]));
 
@@ -50,8 +54,8 @@ fn payments_are_joined_and_signed_anew() {
         (json!([[one, "junk"]]), -22),
         (json!([[one, 1]]), -3),
     ] {
-        let answer = node.request("joinpsbts", params);
-        assert_eq!(answer["error"]["code"], json!(code), "{answer}");
+        let response = node.request("joinpsbts", params);
+        assert_eq!(response["error"]["code"], json!(code), "{response}");
     }
     let twice: Value = node.request("joinpsbts", json!([[one, one]]));
     let message = twice["error"]["message"].as_str().expect("a message");

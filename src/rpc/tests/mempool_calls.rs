@@ -31,7 +31,7 @@ fn family(node: &Node) -> (Transaction, Transaction) {
 }
 
 #[test]
-fn transactions_are_tried_out_together() {
+fn testmempoolaccept_validates_packages() {
     let node = Node::new();
     let (parent, child) = family(&node);
     let both = node.call("testmempoolaccept", json!([[hex(&parent), hex(&child)]]));
@@ -57,20 +57,20 @@ fn transactions_are_tried_out_together() {
 }
 
 #[test]
-fn a_package_is_taken_and_its_relatives_are_found() {
+fn submitted_package_has_ancestors_and_descendants() {
     let node = Node::new();
     let (parent, child) = family(&node);
     assert_eq!(
         node.code("submitpackage", json!([[hex(&child), hex(&parent)]])),
         -25
     );
-    let answer = node.call("submitpackage", json!([[hex(&parent), hex(&child)]]));
-    assert_eq!(answer["package_msg"], "success", "{answer}");
+    let response = node.call("submitpackage", json!([[hex(&parent), hex(&child)]]));
+    assert_eq!(response["package_msg"], "success", "{response}");
     let (parent, child) = (json!(parent.txid()), json!(child.txid()));
-    let result = &answer["tx-results"][child.as_str().expect("an id")];
+    let result = &response["tx-results"][child.as_str().expect("txid")];
     assert_eq!(result["txid"], child);
     assert_eq!(result["fees"]["base"].to_string(), "0.00001000");
-    assert_eq!(answer["replaced-transactions"], json!([]));
+    assert_eq!(response["replaced-transactions"], json!([]));
 
     assert_eq!(
         node.call("getmempoolancestors", json!([child])),
@@ -82,7 +82,7 @@ fn a_package_is_taken_and_its_relatives_are_found() {
     );
     let verbose = node.call("getmempooldescendants", json!([parent, true]));
     assert_eq!(
-        verbose[child.as_str().expect("an id")]["depends"],
+        verbose[child.as_str().expect("txid")]["depends"],
         json!([parent])
     );
     assert_eq!(
@@ -99,13 +99,13 @@ fn a_package_is_taken_and_its_relatives_are_found() {
     assert_eq!(node.code("gettxspendingprevout", negative), -8);
 
     let numbered = node.call("getrawmempool", json!([false, true]));
-    assert_eq!(numbered["txids"].as_array().expect("a list").len(), 2);
+    assert_eq!(numbered["txids"].as_array().expect("array").len(), 2);
     assert_eq!(numbered["mempool_sequence"], 3);
     assert_eq!(node.code("getrawmempool", json!([true, true])), -8);
 }
 
 #[test]
-fn priorities_are_told_apart_from_fees() {
+fn fee_deltas_are_reported_separately_from_base_fees() {
     let node = Node::new();
     let (parent, _) = family(&node);
     let txid = json!(parent.txid());
@@ -114,7 +114,7 @@ fn priorities_are_told_apart_from_fees() {
         true
     );
     let listed = node.call("getprioritisedtransactions", json!([]));
-    let line = &listed[txid.as_str().expect("an id")];
+    let line = &listed[txid.as_str().expect("txid")];
     assert_eq!(*line, json!({ "fee_delta": -700, "in_mempool": false }));
     // The modified fee would be negative, so raise it. The mempool's minimum fee is zero.
     node.call(
@@ -129,7 +129,7 @@ fn priorities_are_told_apart_from_fees() {
     let entry = node.call("getmempoolentry", json!([txid]));
     assert_eq!(entry["fees"]["ancestor"].to_string(), "-0.00000100");
     let listed = node.call("getprioritisedtransactions", json!([]));
-    assert_eq!(listed[txid.as_str().expect("an id")]["modified_fee"], -100);
+    assert_eq!(listed[txid.as_str().expect("txid")]["modified_fee"], -100);
     assert_eq!(node.code("prioritisetransaction", json!([txid, 1, 5])), -8);
     assert_eq!(node.code("prioritisetransaction", json!([txid])), -1);
     assert_eq!(node.code("importmempool", json!(["/nowhere/at/all"])), -1);
@@ -138,38 +138,38 @@ fn priorities_are_told_apart_from_fees() {
 /// Consecutive submissions in a batch are validated together, but each gets the same response as on
 /// its own.
 #[test]
-fn a_batch_of_payments_is_answered_one_by_one() {
+fn batched_submissions_get_individual_responses() {
     let node = Node::new();
     let (parent, child) = family(&node);
-    let rival = pay(2, &[output(&parent, 0)], &[(4, 25 * COIN - 900)]);
+    let conflict = pay(2, &[output(&parent, 0)], &[(4, 25 * COIN - 900)]);
     let send = |id: u32, params: Value| json!({ "jsonrpc": "2.0", "id": id, "method": "sendrawtransaction", "params": params });
     let batch = json!([
         send(1, json!([hex(&parent)])),
         send(2, json!([hex(&child)])),
         send(3, json!(["zz"])),
         send(4, json!([hex(&child), "0.00000001"])),
-        send(5, json!([hex(&rival)])),
+        send(5, json!([hex(&conflict)])),
         { "jsonrpc": "2.0", "id": 6, "method": "getrawmempool" },
         send(7, json!([5])),
         { "jsonrpc": "2.0", "method": "sendrawtransaction", "params": [hex(&parent)] },
     ]);
-    let answers = parsed(&node.post(batch.to_string()).body);
-    let answers = answers.as_array().expect("a list");
-    assert_eq!(answers.len(), 7, "a notification gets no response");
-    assert_eq!(answers[0]["result"], json!(parent.txid()));
-    assert_eq!(answers[1]["result"], json!(child.txid()));
-    assert_eq!(answers[2]["error"]["code"], -22);
+    let responses = parsed(&node.post(batch.to_string()).body);
+    let responses = responses.as_array().expect("array");
+    assert_eq!(responses.len(), 7, "a notification gets no response");
+    assert_eq!(responses[0]["result"], json!(parent.txid()));
+    assert_eq!(responses[1]["result"], json!(child.txid()));
+    assert_eq!(responses[2]["error"]["code"], -22);
     assert_eq!(
-        answers[3]["result"],
+        responses[3]["result"],
         json!(child.txid()),
         "already in the mempool"
     );
-    assert_eq!(answers[4]["error"]["code"], -26);
-    assert_eq!(answers[5]["result"].as_array().expect("a list").len(), 2);
-    assert_eq!(answers[6]["error"]["code"], -3);
-    let ids: Vec<_> = answers
+    assert_eq!(responses[4]["error"]["code"], -26);
+    assert_eq!(responses[5]["result"].as_array().expect("array").len(), 2);
+    assert_eq!(responses[6]["error"]["code"], -3);
+    let ids: Vec<_> = responses
         .iter()
-        .map(|answer| answer["id"].to_string())
+        .map(|response| response["id"].to_string())
         .collect();
     assert_eq!(ids, ["1", "2", "3", "4", "5", "6", "7"]);
 }

@@ -53,7 +53,7 @@ pub(super) struct Node {
     /// Declared before `chain` so that it is dropped first.
     _mempool: Running,
     pub chain: TestChain,
-    pub folder: TempDir,
+    pub dir: TempDir,
     pub address: SocketAddr,
     pub stop: CancellationToken,
     pub runtime: Runtime,
@@ -64,7 +64,7 @@ impl Node {
     /// A node with an unencrypted default wallet.
     pub fn new() -> Self {
         let node = Self::without_wallet();
-        Wallet::create(node.folder.path().join("wallet.json"), None).expect("the folder is empty");
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
 
@@ -79,10 +79,10 @@ impl Node {
 
     fn start(users: Vec<RpcUser>) -> Self {
         let chain = TestChain::new();
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("temporary directory");
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
-        let cookie = Arc::new(Cookie::create(folder.path()).expect("the folder is empty"));
+        let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
         let stop = CancellationToken::new();
         let context = Arc::new(RpcContext {
             chain: chain.handle().clone(),
@@ -91,7 +91,7 @@ impl Node {
             stratum: None,
             network: None,
             expects_peers: false,
-            wallet: WalletService::new(folder.path()),
+            wallet: WalletService::new(dir.path()),
             long_polls: LongPolls::default(),
             stop: stop.clone(),
             clock: chain.as_clock(),
@@ -104,7 +104,7 @@ impl Node {
         let listener = runtime
             .block_on(TcpListener::bind("127.0.0.1:0"))
             .expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
+        let address = listener.local_addr().expect("bound listener");
         let inside = runtime.enter();
         let config = RpcConfig {
             connections: None,
@@ -118,14 +118,14 @@ impl Node {
             explorer: None,
             p2p: Vec::new(),
         }
-        .write(folder.path())
-        .expect("a writable folder");
+        .write(dir.path())
+        .expect("writable directory");
         drop(inside);
         Self {
             context,
             _mempool: mempool,
             chain,
-            folder,
+            dir,
             address,
             stop,
             runtime,
@@ -135,7 +135,7 @@ impl Node {
 
     /// A valid `Authorization` header line.
     pub fn authorization(&self) -> String {
-        let text = Cookie::read(self.folder.path()).expect("it was written at the start");
+        let text = Cookie::read(self.dir.path()).expect("cookie written at startup");
         format!(
             "Authorization: Basic {}\r\n",
             STANDARD.encode(text.as_bytes())
@@ -167,26 +167,26 @@ impl Node {
     /// Like `request`, but to a path that may select a wallet.
     pub fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
         let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
-        let answer = self.post_to(path, body.to_string());
-        assert_eq!(answer.status, 200, "{method}: {answer:?}");
-        let answer: Value = serde_json::from_str(&answer.body).expect("JSON");
-        assert_eq!(answer["id"], json!(7));
-        answer
+        let response = self.post_to(path, body.to_string());
+        assert_eq!(response.status, 200, "{method}: {response:?}");
+        let response: Value = serde_json::from_str(&response.body).expect("JSON");
+        assert_eq!(response["id"], json!(7));
+        response
     }
 
     /// The result of a call that must succeed.
     pub fn call(&self, method: &str, params: Value) -> Value {
-        let mut answer = self.request(method, params);
-        assert_eq!(answer.get("error"), None, "{method}");
-        answer["result"].take()
+        let mut response = self.request(method, params);
+        assert_eq!(response.get("error"), None, "{method}");
+        response["result"].take()
     }
 
     /// The error code of a call that must fail.
     pub fn code(&self, method: &str, params: Value) -> i64 {
-        let answer = self.request(method, params);
-        answer["error"]["code"]
+        let response = self.request(method, params);
+        response["error"]["code"]
             .as_i64()
-            .unwrap_or_else(|| panic!("{method} succeeded: {answer}"))
+            .unwrap_or_else(|| panic!("{method} succeeded: {response}"))
     }
 }
 

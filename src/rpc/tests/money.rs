@@ -13,7 +13,7 @@ fn generate(node: &Node, count: u32, address: &Value) -> Value {
 
 /// Coinbases mature after one block here, so only the tip's coinbase is immature.
 #[test]
-fn money_is_earned_sent_and_confirmed() {
+fn coins_are_mined_sent_and_confirmed() {
     let node = Node::new();
     let mine = node.call("getnewaddress", json!(["", "legacy"]));
     let other = node.call("getnewaddress", json!([]));
@@ -25,15 +25,15 @@ fn money_is_earned_sent_and_confirmed() {
     let sent = node.call("sendfrom", json!([mine, other, "0.1", 2]));
     let txid = sent["txid"].clone();
     assert_eq!(node.call("getrawmempool", json!([])), json!([txid]));
-    let entry = node.call("getrawmempool", json!([true]))[txid.as_str().expect("a text")].clone();
+    let entry = node.call("getrawmempool", json!([true]))[txid.as_str().expect("string")].clone();
     assert_eq!(entry["fees"]["base"], sent["fee"]);
     assert_eq!(node.call("getmempoolinfo", json!([]))["size"], json!(1));
-    let shown = node.call("getrawtransaction", json!([txid, 1]));
-    assert_eq!(shown.get("blockhash"), None);
-    assert_eq!(shown["vout"][0]["value"].to_string(), "0.10000000");
-    assert_eq!(shown["vout"][0]["scriptPubKey"]["address"], other);
+    let rendered = node.call("getrawtransaction", json!([txid, 1]));
+    assert_eq!(rendered.get("blockhash"), None);
+    assert_eq!(rendered["vout"][0]["value"].to_string(), "0.10000000");
+    assert_eq!(rendered["vout"][0]["scriptPubKey"]["address"], other);
     assert_eq!(
-        shown["vout"][1]["scriptPubKey"]["address"], mine,
+        rendered["vout"][1]["scriptPubKey"]["address"], mine,
         "change goes back to the sender"
     );
 
@@ -71,12 +71,12 @@ fn money_is_earned_sent_and_confirmed() {
 }
 
 #[test]
-fn what_cannot_be_paid_is_refused_and_changes_nothing() {
+fn invalid_spends_are_rejected_without_effect() {
     let node = Node::new();
     let mine = node.call("getnewaddress", json!([]));
     let poor = node.call("getnewaddress", json!([]));
     generate(&node, 2, &mine);
-    let stranger = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    let external = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
     for (method, params, code) in [
         ("sendtoaddress", json!([poor, 0]), -3),
         ("sendtoaddress", json!([poor, -1]), -3),
@@ -96,7 +96,7 @@ fn what_cannot_be_paid_is_refused_and_changes_nothing() {
             -5,
         ),
         ("sendfrom", json!([poor, mine, 1]), -6),
-        ("sendfrom", json!([stranger, mine, 1]), -5),
+        ("sendfrom", json!([external, mine, 1]), -5),
         ("getnewaddress", json!(["*"]), -11),
         ("sendrawtransaction", json!(["00", 1]), -8),
         ("testmempoolaccept", json!([["00"], "1.5"]), -8),
@@ -125,7 +125,7 @@ fn what_cannot_be_paid_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn w04_payments_one_after_the_other_never_share_a_coin() {
+fn w04_concurrent_spends_never_share_a_coin() {
     let node = Node::new();
     let mine = node.call("getnewaddress", json!([]));
     generate(&node, 4, &mine);
@@ -141,7 +141,7 @@ fn w04_payments_one_after_the_other_never_share_a_coin() {
     for txid in &sent {
         for input in node.call("getrawtransaction", json!([txid, 1]))["vin"]
             .as_array()
-            .expect("a list")
+            .expect("array")
         {
             spent.push(format!("{}:{}", input["txid"], input["vout"]));
         }
@@ -153,7 +153,7 @@ fn w04_payments_one_after_the_other_never_share_a_coin() {
 }
 
 #[test]
-fn raw_transactions_are_judged() {
+fn sendrawtransaction_validates_and_replaces() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let coin = coinbase_coin(&blocks[0]);
@@ -206,33 +206,37 @@ fn raw_transactions_are_judged() {
 #[test]
 fn fees_are_estimated_from_the_tenth_block_on() {
     let node = Node::new();
-    let answer = node.call("estimatesmartfee", json!([6]));
+    let response = node.call("estimatesmartfee", json!([6]));
     assert!(
-        answer["errors"].is_array() && answer["blocks"] == 6,
-        "{answer}"
+        response["errors"].is_array() && response["blocks"] == 6,
+        "{response}"
     );
     node.chain.extend(10);
-    let answer = node.call("estimatesmartfee", json!([600]));
-    assert_eq!(answer["feerate"].to_string(), "0.00001000");
-    assert_eq!(answer["blocks"], 48);
+    let response = node.call("estimatesmartfee", json!([600]));
+    assert_eq!(response["feerate"].to_string(), "0.00001000");
+    assert_eq!(response["blocks"], 48);
     for target in [0, 1009] {
         assert_eq!(node.code("estimatesmartfee", json!([target])), -8);
     }
-    assert_eq!(node.code("savemempool", json!([])), -1, "no mempool file is configured");
+    assert_eq!(
+        node.code("savemempool", json!([])),
+        -1,
+        "no mempool file is configured"
+    );
 }
 
 #[test]
 fn a_locked_wallet_receives_and_does_not_pay() {
     let node = Node::without_wallet();
     assert_eq!(node.code("getnewaddress", json!([])), -18);
-    let path = node.folder.path().join("wallet.json");
+    let path = node.dir.path().join("wallet.json");
     let mut made = Wallet::create_with(
         &path,
         Some("open sesame"),
-        KdfParams::new(8, 1, 1).expect("allowed"),
+        KdfParams::new(8, 1, 1).expect("valid KDF parameters"),
     )
-    .expect("no file");
-    made.new_address(1).expect("it is unlocked");
+    .expect("new wallet file");
+    made.new_address(1).expect("unlocked wallet");
     drop(made);
     let mine = node.call("getnewaddress", json!([]));
     generate(&node, 2, &mine);

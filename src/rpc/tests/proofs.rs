@@ -9,14 +9,14 @@ use crate::primitives::{COIN, Encode, Txid, sha256d, write_compact_size};
 /// B25: a proof that matches a block's Merkle root but presents an inner node as a txid proves
 /// nothing (CVE-2017-12842).
 #[test]
-fn b25_a_node_of_the_tree_is_proven_by_nothing() {
+fn b25_inner_merkle_node_is_not_proven_as_a_transaction() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(4);
-    let payments = blocks[..3]
+    let transfers = blocks[..3]
         .iter()
         .map(|block| pay(1, &[coinbase_coin(block)], &[(2, COIN)]));
     let tip = node.chain.reader().tip().hash;
-    let block = node.chain.block_on(tip, payments.collect(), 0);
+    let block = node.chain.block_on(tip, transfers.collect(), 0);
     node.chain.submit(&block).expect("a valid block");
     let txids: Vec<Txid> = block.transactions.iter().map(|tx| tx.txid()).collect();
     let pair =

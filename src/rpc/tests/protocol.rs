@@ -8,16 +8,16 @@ use crate::rpc::methods::by_category;
 use crate::rpc::protocol::MAX_BATCH;
 
 pub(super) fn parsed(text: &str) -> Value {
-    serde_json::from_str(text).expect("answers are JSON")
+    serde_json::from_str(text).expect("JSON response")
 }
 
 #[test]
-fn version_one_answers_as_core_does() {
+fn version_one_responses_match_bitcoin_core() {
     let node = Node::new();
-    let answer = node.post(r#"{"method":"getblockcount","id":"a"}"#);
-    assert_eq!(answer.status, 200);
+    let response = node.post(r#"{"method":"getblockcount","id":"a"}"#);
+    assert_eq!(response.status, 200);
     assert_eq!(
-        parsed(&answer.body),
+        parsed(&response.body),
         json!({ "result": 0, "error": null, "id": "a" })
     );
     for (body, status, code) in [
@@ -42,9 +42,9 @@ fn version_one_answers_as_core_does() {
         ("{", 500, -32700),
         (r#"{"method":NaN}"#, 500, -32700),
     ] {
-        let answer = node.post(body);
+        let response = node.post(body);
         assert_eq!(
-            (answer.status, &parsed(&answer.body)["error"]["code"]),
+            (response.status, &parsed(&response.body)["error"]["code"]),
             (status, &json!(code)),
             "{body}"
         );
@@ -57,21 +57,21 @@ fn version_one_answers_as_core_does() {
 }
 
 #[test]
-fn version_two_answers_errors_with_status_200_and_nothing_to_notifications() {
+fn version_two_errors_use_status_200_and_notifications_get_no_body() {
     let node = Node::new();
-    let answer = node.post(r#"{"jsonrpc":"2.0","method":"nonsense","id":null}"#);
-    assert_eq!(answer.status, 200);
-    let body = parsed(&answer.body);
+    let response = node.post(r#"{"jsonrpc":"2.0","method":"nonsense","id":null}"#);
+    assert_eq!(response.status, 200);
+    let body = parsed(&response.body);
     assert_eq!(
         (body.get("result"), &body["error"]["code"]),
         (None, &json!(-32601))
     );
-    let answer = node.post(r#"{"jsonrpc":"2.0","method":"getblockcount"}"#);
-    assert_eq!((answer.status, answer.body.as_str()), (204, ""));
+    let response = node.post(r#"{"jsonrpc":"2.0","method":"getblockcount"}"#);
+    assert_eq!((response.status, response.body.as_str()), (204, ""));
 }
 
 #[test]
-fn r05_batches_are_answered_in_order_and_within_limits() {
+fn r05_batches_run_in_order_and_within_limits() {
     let node = Node::new();
     let mixed = json!([
         { "jsonrpc": "2.0", "method": "getblockcount", "id": 1 },
@@ -80,17 +80,17 @@ fn r05_batches_are_answered_in_order_and_within_limits() {
         [1],
         7,
     ]);
-    let answer = node.post(mixed.to_string());
-    assert_eq!(answer.status, 200);
-    let answers = parsed(&answer.body);
-    let answers = answers.as_array().expect("a list");
-    assert_eq!(answers.len(), 4);
+    let response = node.post(mixed.to_string());
+    assert_eq!(response.status, 200);
+    let responses = parsed(&response.body);
+    let responses = responses.as_array().expect("array");
+    assert_eq!(responses.len(), 4);
     assert_eq!(
-        answers[0],
+        responses[0],
         json!({ "jsonrpc": "2.0", "result": 0, "id": 1 })
     );
-    assert_eq!(answers[1]["error"]["code"], json!(-32601));
-    assert_eq!(answers[2]["error"]["code"], json!(-32600));
+    assert_eq!(responses[1]["error"]["code"], json!(-32601));
+    assert_eq!(responses[2]["error"]["code"], json!(-32600));
 
     let notifications = json!([{ "jsonrpc": "2.0", "method": "uptime" }]);
     assert_eq!(node.post(notifications.to_string()).status, 204);
@@ -106,29 +106,33 @@ fn r05_batches_are_answered_in_order_and_within_limits() {
 
 /// Indexers request block hashes in batches of 50,000.
 #[test]
-fn r05_a_batch_may_be_as_long_as_those_of_indexers() {
+fn r05_indexer_sized_batch_is_accepted() {
     let node = Node::new();
     let genesis = node.call("getblockhash", json!([0]));
     let request = r#"{"method":"getblockhash","params":[0],"id":7}"#;
-    let answer = node.post(format!("[{}]", vec![request; 50_000].join(",")));
-    assert_eq!(answer.status, 200);
-    let answers = parsed(&answer.body);
-    let answers = answers.as_array().expect("a list");
-    assert_eq!(answers.len(), 50_000);
-    assert!(answers.iter().all(|answer| answer["result"] == genesis));
+    let response = node.post(format!("[{}]", vec![request; 50_000].join(",")));
+    assert_eq!(response.status, 200);
+    let responses = parsed(&response.body);
+    let responses = responses.as_array().expect("array");
+    assert_eq!(responses.len(), 50_000);
+    assert!(
+        responses
+            .iter()
+            .all(|response| response["result"] == genesis)
+    );
 }
 
 /// Elements beyond the limit are parsed and counted, but not stored.
 #[test]
-fn r05_a_batch_that_is_much_too_long_is_counted_only() {
+fn r05_oversized_batch_is_counted_but_not_stored() {
     let node = Node::new();
     let count = 4_000_000;
     let long = format!("[{}1]", "1,".repeat(count - 1));
-    let answer = node.post(&long);
-    assert_eq!(answer.status, 400);
+    let response = node.post(&long);
+    assert_eq!(response.status, 400);
     assert!(
-        answer.body.contains(&format!("{count} requests")),
-        "{answer:?}"
+        response.body.contains(&format!("{count} requests")),
+        "{response:?}"
     );
     let broken = node.post(format!("{long}]"));
     assert_eq!(
@@ -139,20 +143,20 @@ fn r05_a_batch_that_is_much_too_long_is_counted_only() {
 
 /// The rest of a batch is skipped on shutdown. A client disconnect cancels the same token.
 #[test]
-fn a_batch_ends_with_the_node() {
+fn shutdown_skips_the_rest_of_a_batch() {
     let node = Node::new();
     let requests: Vec<Value> = ["getblockcount", "stop", "getnewaddress"]
         .iter()
         .map(|method| json!({ "jsonrpc": "2.0", "id": 1, "method": method }))
         .collect();
-    let answers = parsed(&node.post(json!(requests).to_string()).body);
-    assert_eq!(answers[0]["result"], json!(0));
-    assert!(answers[1]["result"].is_string());
-    assert_eq!(answers[2]["error"]["code"], json!(-1), "{answers}");
+    let responses = parsed(&node.post(json!(requests).to_string()).body);
+    assert_eq!(responses[0]["result"], json!(0));
+    assert!(responses[1]["result"].is_string());
+    assert_eq!(responses[2]["error"]["code"], json!(-1), "{responses}");
 }
 
 #[test]
-fn parameters_have_names_too() {
+fn named_and_positional_parameters_are_bound_and_checked() {
     let node = Node::new();
     let genesis = node.call("getblockhash", json!([0]));
     assert_eq!(node.call("getblockhash", json!({ "height": 0 })), genesis);
@@ -185,7 +189,7 @@ fn parameters_have_names_too() {
 /// Passes junk for every parameter and option of every method, which must never cause an internal
 /// error. Unknown and wrongly typed options must be rejected.
 #[test]
-fn r04_no_parameter_brings_a_method_down() {
+fn r04_junk_arguments_never_cause_an_internal_error() {
     let node = Node::new();
     let address = node.call("getnewaddress", json!([]));
     let junk = [
@@ -211,15 +215,15 @@ fn r04_no_parameter_brings_a_method_down() {
             if method.name == "stop" {
                 continue;
             }
-            for place in 0..method.params.len().max(1) {
+            for position in 0..method.params.len().max(1) {
                 let options = method
                     .params
-                    .get(place)
+                    .get(position)
                     .map(|param| junk_options(param, &junk));
                 let whole = junk.iter().map(|value| ((*value).to_owned(), false));
                 for (value, is_wrong) in whole.chain(options.into_iter().flatten()) {
                     // The other arguments are well-typed, with a real address and a short timeout.
-                    let sound = |param: &Param| match param.name {
+                    let valid = |param: &Param| match param.name {
                         "address" | "from" | "to" => address.to_string(),
                         "timeout" => "1".to_owned(),
                         _ => sample(param.kind).to_owned(),
@@ -228,13 +232,13 @@ fn r04_no_parameter_brings_a_method_down() {
                         .params
                         .iter()
                         .position(|param| param.name == "timeout");
-                    if waits == Some(place) && ["null", "-0"].contains(&value.as_str()) {
+                    if waits == Some(position) && ["null", "-0"].contains(&value.as_str()) {
                         continue;
                     }
-                    let length = waits.map_or(place + 1, |waits| (place + 1).max(waits + 1));
+                    let length = waits.map_or(position + 1, |waits| (position + 1).max(waits + 1));
                     let mut params: Vec<String> =
-                        method.params.iter().take(length).map(sound).collect();
-                    match params.get_mut(place) {
+                        method.params.iter().take(length).map(valid).collect();
+                    match params.get_mut(position) {
                         Some(at) => *at = value,
                         None => params.push(value),
                     }
@@ -250,15 +254,15 @@ fn r04_no_parameter_brings_a_method_down() {
     }
     for batch in bodies.chunks(1000) {
         let texts: Vec<&str> = batch.iter().map(|(body, _)| body.as_str()).collect();
-        let answer = node.post(format!("[{}]", texts.join(",")));
-        assert_eq!(answer.status, 200, "{answer:?}");
-        let answers = parsed(&answer.body);
-        let answers = answers.as_array().expect("a list");
-        assert_eq!(answers.len(), batch.len());
-        for ((body, is_wrong), answer) in batch.iter().zip(answers) {
-            let code = &answer["error"]["code"];
-            assert_ne!(*code, json!(-32603), "{body}: {answer}");
-            assert!(!is_wrong || *code == json!(-3), "{body}: {answer}");
+        let response = node.post(format!("[{}]", texts.join(",")));
+        assert_eq!(response.status, 200, "{response:?}");
+        let responses = parsed(&response.body);
+        let responses = responses.as_array().expect("array");
+        assert_eq!(responses.len(), batch.len());
+        for ((body, is_wrong), response) in batch.iter().zip(responses) {
+            let code = &response["error"]["code"];
+            assert_ne!(*code, json!(-32603), "{body}: {response}");
+            assert!(!is_wrong || *code == json!(-3), "{body}: {response}");
         }
     }
 }
@@ -271,7 +275,7 @@ fn junk_options(param: &Param, junk: &[&str]) -> Vec<(String, bool)> {
         for value in junk {
             let is_wrong = match serde_json::from_str(value).expect("JSON") {
                 Value::Null => false,
-                value => !option.kind.takes(&value),
+                value => !option.kind.accepts(&value),
             };
             for name in [Some(option.name), option.alias].into_iter().flatten() {
                 objects.push((format!(r#"{{"{name}":{value}}}"#), is_wrong));
@@ -287,7 +291,7 @@ fn junk_options(param: &Param, junk: &[&str]) -> Vec<(String, bool)> {
 /// Only objects with caller-defined keys, or that miners may extend (BIP22), have undeclared
 /// members.
 #[test]
-fn r04_options_are_in_the_table() {
+fn r04_options_objects_declare_their_members() {
     let methods = by_category().into_iter().flat_map(|(_, methods)| methods);
     let params = methods.flat_map(|method| method.params);
     let objects = params.filter(|param| param.kind == Kind::Object);
@@ -316,7 +320,7 @@ fn sample(kind: Kind) -> &'static str {
 fn every_method_has_a_help() {
     let node = Node::new();
     let overview = node.call("help", json!([]));
-    let overview = overview.as_str().expect("a text");
+    let overview = overview.as_str().expect("string");
     let mut names = Vec::new();
     for (category, methods) in by_category() {
         assert_eq!(overview.matches(&format!("== {category} ==")).count(), 1);
@@ -328,7 +332,7 @@ fn every_method_has_a_help() {
                 method.name
             );
             let help = node.call("help", json!([method.name]));
-            let help = help.as_str().expect("a text");
+            let help = help.as_str().expect("string");
             assert!(
                 help.starts_with(method.name) && help.contains("Result:"),
                 "{help}"

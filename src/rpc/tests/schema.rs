@@ -58,9 +58,9 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
 /// Asserts that a result matches its method's schema in the OpenRPC document.
 pub(super) fn assert_as_described(method: &str, result: &Value) {
     let document = openrpc();
-    let methods = document["methods"].as_array().expect("a list");
+    let methods = document["methods"].as_array().expect("array");
     let found = methods.iter().find(|found| found["name"] == method);
-    let schema = &found.expect("it is in the document")["result"]["schema"];
+    let schema = &found.expect("documented method")["result"]["schema"];
     if let Err(fault) = check(schema, result, method) {
         panic!("{fault}\nschema: {schema}");
     }
@@ -75,12 +75,12 @@ fn every_example_can_be_called() {
     let document = node.call("rpc.discover", json!([]));
     assert_eq!(document, openrpc());
     let mut answered = 0;
-    for method in document["methods"].as_array().expect("a list") {
+    for method in document["methods"].as_array().expect("array") {
         let name = method["name"].as_str().expect("a name");
         if name == "stop" {
             continue;
         }
-        let params = method["examples"][0]["params"].as_array().expect("a list");
+        let params = method["examples"][0]["params"].as_array().expect("array");
         let mut named: Map<String, Value> = params
             .iter()
             .map(|param| {
@@ -90,14 +90,14 @@ fn every_example_can_be_called() {
                 )
             })
             .collect();
-        let mut parameters = method["params"].as_array().expect("a list").iter();
+        let mut parameters = method["params"].as_array().expect("array").iter();
         if parameters.any(|param| param["name"] == "timeout") {
             named.insert("timeout".to_owned(), json!(1));
         }
-        let answer = node.request(name, Value::Object(named));
-        match answer.get("error") {
+        let response = node.request(name, Value::Object(named));
+        match response.get("error") {
             None => {
-                assert_as_described(name, &answer["result"]);
+                assert_as_described(name, &response["result"]);
                 answered += 1;
             }
             // A wrong argument count returns the help text, which starts with the method name.
@@ -112,9 +112,9 @@ fn every_example_can_be_called() {
 }
 
 #[test]
-fn the_checker_finds_faults() {
+fn schema_checker_detects_mismatches() {
     let schema = crate::rpc::shape::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
-        .expect("in the notation");
+        .expect("valid notation");
     let fits = |value: Value| check(&schema, &value, "result").is_ok();
     assert!(fits(json!({ "a": 1, "c": { "k": 2 } })));
     for wrong in [

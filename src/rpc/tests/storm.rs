@@ -18,13 +18,13 @@ use crate::primitives::COIN;
 ///
 /// Every result must be consistent with a single tip.
 #[test]
-fn r10_every_answer_is_of_one_tip() {
+fn r10_results_are_consistent_with_one_tip_during_reorgs() {
     let node = Node::new();
     let first = node.chain.extend(1);
-    let payment = pay(1, &[coinbase_coin(&first[0])], &[(2, 49 * COIN)]);
+    let transfer = pay(1, &[coinbase_coin(&first[0])], &[(2, 49 * COIN)]);
     let mut side = vec![
         node.chain
-            .block_on(first[0].hash(), vec![payment.clone()], 7),
+            .block_on(first[0].hash(), vec![transfer.clone()], 7),
     ];
     node.chain.submit(&side[0]).expect("a valid block");
     // A later timestamp than the other blocks, which are one second apart.
@@ -55,26 +55,26 @@ fn r10_every_answer_is_of_one_tip() {
                 let chain = node.chain.handle();
                 chain
                     .invalidate_block_blocking(main[0].hash())
-                    .expect("it is known");
+                    .expect("known block");
                 chain
                     .reconsider_block_blocking(main[0].hash())
-                    .expect("it is known");
+                    .expect("known block");
                 turns += 1;
             }
             turns
         });
         for _ in 0..60 {
             for block in [&main[0], &side[0]] {
-                judge_block(&node.call("getblock", json!([block.hash(), 3])));
+                check_block(&node.call("getblock", json!([block.hash(), 3])));
             }
-            judge_block(&node.call("getblockheader", json!([main[2].hash()])));
-            judge_info(
+            check_block(&node.call("getblockheader", json!([main[2].hash()])));
+            check_chain_info(
                 &node,
                 &node.call("getblockchaininfo", json!([])),
                 [&main[2].hash(), &side[1].hash()].map(|hash| json!(hash)),
             );
             for _ in 0..5 {
-                judge_mining(&node.call("getmininginfo", json!([])));
+                check_mining_info(&node.call("getmininginfo", json!([])));
             }
             let coin = node.call(
                 "gettxout",
@@ -111,7 +111,7 @@ impl Drop for Ends<'_> {
     }
 }
 
-fn judge_block(block: &Value) {
+fn check_block(block: &Value) {
     let confirmations = block["confirmations"].as_i64().expect("a number");
     let height = block["height"].as_i64().expect("a number");
     let has_next = block.get("nextblockhash").is_some();
@@ -134,7 +134,7 @@ fn judge_block(block: &Value) {
     }
 }
 
-fn judge_info(node: &Node, info: &Value, tips: [Value; 2]) {
+fn check_chain_info(node: &Node, info: &Value, tips: [Value; 2]) {
     // The tip must be that of one of the two branches.
     let [long, short] = tips;
     match info["blocks"].as_u64() {
@@ -149,7 +149,7 @@ fn judge_info(node: &Node, info: &Value, tips: [Value; 2]) {
 }
 
 /// Each block has a work of two hashes: eight in four seconds, or six in thirteen.
-fn judge_mining(info: &Value) {
+fn check_mining_info(info: &Value) {
     let expected = match info["blocks"].as_u64() {
         Some(4) => 8.0 / 4.0,
         Some(3) => 6.0 / 13.0,

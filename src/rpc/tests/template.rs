@@ -17,8 +17,8 @@ use crate::primitives::{
 /// Builds a block from a template as a miner would, without the proof of work.
 fn assemble(template: &Value) -> Block {
     let number = |name: &str| template[name].as_u64().expect("a number");
-    let height = u32::try_from(number("height")).expect("it is small");
-    let reward = Amount::from_units(number("coinbasevalue")).expect("it is money");
+    let height = u32::try_from(number("height")).expect("height fits in u32");
+    let reward = Amount::from_units(number("coinbasevalue")).expect("valid amount");
     let coinbase = Transaction {
         version: 1,
         inputs: vec![TxIn {
@@ -33,20 +33,20 @@ fn assemble(template: &Value) -> Block {
         lock_time: 0,
     };
     let mut transactions = vec![coinbase];
-    for entry in template["transactions"].as_array().expect("a list") {
+    for entry in template["transactions"].as_array().expect("array") {
         let bytes = hex::decode(entry["data"].as_str().expect("hex")).expect("hex");
         let tx = Transaction::from_bytes(&bytes).expect("a transaction");
         assert_eq!(json!(tx.txid()), entry["txid"]);
         transactions.push(tx);
     }
-    let text = |name: &str| template[name].as_str().expect("a text");
+    let text = |name: &str| template[name].as_str().expect("string");
     let bits = u32::from_str_radix(text("bits"), 16).expect("hex");
-    seal(Block {
+    with_merkle_root(Block {
         header: BlockHeader {
-            version: i32::try_from(number("version")).expect("it fits"),
+            version: i32::try_from(number("version")).expect("value in range"),
             prev_block: text("previousblockhash").parse().expect("a hash"),
             merkle_root: MerkleRoot::ZERO,
-            time: u32::try_from(number("curtime")).expect("it fits"),
+            time: u32::try_from(number("curtime")).expect("value in range"),
             bits: CompactTarget(bits),
             nonce: 0,
         },
@@ -55,7 +55,7 @@ fn assemble(template: &Value) -> Block {
 }
 
 /// Recomputes the block's Merkle root.
-fn seal(mut block: Block) -> Block {
+fn with_merkle_root(mut block: Block) -> Block {
     block.header.merkle_root = block.compute_merkle_root().0;
     block
 }
@@ -67,7 +67,7 @@ fn propose(node: &Node, block: &Block) -> Value {
 }
 
 /// A node with a parent and a child transaction in its mempool.
-fn node_with_payments() -> Node {
+fn node_with_transactions() -> Node {
     let node = Node::new();
     let blocks = node.chain.extend(1);
     let first = pay(1, &[coinbase_coin(&blocks[0])], &[(1, 49 * COIN)]);
@@ -83,8 +83,8 @@ fn node_with_payments() -> Node {
 }
 
 #[test]
-fn a_template_makes_a_block_that_is_taken() {
-    let node = node_with_payments();
+fn block_built_from_a_template_is_accepted() {
+    let node = node_with_transactions();
     let template = node.call("getblocktemplate", json!([{ "rules": ["segwit"] }]));
     let mut plain = node.call("getblocktemplate", json!([]));
     // The mempool increments its change counter after responding, so the IDs may differ.
@@ -95,7 +95,7 @@ fn a_template_makes_a_block_that_is_taken() {
         (&template["height"], &template["previousblockhash"]),
         (&json!(2), &first)
     );
-    let transactions = template["transactions"].as_array().expect("a list");
+    let transactions = template["transactions"].as_array().expect("array");
     let depends: Vec<_> = transactions.iter().map(|tx| &tx["depends"]).collect();
     assert_eq!(depends, [&json!([]), &json!([1])]);
     assert_eq!(
@@ -128,18 +128,18 @@ fn a_template_makes_a_block_that_is_taken() {
 }
 
 #[test]
-fn proposals_are_judged_by_every_rule_but_the_proof_of_work() {
-    let node = node_with_payments();
+fn proposals_are_validated_except_for_proof_of_work() {
+    let node = node_with_transactions();
     let good = assemble(&node.call("getblocktemplate", json!([])));
     let reason = |change: &dyn Fn(&mut Block)| {
         let mut block = good.clone();
         change(&mut block);
         propose(&node, &block)
     };
-    let resealed = |change: &dyn Fn(&mut Block)| {
+    let with_new_root = |change: &dyn Fn(&mut Block)| {
         reason(&|block| {
             change(block);
-            *block = seal(block.clone());
+            *block = with_merkle_root(block.clone());
         })
     };
     assert_eq!(reason(&|_| {}), Value::Null);
@@ -164,25 +164,25 @@ fn proposals_are_judged_by_every_rule_but_the_proof_of_work() {
             "bad-txnmrklroot",
         ),
         (
-            resealed(&|block| {
+            with_new_root(&|block| {
                 block.transactions[0].inputs[0].script_sig = Script::from(vec![0x53, 0])
             }),
             "bad-cb-height",
         ),
         (
-            resealed(&|block| {
+            with_new_root(&|block| {
                 block.transactions.remove(1);
             }),
             "bad-txns-inputs-missingorspent",
         ),
         (
-            resealed(&|block| {
+            with_new_root(&|block| {
                 block.transactions[2].outputs[0].value = UncheckedAmount(48 * COIN - 1)
             }),
             "mandatory-script-verify-flag-failed",
         ),
         (
-            resealed(&|block| {
+            with_new_root(&|block| {
                 block.transactions[0].outputs[0].value = UncheckedAmount(52 * COIN + 1)
             }),
             "bad-cb-amount",
@@ -206,15 +206,15 @@ fn proposals_are_judged_by_every_rule_but_the_proof_of_work() {
 }
 
 #[test]
-fn a_long_poll_ends_with_the_tip_and_with_the_node() {
+fn long_poll_ends_on_new_tip_or_shutdown() {
     let node = Node::new();
     let poll = |id: &Value| json!([{ "longpollid": id }]);
     let id = node.call("getblocktemplate", json!([]))["longpollid"].clone();
     assert_eq!(node.code("getblocktemplate", poll(&json!("nonsense"))), -8);
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| node.call("getblocktemplate", poll(&id)));
+        let unconfirmed = scope.spawn(|| node.call("getblocktemplate", poll(&id)));
         let block = node.chain.extend(1).remove(0);
-        let template = waiting.join().expect("it is answered");
+        let template = unconfirmed.join().expect("request completes");
         assert_eq!(template["previousblockhash"], json!(block.hash()));
         assert_ne!(template["longpollid"], id);
         // The ID of an older tip returns immediately.
@@ -239,9 +239,9 @@ fn a_long_poll_ends_with_the_tip_and_with_the_node() {
         );
         assert_eq!(exchange(node.address, request.as_bytes()).status, 200);
         node.stop.cancel();
-        let answers = polls.into_iter().map(|poll| poll.join().expect("no panic"));
-        let codes: Vec<_> = answers
-            .map(|answer| answer["error"]["code"].clone())
+        let responses = polls.into_iter().map(|poll| poll.join().expect("no panic"));
+        let codes: Vec<_> = responses
+            .map(|response| response["error"]["code"].clone())
             .collect();
         assert_eq!(codes, vec![json!(-1); 9]);
     });
@@ -249,7 +249,7 @@ fn a_long_poll_ends_with_the_tip_and_with_the_node() {
 
 // `mintime` and `maxtime` must be exactly the limits that validation enforces.
 #[test]
-fn the_times_of_a_template_are_those_that_would_be_taken() {
+fn template_time_bounds_match_validation() {
     let node = Node::new();
     node.chain.extend(3);
     let template = node.call("getblocktemplate", json!([]));
@@ -261,13 +261,13 @@ fn the_times_of_a_template_are_those_that_would_be_taken() {
     let block = assemble(&template);
     for (name, beyond) in [("mintime", -1), ("maxtime", 1)] {
         let mut block = block.clone();
-        block.header.time = u32::try_from(time(name)).expect("it fits");
+        block.header.time = u32::try_from(time(name)).expect("value in range");
         assert_eq!(propose(&node, &block), Value::Null, "{name}");
         block.header.time = block
             .header
             .time
             .checked_add_signed(beyond)
-            .expect("it fits");
+            .expect("value in range");
         assert_ne!(propose(&node, &block), Value::Null, "{name}");
     }
 }

@@ -10,86 +10,87 @@ use super::wallets::text;
 #[test]
 fn history_has_categories_fees_labels_and_comments() {
     let node = Node::new();
-    let mine = node.rich("", 3);
-    let rent = node.ask("", "getnewaddress", json!(["rent"]));
-    let stranger = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
-    node.ask("", "setlabel", json!([stranger, "landlord"]));
+    let mine = node.mine_to_wallet("", 3);
+    let rent = node.wallet_call("", "getnewaddress", json!(["rent"]));
+    let external = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    node.wallet_call("", "setlabel", json!([external, "landlord"]));
     let sent = json!({
-        "address": stranger, "amount": 7, "comment": "May", "comment_to": "Ms X", "fee_rate": "1.5",
+        "address": external, "amount": 7, "comment": "May", "comment_to": "Ms X", "fee_rate": "1.5",
     });
-    let txid = node.ask("", "sendtoaddress", sent);
-    let waiting = node.ask("", "gettransaction", json!([txid, false, true]));
-    assert_eq!(text(&waiting["amount"]), "-7.00000000");
+    let txid = node.wallet_call("", "sendtoaddress", sent);
+    let unconfirmed = node.wallet_call("", "gettransaction", json!([txid, false, true]));
+    assert_eq!(text(&unconfirmed["amount"]), "-7.00000000");
     assert_eq!(
-        (&waiting["confirmations"], &waiting["trusted"]),
+        (&unconfirmed["confirmations"], &unconfirmed["trusted"]),
         (&json!(0), &json!(true))
     );
     assert_eq!(
-        (&waiting["comment"], &waiting["to"]),
+        (&unconfirmed["comment"], &unconfirmed["to"]),
         (&json!("May"), &json!("Ms X"))
     );
-    assert_eq!(waiting["details"][0]["label"], json!("landlord"));
-    assert_eq!(waiting["decoded"]["txid"], txid);
+    assert_eq!(unconfirmed["details"][0]["label"], json!("landlord"));
+    assert_eq!(unconfirmed["decoded"]["txid"], txid);
     let size = node.call("getmempoolentry", json!([txid]))["vsize"]
         .as_f64()
-        .expect("n");
-    let fee = -waiting["fee"].as_f64().expect("n") * 1e8;
+        .expect("number");
+    let fee = -unconfirmed["fee"].as_f64().expect("number") * 1e8;
     assert!(
         fee >= size * 1.5 && fee < size * 1.5 + 5.0,
         "{fee} for {size}"
     );
 
     let block = node.call("generatetoaddress", json!([1, rent]))[0].clone();
-    let known = node.ask("", "gettransaction", json!([txid]));
+    let known = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(
         (&known["blockhash"], &known["confirmations"]),
         (&block, &json!(1))
     );
-    let listed = node.ask("", "listtransactions", json!(["*", 100]));
+    let listed = node.wallet_call("", "listtransactions", json!(["*", 100]));
     let kinds: Vec<&str> = listed
         .as_array()
-        .expect("a list")
+        .expect("array")
         .iter()
-        .map(|one| one["category"].as_str().expect("a text"))
+        .map(|one| one["category"].as_str().expect("string"))
         .collect();
     assert_eq!(
         kinds,
         ["generate", "generate", "generate", "generate", "send"]
     );
-    let skipped = node.ask("", "listtransactions", json!(["*", 2, 1]));
+    let skipped = node.wallet_call("", "listtransactions", json!(["*", 2, 1]));
     assert_eq!(skipped.as_array().map(Vec::len), Some(2));
     assert_eq!(skipped[1]["category"], json!("generate"));
-    let labelled = node.ask("", "listtransactions", json!(["rent"]));
+    let labelled = node.wallet_call("", "listtransactions", json!(["rent"]));
     assert_eq!(
         (labelled.as_array().map(Vec::len), &labelled[0]["address"]),
         (Some(1), &rent)
     );
 
-    let since = node.ask(
+    let since = node.wallet_call(
         "",
         "listsinceblock",
         json!([node.call("getblockhash", json!([3]))]),
     );
     assert_eq!(since["transactions"].as_array().map(Vec::len), Some(2));
     assert_eq!(since["lastblock"], block);
-    let labels = node.ask("", "listlabels", json!([]));
+    let labels = node.wallet_call("", "listlabels", json!([]));
     assert_eq!(labels, json!(["", "landlord", "rent"]));
     assert_eq!(
-        node.ask("", "getaddressesbylabel", json!(["rent"]))[rent.as_str().expect("a text")],
+        node.wallet_call("", "getaddressesbylabel", json!(["rent"]))
+            [rent.as_str().expect("string")],
         json!({ "purpose": "receive" })
     );
     assert_eq!(
-        text(&node.ask("", "getreceivedbyaddress", json!([mine]))),
+        text(&node.wallet_call("", "getreceivedbyaddress", json!([mine]))),
         "150.00000000"
     );
-    let by_label = node.ask("", "getreceivedbylabel", json!(["rent"]));
+    let by_label = node.wallet_call("", "getreceivedbylabel", json!(["rent"]));
     assert!(text(&by_label).starts_with("50.0000"), "{by_label}");
-    let by_address = node.ask("", "listreceivedbyaddress", json!([]));
+    let by_address = node.wallet_call("", "listreceivedbyaddress", json!([]));
     assert_eq!(by_address.as_array().map(Vec::len), Some(2));
-    node.ask("", "listreceivedbylabel", json!([1, true]));
-    let groups = node.ask("", "listaddressgroupings", json!([]));
+    node.wallet_call("", "listreceivedbylabel", json!([1, true]));
+    let groups = node.wallet_call("", "listaddressgroupings", json!([]));
     assert_eq!(groups.as_array().map(Vec::len), Some(2), "{groups}");
-    let info = node.ask("", "getaddressinfo", json!([mine]));
+    let info = node.wallet_call("", "getaddressinfo", json!([mine]));
     assert_eq!(
         (&info["hdkeypath"], &info["ischange"]),
         (&json!("m/44h/1h/0h/0/0"), &json!(false))
@@ -101,25 +102,25 @@ fn history_has_categories_fees_labels_and_comments() {
 ///           └ 4' ─ 5'
 /// ```
 #[test]
-fn w06_the_books_follow_reorganisations() {
+fn w06_wallet_history_follows_reorgs() {
     let node = Node::new();
-    let mine = node.rich("", 3);
-    let other = node.ask("", "getnewaddress", json!([]));
-    let txid = node.ask("", "sendtoaddress", json!([other, 20]));
+    let mine = node.mine_to_wallet("", 3);
+    let other = node.wallet_call("", "getnewaddress", json!([]));
+    let txid = node.wallet_call("", "sendtoaddress", json!([other, 20]));
     let block = node.call("generatetoaddress", json!([1, mine]))[0].clone();
-    let confirmed = node.ask("", "getbalances", json!([]));
+    let confirmed = node.wallet_call("", "getbalances", json!([]));
     node.call("invalidateblock", json!([block]));
-    let pending = node.ask("", "gettransaction", json!([txid]));
+    let pending = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(
         (&pending["confirmations"], pending.get("blockhash")),
         (&json!(0), None)
     );
     assert_eq!(
-        text(&node.ask("", "getbalance", json!([]))),
+        text(&node.wallet_call("", "getbalance", json!([]))),
         "150.00000000",
         "unconfirmed change is trusted"
     );
-    let removed = node.ask("", "listsinceblock", json!([block]));
+    let removed = node.wallet_call("", "listsinceblock", json!([block]));
     assert_eq!(
         removed["removed"]
             .as_array()
@@ -127,15 +128,15 @@ fn w06_the_books_follow_reorganisations() {
         Some(true)
     );
     node.call("reconsiderblock", json!([block]));
-    assert_eq!(node.ask("", "getbalances", json!([])), confirmed);
+    assert_eq!(node.wallet_call("", "getbalances", json!([])), confirmed);
     assert_eq!(
-        node.ask("", "gettransaction", json!([txid]))["blockhash"],
+        node.wallet_call("", "gettransaction", json!([txid]))["blockhash"],
         block
     );
-    let before = node.ask("", "listtransactions", json!(["*", 100]));
-    node.ask("", "rescanblockchain", json!([]));
-    assert_eq!(node.ask("", "getbalances", json!([])), confirmed);
-    let after = node.ask("", "listtransactions", json!(["*", 100]));
+    let before = node.wallet_call("", "listtransactions", json!(["*", 100]));
+    node.wallet_call("", "rescanblockchain", json!([]));
+    assert_eq!(node.wallet_call("", "getbalances", json!([])), confirmed);
+    let after = node.wallet_call("", "listtransactions", json!(["*", 100]));
     assert_eq!(
         before.as_array().map(Vec::len),
         after.as_array().map(Vec::len)
@@ -145,17 +146,17 @@ fn w06_the_books_follow_reorganisations() {
 /// Wallet timestamps must use the node's clock, or mock-time tests would see them years apart from
 /// block times.
 #[test]
-fn a_payment_has_the_time_of_the_node() {
+fn wallet_timestamps_use_the_node_clock() {
     let node = Node::new();
-    node.rich("", 2);
+    node.mine_to_wallet("", 2);
     node.call("createwallet", json!(["other"]));
-    let theirs = node.ask("other", "getnewaddress", json!([]));
+    let theirs = node.wallet_call("other", "getnewaddress", json!([]));
     let time = node.chain.clock.load(Ordering::Relaxed);
-    let txid = node.ask("", "sendtoaddress", json!([theirs, 1]));
+    let txid = node.wallet_call("", "sendtoaddress", json!([theirs, 1]));
     for wallet in ["", "other"] {
-        let shown = node.ask(wallet, "gettransaction", json!([txid]));
+        let rendered = node.wallet_call(wallet, "gettransaction", json!([txid]));
         assert_eq!(
-            (&shown["time"], &shown["timereceived"]),
+            (&rendered["time"], &rendered["timereceived"]),
             (&json!(time), &json!(time))
         );
     }
@@ -163,22 +164,22 @@ fn a_payment_has_the_time_of_the_node() {
 
 /// A deposit confirms, and then a reorg replaces it with a conflicting transaction.
 #[test]
-fn a_deposit_that_left_the_chain_for_good_is_listed_as_removed() {
+fn deposit_replaced_in_a_reorg_is_listed_as_removed() {
     let node = Node::new();
-    node.rich("", 2);
+    node.mine_to_wallet("", 2);
     node.call("createwallet", json!(["shop"]));
-    let theirs = node.ask("shop", "getnewaddress", json!([]));
-    let deposit = node.ask("", "sendtoaddress", json!([theirs, 5]));
+    let theirs = node.wallet_call("shop", "getnewaddress", json!([]));
+    let deposit = node.wallet_call("", "sendtoaddress", json!([theirs, 5]));
     let block = node.call("generatetoaddress", json!([1, theirs]))[0].clone();
-    let since = |block: &Value| node.ask("shop", "listsinceblock", json!([block]));
+    let since = |block: &Value| node.wallet_call("shop", "listsinceblock", json!([block]));
     assert_eq!(since(&block)["removed"], json!([]));
     node.call("invalidateblock", json!([block]));
-    let other = node.ask("", "bumpfee", json!([deposit]))["txid"].clone();
+    let other = node.wallet_call("", "bumpfee", json!([deposit]))["txid"].clone();
     let tip = node.call("generatetoaddress", json!([1, theirs]))[0].clone();
 
     let listed = since(&block);
     let of = |list: &Value| -> Vec<(String, Value)> {
-        let all = list.as_array().expect("a list").iter();
+        let all = list.as_array().expect("array").iter();
         all.map(|one| (one["category"].to_string(), one["txid"].clone()))
             .collect()
     };
@@ -193,23 +194,23 @@ fn a_deposit_that_left_the_chain_for_good_is_listed_as_removed() {
 /// If replaced transactions sorted last, they would push new deposits out of the default ten
 /// entries.
 #[test]
-fn a_payment_that_was_replaced_keeps_its_place_in_the_list() {
+fn replaced_transaction_keeps_its_position_in_the_history() {
     let node = Node::new();
-    let mine = node.rich("", 2);
-    let stranger = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    let mine = node.mine_to_wallet("", 2);
+    let external = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
     let later = || {
         let clock = &node.chain.clock;
         clock.fetch_add(600, Ordering::Relaxed)
     };
     later();
-    let first = node.ask("", "sendtoaddress", json!([stranger, 5]));
-    let raised = node.ask("", "bumpfee", json!([first]))["txid"].clone();
-    let newest = || node.ask("", "listtransactions", json!(["*", 1]))[0]["txid"].clone();
+    let first = node.wallet_call("", "sendtoaddress", json!([external, 5]));
+    let raised = node.wallet_call("", "bumpfee", json!([first]))["txid"].clone();
+    let newest = || node.wallet_call("", "listtransactions", json!(["*", 1]))[0]["txid"].clone();
     assert_eq!(newest(), raised);
     later();
     node.call("generatetoaddress", json!([1, mine]));
-    let listed = node.ask("", "listtransactions", json!([]));
-    let listed = listed.as_array().expect("a list").iter();
+    let listed = node.wallet_call("", "listtransactions", json!([]));
+    let listed = listed.as_array().expect("array").iter();
     let ids: Vec<&Value> = listed.map(|one| &one["txid"]).collect();
     assert_eq!(ids.len(), 5);
     assert_eq!((ids[2], ids[4]), (&first, &raised));

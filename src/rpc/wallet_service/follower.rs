@@ -13,13 +13,13 @@ use crate::rpc::context::RpcContext;
 const PAUSE: Duration = Duration::from_millis(100);
 /// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
 /// mempool.
-const SEND_AGAIN_EVERY: Duration = Duration::from_secs(60);
+const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Follows the chain and the mempool with every loaded wallet until `cancel`.
 ///
 /// # Errors
 /// A panic.
-pub async fn follow_wallets(
+pub async fn sync_wallets(
     context: Arc<RpcContext>,
     cancel: CancellationToken,
 ) -> Result<(), JoinError> {
@@ -27,17 +27,17 @@ pub async fn follow_wallets(
     loop {
         // Subscribe before syncing, so that an event during the pass triggers the next one.
         let mut events = context.chain.subscribe();
-        let sends_again = last_sent.elapsed() >= SEND_AGAIN_EVERY;
-        if sends_again {
+        let should_rebroadcast = last_sent.elapsed() >= REBROADCAST_INTERVAL;
+        if should_rebroadcast {
             last_sent = Instant::now();
         }
         let inner = Arc::clone(&context);
-        spawn_blocking(move || inner.wallet.follow(&inner, sends_again)).await?;
+        spawn_blocking(move || inner.wallet.sync(&inner, should_rebroadcast)).await?;
         let something_happens = async {
             sleep(PAUSE).await;
             tokio::select! {
                 _ = events.next() => {}
-                () = sleep(SEND_AGAIN_EVERY.saturating_sub(last_sent.elapsed())) => {}
+                () = sleep(REBROADCAST_INTERVAL.saturating_sub(last_sent.elapsed())) => {}
             }
         };
         tokio::select! {

@@ -13,89 +13,90 @@ use std::sync::Arc;
 use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, stored};
+use crate::rpc::error::{RpcError, code, db_read};
 use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 
-use super::joint::rule_out_joint;
+use super::joint::detect_foreign_conflicts;
 use super::reading;
-use super::sent::{note_outgoing, send_again};
+use super::sent::{rebroadcast, record_outgoing};
 
 /// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
 /// were discovered, and each one leaves less to scan.
-const TRIES: u32 = 100;
+const MAX_SYNC_ATTEMPTS: u32 = 100;
 
 /// A wallet's transaction store and the state needed to keep it in sync.
-pub(super) struct Following {
-    pub(super) book: Book,
+pub(super) struct SyncState {
+    pub(super) tx_store: Book,
     events: EventReader,
     /// Events buffered until the next `TipChanged`, so that each tip change is applied atomically.
-    unfinished: Vec<Arc<Event>>,
+    buffered_events: Vec<Arc<Event>>,
     /// Whether a rescan ran since events were last processed. If so, the store's tip may be below
     /// the blocks that created the inputs of its mempool transactions.
-    was_read: bool,
+    was_rescanned: bool,
     /// The wallet's revealed address counts when `lookahead` was computed.
     extent: Extent,
     /// Addresses that are watched but not yet revealed.
-    ahead: HashSet<PubkeyHash>,
+    lookahead: HashSet<PubkeyHash>,
     /// Transactions that spend the wallet's coins but may be missing from its journal, because they
     /// were broadcast as raw transactions or by another copy of the wallet.
     found: Vec<(Txid, Arc<Transaction>)>,
 }
 
-impl fmt::Debug for Following {
+impl fmt::Debug for SyncState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Following")
-            .field("tip", &self.book.tip())
-            .field("transactions", &self.book.transaction_count())
+            .field("tip", &self.tx_store.tip())
+            .field("transactions", &self.tx_store.transaction_count())
             .finish_non_exhaustive()
     }
 }
 
 /// Outcome of processing the pending events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum Progress {
     UpToDate,
     /// Events were missed, so blocks must be rescanned.
-    Lost,
+    MissedEvents,
 }
 
-impl Following {
+impl SyncState {
     /// Brings the sync state up to date, creating it with a full rescan if it is `None`.
     ///
     /// # Errors
     /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
-    pub(super) fn up_to_date<'a>(
-        following: &'a mut Option<Self>,
+    pub(super) fn sync_to_tip<'a>(
+        sync_state: &'a mut Option<Self>,
         context: &RpcContext,
         wallet: &mut Wallet,
     ) -> Result<&'a mut Self, RpcError> {
         let coin_type = context.spec().coin_type;
-        for _ in 0..TRIES {
+        for _ in 0..MAX_SYNC_ATTEMPTS {
             let paid = RefCell::new(BTreeSet::new());
-            let mut current = match following.take() {
+            let mut current = match sync_state.take() {
                 Some(current) => current,
-                None => match Self::begin(context, wallet, &paid)? {
+                None => match Self::full_rescan(context, wallet, &paid)? {
                     Some(made) => made,
                     None => continue,
                 },
             };
-            if !current.look_ahead(context, wallet)? {
+            if !current.extend_lookahead(context, wallet)? {
                 continue;
             }
-            let is_lost = current.take_in(context, wallet, &paid) == State::Lost;
-            if is_lost && !current.catch_up(context, wallet, &paid)? {
+            let missed_events =
+                current.process_events(context, wallet, &paid) == Progress::MissedEvents;
+            if missed_events && !current.catch_up(context, wallet, &paid)? {
                 continue;
             }
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
             let has_more = !paid.is_empty() && wallet.take_up(coin_type, &paid)?;
-            if has_more || is_lost {
+            if has_more || missed_events {
                 // The new lookahead addresses may already have a history.
-                let is_whole = current.look_ahead(context, wallet)?;
-                *following = is_whole.then_some(current);
+                let is_complete = current.extend_lookahead(context, wallet)?;
+                *sync_state = is_complete.then_some(current);
                 continue;
             }
-            current.note_found(context, wallet);
-            return Ok(following.insert(current));
+            current.record_external_spends(context, wallet);
+            return Ok(sync_state.insert(current));
         }
         let message = "Wallet is currently rescanning. Abort existing rescan or wait.";
         Err(RpcError::new(code::WALLET_ERROR, message))
@@ -103,14 +104,14 @@ impl Following {
 
     /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
     /// discovered addresses.
-    fn begin(
+    fn full_rescan(
         context: &RpcContext,
         wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<Option<Self>, RpcError> {
         let spec = context.spec();
         let coin_type = spec.coin_type;
-        let ahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
+        let lookahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
         let mut failure = None;
         let mut is_used = |hash: &PubkeyHash| match context.is_used(hash) {
             Ok(used) => used,
@@ -134,16 +135,16 @@ impl Following {
             return Ok(None);
         }
         let mut made = Self {
-            book: Book::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
+            tx_store: Book::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
             events: context.chain.subscribe(),
-            unfinished: Vec::new(),
-            was_read: false,
+            buffered_events: Vec::new(),
+            was_rescanned: false,
             extent: wallet.extent(coin_type),
-            ahead,
+            lookahead,
             found: Vec::new(),
         };
-        let is_whole = made.read_from(0, context, wallet, paid)?;
-        Ok(is_whole.then_some(made))
+        let is_complete = made.rescan_from(0, context, wallet, paid)?;
+        Ok(is_complete.then_some(made))
     }
 
     /// Rewinds the store to the active chain and rescans from there. Returns `false` if a full
@@ -156,20 +157,20 @@ impl Following {
     ) -> Result<bool, RpcError> {
         let reader = context.reader();
         loop {
-            let (hash, height) = self.book.tip();
+            let (hash, height) = self.tx_store.tip();
             if reader.hash_at(height) == Some(hash) {
-                return self.read_from(height.saturating_add(1), context, wallet, paid);
+                return self.rescan_from(height.saturating_add(1), context, wallet, paid);
             }
-            let Some(block) = stored(reader.block(&hash))? else {
+            let Some(block) = db_read(reader.block(&hash))? else {
                 return Ok(false);
             };
-            self.book.disconnect(&hash, height, &block);
+            self.tx_store.disconnect(&hash, height, &block);
         }
     }
 
     /// Rescans from `height`, loads the mempool, and resubscribes to events. Returns `false` if a
     /// reorg went below the starting block.
-    fn read_from(
+    fn rescan_from(
         &mut self,
         height: u32,
         context: &RpcContext,
@@ -178,41 +179,44 @@ impl Following {
     ) -> Result<bool, RpcError> {
         // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
         self.events = context.chain.subscribe();
-        self.unfinished.clear();
+        self.buffered_events.clear();
         let coin_type = context.spec().coin_type;
-        let watched = wallet.watched(coin_type).chain(self.ahead.iter().copied());
-        let after = self.book.tip();
-        let Some(touching) = reading::touching(context, watched, height, after)? else {
+        let watched = wallet
+            .watched(coin_type)
+            .chain(self.lookahead.iter().copied());
+        let after = self.tx_store.tip();
+        let Some(relevant) = reading::find_relevant(context, watched, height, after)? else {
             return Ok(false);
         };
-        let ahead = &self.ahead;
-        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, ahead, paid, hash);
-        if !reading::read(context, touching, &mut self.book, &owns)? {
+        let lookahead = &self.lookahead;
+        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
+        if !reading::connect_relevant(context, relevant, &mut self.tx_store, &owns)? {
             return Ok(false);
         }
-        self.was_read = true;
+        self.was_rescanned = true;
         // Load the mempool first, as the wallet's own transactions may depend on it.
-        self.take_in_waiting(context, wallet, paid);
-        self.take_in_sent(context, wallet);
+        self.load_mempool(context, wallet, paid);
+        self.load_outgoing(context, wallet);
         Ok(true)
     }
 
     /// Loads the wallet's outgoing transactions and rebroadcasts those that are neither confirmed
     /// nor in the mempool.
-    fn take_in_sent(&mut self, context: &RpcContext, wallet: &Wallet) {
+    fn load_outgoing(&mut self, context: &RpcContext, wallet: &Wallet) {
         let coin_type = context.spec().coin_type;
         let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
         for sent in wallet.outgoing(&context.spec().chain_id()) {
             let (txid, time) = (sent.txid, sent.time);
-            self.book.sent(&sent.tx, txid, time, sent.abandoned, &owns);
+            self.tx_store
+                .sent(&sent.tx, txid, time, sent.abandoned, &owns);
         }
-        rule_out_joint(context, wallet, &mut self.book);
-        send_again(context, wallet, &self.book);
+        detect_foreign_conflicts(context, wallet, &mut self.tx_store);
+        rebroadcast(context, wallet, &self.tx_store);
     }
 
     /// Records externally broadcast spends in the journal, so that their inputs stay reserved if
     /// they leave the mempool.
-    fn note_found(&mut self, context: &RpcContext, wallet: &mut Wallet) {
+    fn record_external_spends(&mut self, context: &RpcContext, wallet: &mut Wallet) {
         let chain = context.spec().chain_id();
         let coin_type = context.spec().coin_type;
         let mut seen = HashSet::new();
@@ -227,45 +231,49 @@ impl Following {
         let found: Vec<Outgoing> = found
             .map(|(_, tx)| Outgoing::new((**tx).clone(), now))
             .collect();
-        if let Err(error) = note_outgoing(context, wallet, &self.book, &found) {
+        if let Err(error) = record_outgoing(context, wallet, &self.tx_store, &found) {
             tracing::warn!(%error, "cannot record transactions that spend wallet coins; will retry at the next sync");
             return;
         }
         self.found.clear();
         let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
         for sent in &found {
-            self.book.sent(&sent.tx, sent.txid, now, false, &owns);
+            self.tx_store.sent(&sent.tx, sent.txid, now, false, &owns);
         }
     }
 
     /// Queues a transaction for recording if it spends wallet coins but was not sent by this
     /// wallet.
-    fn find(&mut self, txid: &Txid, tx: &Arc<Transaction>) {
-        let known = self.book.transaction(txid);
+    fn queue_external_spend(&mut self, txid: &Txid, tx: &Arc<Transaction>) {
+        let known = self.tx_store.transaction(txid);
         if known.is_some_and(|known| !known.is_own && !known.debits.is_empty()) {
             self.found.push((*txid, Arc::clone(tx)));
         }
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
-    fn take_in_waiting(
+    fn load_mempool(
         &mut self,
         context: &RpcContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) {
         let coin_type = context.spec().coin_type;
-        self.book.forget_waiting();
+        self.tx_store.forget_waiting();
         for (txid, tx, time) in context.mempool.transactions_blocking() {
-            let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.ahead, paid, hash);
-            self.book.seen(&tx, txid, time, &owns);
-            self.find(&txid, &tx);
+            let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.lookahead, paid, hash);
+            self.tx_store.seen(&tx, txid, time, &owns);
+            self.queue_external_spend(&txid, &tx);
         }
     }
 
     /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
     /// address may have history that the store lacks, which requires a full rescan.
-    fn look_ahead(&mut self, context: &RpcContext, wallet: &Wallet) -> Result<bool, RpcError> {
+    fn extend_lookahead(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+    ) -> Result<bool, RpcError> {
         let coin_type = context.spec().coin_type;
         let extent = wallet.extent(coin_type);
         if extent == self.extent {
@@ -277,7 +285,7 @@ impl Following {
         // Every newly revealed address must have been in the lookahead. The lookahead is empty if
         // the wallet had no account for this network, and a restored phrase may have old history
         // there.
-        let (reach, ahead) = match self.ahead.is_empty() {
+        let (reach, lookahead) = match self.lookahead.is_empty() {
             true => (0, wallet.ahead(coin_type)),
             false => (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent)),
         };
@@ -288,29 +296,30 @@ impl Following {
         {
             return Ok(false);
         }
-        for hash in ahead.iter().chain(&imported) {
+        for hash in lookahead.iter().chain(&imported) {
             if context.is_used(hash)? {
                 return Ok(false);
             }
         }
-        self.ahead.retain(|hash| !wallet.watches(coin_type, hash));
-        self.ahead.extend(ahead);
+        self.lookahead
+            .retain(|hash| !wallet.watches(coin_type, hash));
+        self.lookahead.extend(lookahead);
         self.extent = extent;
         Ok(true)
     }
 
     /// Applies all pending chain and mempool events.
-    fn take_in(
+    fn process_events(
         &mut self,
         context: &RpcContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> State {
-        let (mut reorganised, mut is_in_step) = (false, true);
-        let before = self.book.tip();
+    ) -> Progress {
+        let (mut reorganised, mut in_sync) = (false, true);
+        let before = self.tx_store.tip();
         while let Some(event) = self.events.try_next() {
             let Ok((_, event)) = event else {
-                return State::Lost;
+                return Progress::MissedEvents;
             };
             let new_tip = match &*event {
                 Event::Chain(ChainEvent::TipChanged { hash, height }) => Some((*hash, *height)),
@@ -320,33 +329,33 @@ impl Following {
                 &*event,
                 Event::Chain(ChainEvent::Connected { .. } | ChainEvent::Disconnected { .. })
             );
-            if !begins_change && self.unfinished.is_empty() {
+            if !begins_change && self.buffered_events.is_empty() {
                 self.apply(context, wallet, &event, paid);
                 continue;
             }
-            self.unfinished.push(event);
+            self.buffered_events.push(event);
             if let Some(new_tip) = new_tip {
-                for event in std::mem::take(&mut self.unfinished) {
+                for event in std::mem::take(&mut self.buffered_events) {
                     reorganised |= self.apply(context, wallet, &event, paid);
                 }
                 // A rescan that ran before these events were published leaves the store ahead of
                 // them.
-                let tip = self.book.tip();
+                let tip = self.tx_store.tip();
                 let is_ahead = tip.1 >= new_tip.1 && context.reader().hash_at(tip.1) == Some(tip.0);
                 // After a rescan during a reorg, the store may only match a later tip change.
-                is_in_step = tip == new_tip || is_ahead;
-                reorganised |= !is_in_step;
+                in_sync = tip == new_tip || is_ahead;
+                reorganised |= !in_sync;
             }
         }
-        if !is_in_step {
-            return State::Lost;
+        if !in_sync {
+            return Progress::MissedEvents;
         }
-        let was_behind = std::mem::take(&mut self.was_read) && self.book.tip() != before;
+        let was_behind = std::mem::take(&mut self.was_rescanned) && self.tx_store.tip() != before;
         if reorganised || was_behind {
             // The mempool processes the tip change before it responds to this query.
-            self.take_in_waiting(context, wallet, paid);
+            self.load_mempool(context, wallet, paid);
         }
-        State::UpToDate
+        Progress::UpToDate
     }
 
     /// Applies one event. Returns `true` if it disconnected a block.
@@ -358,8 +367,8 @@ impl Following {
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> bool {
         let coin_type = context.spec().coin_type;
-        let ahead = &self.ahead;
-        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, ahead, paid, hash);
+        let lookahead = &self.lookahead;
+        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
         match event {
             Event::Chain(ChainEvent::Connected {
                 hash,
@@ -367,8 +376,8 @@ impl Following {
                 block,
             }) => {
                 // A block that does not extend the store's tip was already covered by the rescan.
-                if block.header.prev_block == self.book.tip().0 {
-                    self.book.connect(*hash, *height, block, &owns);
+                if block.header.prev_block == self.tx_store.tip().0 {
+                    self.tx_store.connect(*hash, *height, block, &owns);
                 }
                 false
             }
@@ -377,19 +386,19 @@ impl Following {
                 height,
                 block,
             }) => {
-                let is_tip = *hash == self.book.tip().0;
+                let is_tip = *hash == self.tx_store.tip().0;
                 if is_tip {
-                    self.book.disconnect(hash, *height, block);
+                    self.tx_store.disconnect(hash, *height, block);
                 }
                 is_tip
             }
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
-                self.book.seen(tx, *txid, context.now(), &owns);
-                self.find(txid, tx);
+                self.tx_store.seen(tx, *txid, context.now(), &owns);
+                self.queue_external_spend(txid, tx);
                 false
             }
             Event::Mempool(MempoolEvent::Removed { txid, .. }) => {
-                self.book.left(txid);
+                self.tx_store.left(txid);
                 false
             }
             Event::Chain(
@@ -407,12 +416,12 @@ impl Following {
 fn owns(
     wallet: &Wallet,
     coin_type: u32,
-    ahead: &HashSet<PubkeyHash>,
+    lookahead: &HashSet<PubkeyHash>,
     paid: &RefCell<BTreeSet<PubkeyHash>>,
     hash: &PubkeyHash,
 ) -> bool {
     let is_own = wallet.watches(coin_type, hash);
-    let is_ahead = !is_own && ahead.contains(hash);
+    let is_ahead = !is_own && lookahead.contains(hash);
     if is_ahead || (is_own && wallet.is_unissued(coin_type, hash)) {
         paid.borrow_mut().insert(*hash);
     }
@@ -427,41 +436,44 @@ mod tests {
     use crate::rpc::tests::Node;
 
     /// Opens the node's wallet and runs a full rescan.
-    fn just_read(node: &Node) -> (Wallet, Following) {
-        let mut wallet = Wallet::open(node.folder.path().join("wallet.json")).expect("it is there");
-        let made = Following::begin(&node.context, &mut wallet, &RefCell::default());
-        let made = made.expect("the disk answers");
-        (wallet, made.expect("the chain stands still"))
+    fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
+        let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
+        let made = SyncState::full_rescan(&node.context, &mut wallet, &RefCell::default());
+        let made = made.expect("database read");
+        (wallet, made.expect("no concurrent reorg"))
     }
 
     /// The chain can advance between the rescan and the mempool query. A coin confirmed in that
     /// window must still be seen as spent by its mempool transaction.
     #[test]
-    fn w06_what_waits_holds_a_coin_that_came_while_blocks_were_read() {
+    fn w06_mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
         let node = Node::new();
         let address = node.call("getnewaddress", json!([]));
-        let (wallet, mut following) = just_read(&node);
+        let (wallet, mut sync_state) = freshly_rescanned(&node);
         node.call("generatetoaddress", json!([101, address]));
         let txid = node.call("sendtoaddress", json!([address, 1]));
-        let txid: Txid = txid.as_str().expect("text").parse().expect("an id");
+        let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
         let paid = RefCell::default();
-        following.take_in_waiting(&node.context, &wallet, &paid);
-        let state = following.take_in(&node.context, &wallet, &paid);
-        assert_eq!(state, State::UpToDate);
-        let known = following.book.transaction(&txid).expect("it waits");
+        sync_state.load_mempool(&node.context, &wallet, &paid);
+        let state = sync_state.process_events(&node.context, &wallet, &paid);
+        assert_eq!(state, Progress::UpToDate);
+        let known = sync_state
+            .tx_store
+            .transaction(&txid)
+            .expect("transaction in the mempool");
         assert_eq!(known.debits.len(), 1);
     }
 
     #[test]
-    fn w06_a_book_that_was_read_up_to_a_fork_goes_on_by_the_events() {
+    fn w06_store_rescanned_to_a_fork_point_resumes_from_events() {
         let node = Node::new();
         let blocks = node.chain.extend(2);
-        let (wallet, mut following) = just_read(&node);
-        following.book.set_tip(blocks[0].hash(), 1);
+        let (wallet, mut sync_state) = freshly_rescanned(&node);
+        sync_state.tx_store.set_tip(blocks[0].hash(), 1);
         node.chain.extend(1);
         node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
-        let state = following.take_in(&node.context, &wallet, &RefCell::default());
-        assert_eq!(state, State::UpToDate);
-        assert_eq!(following.book.tip(), (blocks[0].hash(), 1));
+        let state = sync_state.process_events(&node.context, &wallet, &RefCell::default());
+        assert_eq!(state, Progress::UpToDate);
+        assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
     }
 }

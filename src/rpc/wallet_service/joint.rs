@@ -3,32 +3,34 @@
 
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
 use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, stored};
+use crate::rpc::error::{RpcError, db_read};
 use crate::wallet::{Book, Place, Wallet};
 
-use super::reading::check_is_running;
+use super::reading::check_shutdown;
 
 /// Marks outgoing transactions that are neither confirmed nor in the mempool as conflicted if a
 /// block spent one of their foreign inputs. This frees their wallet inputs.
-pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut Book) {
+pub(super) fn detect_foreign_conflicts(context: &RpcContext, wallet: &Wallet, tx_store: &mut Book) {
     let (reader, chain) = (context.reader(), context.spec().chain_id());
     for sent in wallet.outgoing(&chain) {
         for input in &sent.tx.inputs {
-            if book.place(&sent.txid) != Some(Place::Sent) {
+            if tx_store.place(&sent.txid) != Some(Place::Sent) {
                 break;
             }
-            if book.output(&input.previous_output).is_some() {
+            if tx_store.output(&input.previous_output).is_some() {
                 continue;
             }
-            match rival_block(context, input.previous_output, sent.txid) {
+            match conflicting_block(context, input.previous_output, sent.txid) {
                 // Only use blocks on the store's own chain, so that it sees their disconnection.
                 Ok(Some((hash, height)))
-                    if reader.ancestor(&book.tip().0, height) == Some(hash) =>
+                    if reader.ancestor(&tx_store.tip().0, height) == Some(hash) =>
                 {
-                    book.rule_out(&sent.txid, (hash, height));
+                    tx_store.rule_out(&sent.txid, (hash, height));
                 }
                 Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "cannot look up an input of a wallet transaction"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot look up an input of a wallet transaction")
+                }
             }
         }
     }
@@ -36,37 +38,37 @@ pub(super) fn rule_out_joint(context: &RpcContext, wallet: &Wallet, book: &mut B
 
 /// The hash and height of the active-chain block in which a transaction other than `wallet_txid`
 /// spends `point`.
-fn rival_block(
+fn conflicting_block(
     context: &RpcContext,
     point: OutPoint,
-    payment: Txid,
+    wallet_txid: Txid,
 ) -> Result<Option<(BlockHash, u32)>, RpcError> {
     let reader = context.reader();
-    if stored(reader.coins(&[point]))?.iter().any(Option::is_some) {
+    if db_read(reader.coins(&[point]))?.iter().any(Option::is_some) {
         return Ok(None);
     }
-    let Some(parent) = stored(reader.transaction(&point.txid))? else {
+    let Some(parent) = db_read(reader.transaction(&point.txid))? else {
         return Ok(None);
     };
     let output = parent.tx.outputs.get(point.vout as usize);
     let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
         return Ok(None);
     };
-    let history = stored(reader.address_history(&owner, parent.height))?;
+    let history = db_read(reader.address_history(&owner, parent.height))?;
     // Search newest first, as the coin was unspent when the wallet transaction was sent. Grouping
     // by height reads each block once.
-    for rows in history.chunk_by(|one, next| one.0 == next.0).rev() {
-        check_is_running(context)?;
-        let height = rows[0].0;
+    for entries in history.chunk_by(|one, next| one.0 == next.0).rev() {
+        check_shutdown(context)?;
+        let height = entries[0].0;
         let Some(hash) = reader.hash_at(height) else {
             continue;
         };
-        let Some(block) = stored(reader.block(&hash))? else {
+        let Some(block) = db_read(reader.block(&hash))? else {
             continue;
         };
         let spends = |tx: &&Transaction| tx.inputs.iter().any(|it| it.previous_output == point);
         if let Some(spender) = block.transactions.iter().find(spends) {
-            return Ok((spender.txid() != payment).then_some((hash, height)));
+            return Ok((spender.txid() != wallet_txid).then_some((hash, height)));
         }
     }
     Ok(None)

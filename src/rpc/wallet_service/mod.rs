@@ -35,10 +35,10 @@ use crate::wallet::{self, Wallet, WalletError};
 use super::context::RpcContext;
 use super::error::{RpcError, code};
 
-pub use follower::follow_wallets;
+pub use follower::sync_wallets;
 pub(super) use open::{LoadedWallet, OpenWallet};
-pub(super) use sent::note_outgoing;
-pub(super) use shown::ShownAddress;
+pub(super) use sent::record_outgoing;
+pub(super) use shown::AddressDisplay;
 pub use startup::check_startup_wallets;
 
 /// The wallets of a data directory. Clones share the same wallets.
@@ -52,29 +52,28 @@ pub struct WalletService {
 
 #[derive(Debug)]
 struct Inner {
-    data_folder: PathBuf,
+    data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
 }
 
 impl WalletService {
     /// Creates the service for a data directory without reading any file.
-    pub fn new(data_folder: impl Into<PathBuf>) -> Self {
-        let data_folder = data_folder.into();
-        let default =
-            wallet::wallet_file(&data_folder, "").expect("the empty wallet name is valid");
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let data_dir = data_dir.into();
+        let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
         let default = LoadedWallet::new(String::new(), default);
         Self {
             inner: Arc::new(Inner {
-                data_folder,
+                data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
             }),
         }
     }
 
     /// The directory of the named wallets.
-    pub(super) fn folder(&self) -> PathBuf {
-        wallet::named_folder(&self.inner.data_folder)
+    pub(super) fn dir(&self) -> PathBuf {
+        wallet::named_folder(&self.inner.data_dir)
     }
 
     /// Returns the named wallet, or the only loaded wallet if no name is given.
@@ -86,8 +85,8 @@ impl WalletService {
         if let Some(name) = name {
             return loaded.get(name).cloned().ok_or_else(not_loaded);
         }
-        let mut there = loaded.values().filter(|wallet| wallet.is_there());
-        match (there.next(), there.next()) {
+        let mut existing = loaded.values().filter(|wallet| wallet.exists());
+        match (existing.next(), existing.next()) {
             (Some(only), None) => Ok(only.clone()),
             (Some(_), Some(_)) => Err(RpcError::new(
                 code::WALLET_NOT_SPECIFIED,
@@ -106,8 +105,8 @@ impl WalletService {
     /// The names of the loaded wallets.
     pub(super) fn names(&self) -> Vec<String> {
         let loaded = self.loaded();
-        let there = loaded.iter().filter(|(_, wallet)| wallet.is_there());
-        there.map(|(name, _)| name.clone()).collect()
+        let existing = loaded.iter().filter(|(_, wallet)| wallet.exists());
+        existing.map(|(name, _)| name.clone()).collect()
     }
 
     /// The names of all wallets on disk.
@@ -119,7 +118,7 @@ impl WalletService {
         if self.path_of("").is_ok_and(|path| path.exists()) {
             names.push(String::new());
         }
-        let entries = match fs::read_dir(self.folder()) {
+        let entries = match fs::read_dir(self.dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
             other => other?,
         };
@@ -135,7 +134,7 @@ impl WalletService {
     /// # Errors
     /// The name is not a valid wallet name.
     pub(super) fn path_of(&self, name: &str) -> Result<PathBuf, RpcError> {
-        let path = wallet::wallet_file(&self.inner.data_folder, name);
+        let path = wallet::wallet_file(&self.inner.data_dir, name);
         path.map_err(|error| RpcError::invalid_parameter(error.to_string()))
     }
 
@@ -164,7 +163,7 @@ impl WalletService {
     /// The file does not exist or cannot be opened, or the wallet is already loaded.
     pub(super) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, RpcError> {
         let path = self.path_of(name)?;
-        let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::is_there);
+        let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::exists);
         let wallet = match Wallet::open(path) {
             Err(WalletError::NotFound { path }) => {
                 return Err(RpcError::new(
@@ -186,12 +185,12 @@ impl WalletService {
 
     /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
     /// Failures are only logged, because the node works without wallets. Blocking.
-    pub fn load_at_the_start(&self) {
+    pub fn load_startup_wallets(&self) {
         match self.path_of("").map(Wallet::open) {
             Ok(Err(WalletError::NotFound { .. }) | Ok(_)) | Err(_) => {}
             Ok(Err(error)) => tracing::warn!(%error, "cannot open the default wallet"),
         }
-        let names = startup::names(&self.inner.data_folder).unwrap_or_else(|error| {
+        let names = startup::names(&self.inner.data_dir).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the list of startup wallets");
             Vec::new()
         });
@@ -203,10 +202,10 @@ impl WalletService {
     }
 
     /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Blocking.
-    pub(super) fn follow(&self, context: &RpcContext, sends_again: bool) {
+    pub(super) fn sync(&self, context: &RpcContext, should_rebroadcast: bool) {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
         for wallet in wallets {
-            if let Err(error) = wallet.follow(context, sends_again) {
+            if let Err(error) = wallet.sync(context, should_rebroadcast) {
                 // The next call that uses the wallet reports the error to the user.
                 tracing::debug!(wallet = wallet.name(), %error, "wallet sync failed");
             }
@@ -220,7 +219,7 @@ impl WalletService {
     pub(super) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), RpcError> {
         // The lock serializes the read-modify-write of the list.
         let _loaded = self.loaded();
-        startup::set(&self.inner.data_folder, name, wanted).map_err(|error| {
+        startup::set(&self.inner.data_dir, name, wanted).map_err(|error| {
             let message = format!("Wallet load on startup setting could not be updated: {error}");
             RpcError::new(code::WALLET_ERROR, message)
         })
@@ -232,7 +231,7 @@ impl WalletService {
     /// The wallet is not loaded.
     pub(super) fn unload(&self, name: &str) -> Result<(), RpcError> {
         let wallet = self.loaded().remove(name).ok_or_else(not_loaded)?;
-        wallet.forget();
+        wallet.unload();
         Ok(())
     }
 

@@ -19,11 +19,11 @@ use crate::rpc::context::RpcContext;
 use crate::rpc::error::RpcError;
 use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
 
-use super::following::Following;
-use super::joint::rule_out_joint;
+use super::shown::{AddressCache, AddressDisplay};
+use super::following::SyncState;
+use super::joint::detect_foreign_conflicts;
 use super::not_loaded;
-use super::sent::send_again;
-use super::shown::{ShownAddress, ShownAddresses};
+use super::sent::rebroadcast;
 
 /// A handle to a loaded wallet. Clones share the same wallet.
 #[derive(Debug, Clone)]
@@ -37,7 +37,7 @@ struct Inner {
     path: PathBuf,
     state: Mutex<State>,
     /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
-    shown: Mutex<ShownAddresses>,
+    cache: Mutex<AddressCache>,
 }
 
 #[derive(Debug, Default)]
@@ -47,10 +47,10 @@ struct State {
     locks_at: Option<(Instant, u64)>,
     /// The task that relocks the wallet even if it is idle.
     timer: Option<AbortHandle>,
-    following: Option<Following>,
-    kept_back: BTreeSet<OutPoint>,
+    sync_state: Option<SyncState>,
+    locked_coins: BTreeSet<OutPoint>,
     /// Whether the persistent coin locks have been loaded into `locked_coins`.
-    is_kept_known: bool,
+    coin_locks_loaded: bool,
     /// Set on unload, so that remaining handles fail.
     is_unloaded: bool,
 }
@@ -58,9 +58,9 @@ struct State {
 /// Exclusive access to a wallet and its synced transaction store.
 pub(in crate::rpc) struct OpenWallet<'a> {
     pub(in crate::rpc) wallet: &'a mut Wallet,
-    pub(in crate::rpc) book: &'a mut Book,
+    pub(in crate::rpc) tx_store: &'a mut Book,
     /// Coins excluded from automatic selection (`lockunspent`).
-    pub(in crate::rpc) kept_back: &'a mut BTreeSet<OutPoint>,
+    pub(in crate::rpc) locked_coins: &'a mut BTreeSet<OutPoint>,
     /// Unix time at which the wallet relocks; 0 if it is locked.
     pub(in crate::rpc) unlocked_until: u64,
     /// The BIP44 coin type of the node's network.
@@ -81,7 +81,7 @@ impl LoadedWallet {
                 name,
                 path,
                 state: Mutex::default(),
-                shown: Mutex::default(),
+                cache: Mutex::default(),
             }),
         }
     }
@@ -106,7 +106,7 @@ impl LoadedWallet {
     }
 
     /// Whether the wallet file exists or has been opened before.
-    pub(super) fn is_there(&self) -> bool {
+    pub(super) fn exists(&self) -> bool {
         self.inner.path.exists() || self.state().wallet.is_some()
     }
 
@@ -142,15 +142,19 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet cannot be opened or synced.
-    pub(super) fn follow(&self, context: &RpcContext, sends_again: bool) -> Result<(), RpcError> {
+    pub(super) fn sync(
+        &self,
+        context: &RpcContext,
+        should_rebroadcast: bool,
+    ) -> Result<(), RpcError> {
         let mut state = self.state();
         if state.is_unloaded || !self.inner.path.exists() {
             return Ok(());
         }
         state.with(&self.inner.path, context, |open| {
-            if sends_again {
-                rule_out_joint(context, open.wallet, open.book);
-                send_again(context, open.wallet, open.book);
+            if should_rebroadcast {
+                detect_foreign_conflicts(context, open.wallet, open.tx_store);
+                rebroadcast(context, open.wallet, open.tx_store);
             }
             Ok(())
         })
@@ -158,37 +162,37 @@ impl LoadedWallet {
 
     /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
     /// `key_changes` is the wallet's counter from when the hashes were collected.
-    pub(in crate::rpc) fn shown(
+    pub(in crate::rpc) fn address_displays(
         &self,
         key_changes: u64,
         hashes: &[PubkeyHash],
-        make: impl Fn(usize) -> ShownAddress,
-    ) -> Vec<Arc<ShownAddress>> {
-        let known = self.shown_addresses().find(key_changes, hashes.iter());
+        make: impl Fn(usize) -> AddressDisplay,
+    ) -> Vec<Arc<AddressDisplay>> {
+        let known = self.address_cache().find(key_changes, hashes.iter());
         let all = hashes.iter().enumerate().zip(&known);
         let missing = all.filter(|(_, known)| known.is_none());
-        let made: Vec<(PubkeyHash, ShownAddress)> = missing
+        let made: Vec<(PubkeyHash, AddressDisplay)> = missing
             .map(|((position, hash), _)| (*hash, make(position)))
             .collect();
         let mut made = match made.is_empty() {
             true => Vec::new(),
-            false => self.shown_addresses().put(key_changes, made),
+            false => self.address_cache().put(key_changes, made),
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
-        each.map(|shown| shown.expect("every cache miss was filled, in order"))
+        each.map(|cache| cache.expect("every cache miss was filled, in order"))
             .collect()
     }
 
-    fn shown_addresses(&self) -> MutexGuard<'_, ShownAddresses> {
+    fn address_cache(&self) -> MutexGuard<'_, AddressCache> {
         // Poisoning is ignored, as a partly filled cache is still valid.
-        let lock = self.inner.shown.lock();
+        let lock = self.inner.cache.lock();
         lock.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Discards the transaction store, forcing a full rescan on the next use.
     pub(in crate::rpc) fn rescan(&self) {
-        self.state().following = None;
+        self.state().sync_state = None;
     }
 
     /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
@@ -235,7 +239,7 @@ impl LoadedWallet {
     }
 
     /// Drops the wallet, its keys and its transaction store.
-    pub(super) fn forget(&self) {
+    pub(super) fn unload(&self) {
         let mut state = self.state();
         state.set_timer(None);
         *state = State {
@@ -249,7 +253,7 @@ impl LoadedWallet {
         // inconsistent transaction store is discarded and rebuilt.
         self.inner.state.lock().unwrap_or_else(|poisoned| {
             let mut state = PoisonError::into_inner(poisoned);
-            state.following = None;
+            state.sync_state = None;
             self.inner.state.clear_poison();
             state
         })
@@ -268,18 +272,18 @@ fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Walle
 
 /// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
 /// listed and persisted forever.
-fn let_go_of_spent(
-    kept_back: &mut BTreeSet<OutPoint>,
-    book: &Book,
+fn unlock_spent_coins(
+    locked_coins: &mut BTreeSet<OutPoint>,
+    tx_store: &Book,
     wallet: &mut Wallet,
     context: &RpcContext,
 ) {
-    let spent = kept_back.iter().filter(|point| book.is_spent(point));
+    let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
     let spent: Vec<OutPoint> = spent.copied().collect();
     if spent.is_empty() {
         return;
     }
-    kept_back.retain(|point| !book.is_spent(point));
+    locked_coins.retain(|point| !tx_store.is_spent(point));
     let chain = context.spec().chain_id();
     if let Err(error) = wallet.let_go(&chain, Some(&spent)) {
         // The cleanup is repeated after the next restart.
@@ -299,25 +303,25 @@ impl State {
         let State {
             wallet,
             locks_at,
-            following,
-            kept_back,
-            is_kept_known,
+            sync_state,
+            locked_coins,
+            coin_locks_loaded,
             ..
         } = self;
         let wallet = open(wallet, path)?;
-        if !std::mem::replace(is_kept_known, true) {
-            kept_back.extend(wallet.kept_back(&context.spec().chain_id()));
+        if !std::mem::replace(coin_locks_loaded, true) {
+            locked_coins.extend(wallet.kept_back(&context.spec().chain_id()));
         }
-        let following = Following::up_to_date(following, context, wallet)?;
-        let_go_of_spent(kept_back, &following.book, wallet, context);
+        let sync_state = SyncState::up_to_date(sync_state, context, wallet)?;
+        unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);
         let unlocked_until = match wallet.is_locked() {
             true => 0,
             false => locks_at.map_or(0, |(_, time)| time),
         };
         work(&mut OpenWallet {
             wallet,
-            book: &mut following.book,
-            kept_back,
+            tx_store: &mut sync_state.tx_store,
+            locked_coins,
             unlocked_until,
             coin_type: context.spec().coin_type,
         })
@@ -360,23 +364,23 @@ mod tests {
     use crate::wallet::KdfParams;
 
     #[test]
-    fn a_call_that_comes_late_finds_no_unloaded_wallet() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let path = folder.path().join("wallet.json");
-        Wallet::create(&path, None).expect("no file");
+    fn stale_handle_cannot_use_an_unloaded_wallet() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let late = service.clone();
-        late.keys(|_| Ok(())).expect("it is loaded");
-        service.forget();
+        late.keys(|_| Ok(())).expect("loaded wallet");
+        service.unload();
         assert!(late.keys(|_| Ok(())).is_err() && late.lock().is_err());
     }
 
     #[test]
-    fn one_timer_waits_however_often_the_wallet_is_unlocked() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let path = folder.path().join("wallet.json");
-        let cheap = KdfParams::new(8, 1, 1).expect("allowed");
-        Wallet::create_with(&path, Some("open sesame"), cheap).expect("no file");
+    fn repeated_unlocks_keep_a_single_relock_timer() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
+        Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let alive = || runtime.metrics().num_alive_tasks();
@@ -395,20 +399,20 @@ mod tests {
                 .expect("the right passphrase");
             settles_at(1);
         }
-        service.lock().expect("it has a passphrase");
+        service.lock().expect("encrypted wallet");
         settles_at(0);
     }
 
     /// S2: after a call panics while holding the wallet lock, the next call sees the state on disk.
     #[test]
-    fn s02_a_panic_with_the_wallet_in_hand_ends_that_call_alone() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let path = folder.path().join("wallet.json");
-        Wallet::create(&path, None).expect("no file");
+    fn s02_panic_under_the_wallet_lock_fails_only_that_call() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let addresses = |service: &LoadedWallet| {
             let listed = service.keys(|wallet| Ok(wallet.addresses(0).len()));
-            listed.expect("the wallet answers")
+            listed.expect("wallet is usable")
         };
         let before = addresses(&service);
         let call = std::panic::AssertUnwindSafe(|| {
@@ -418,6 +422,10 @@ mod tests {
             })
         });
         assert!(std::panic::catch_unwind(call).is_err());
-        assert_eq!(addresses(&service), before + 1, "the written address persists");
+        assert_eq!(
+            addresses(&service),
+            before + 1,
+            "the written address persists"
+        );
     }
 }

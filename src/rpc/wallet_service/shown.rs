@@ -10,11 +10,11 @@ use crate::primitives::{PubkeyHash, Script};
 use crate::wallet::Descriptor;
 
 /// Cache capacity, at about 500 bytes per entry. The cache is cleared when it is full.
-const MAX_KNOWN: usize = 100_000;
+const MAX_ENTRIES: usize = 100_000;
 
 /// The display data of an address.
 #[derive(Debug)]
-pub(in crate::rpc) struct ShownAddress {
+pub(in crate::rpc) struct AddressDisplay {
     pub(in crate::rpc) address: String,
     /// The scriptPubKey in hex.
     pub(in crate::rpc) script: String,
@@ -22,7 +22,7 @@ pub(in crate::rpc) struct ShownAddress {
     pub(in crate::rpc) descriptor: Option<(String, Arc<str>)>,
 }
 
-impl ShownAddress {
+impl AddressDisplay {
     /// `source` is the parent descriptor and the address's derivation index.
     pub(in crate::rpc) fn new(
         hash: &PubkeyHash,
@@ -43,15 +43,15 @@ impl ShownAddress {
 
 /// The cached addresses of one wallet.
 #[derive(Debug, Default)]
-pub(super) struct ShownAddresses {
-    known: HashMap<PubkeyHash, Arc<ShownAddress>>,
+pub(super) struct AddressCache {
+    entries: HashMap<PubkeyHash, Arc<AddressDisplay>>,
     /// Interned parent descriptors.
     parents: HashSet<Arc<str>>,
     /// [`Wallet::key_changes`](crate::wallet::Wallet::key_changes) when the entries were computed.
     key_changes: u64,
 }
 
-impl ShownAddresses {
+impl AddressCache {
     /// Clears the cache if the wallet's descriptors have changed.
     fn check(&mut self, key_changes: u64) {
         if self.key_changes != key_changes {
@@ -67,39 +67,39 @@ impl ShownAddresses {
         &mut self,
         key_changes: u64,
         hashes: impl Iterator<Item = &'a PubkeyHash>,
-    ) -> Vec<Option<Arc<ShownAddress>>> {
+    ) -> Vec<Option<Arc<AddressDisplay>>> {
         self.check(key_changes);
-        hashes.map(|hash| self.known.get(hash).cloned()).collect()
+        hashes.map(|hash| self.entries.get(hash).cloned()).collect()
     }
 
     /// Caches the entries and returns them in order.
     pub(super) fn put(
         &mut self,
         key_changes: u64,
-        addresses: Vec<(PubkeyHash, ShownAddress)>,
-    ) -> Vec<Arc<ShownAddress>> {
+        addresses: Vec<(PubkeyHash, AddressDisplay)>,
+    ) -> Vec<Arc<AddressDisplay>> {
         self.check(key_changes);
         let mut put = Vec::with_capacity(addresses.len());
-        for (hash, mut shown) in addresses {
-            if let Some((_, parent)) = &mut shown.descriptor {
+        for (hash, mut display) in addresses {
+            if let Some((_, parent)) = &mut display.descriptor {
                 match self.parents.get(parent) {
-                    Some(known) => *parent = Arc::clone(known),
+                    Some(entries) => *parent = Arc::clone(entries),
                     None => {
                         self.parents.insert(Arc::clone(parent));
                     }
                 }
             }
-            let shown = Arc::new(shown);
-            put.push(Arc::clone(&shown));
+            let display = Arc::new(display);
+            put.push(Arc::clone(&display));
             // Do not cache a missing descriptor: an address paid before it was revealed gets one
             // later.
-            if shown.descriptor.is_none() {
+            if display.descriptor.is_none() {
                 continue;
             }
-            if self.known.len() >= MAX_KNOWN {
-                self.known.clear();
+            if self.entries.len() >= MAX_ENTRIES {
+                self.entries.clear();
             }
-            self.known.insert(hash, shown);
+            self.entries.insert(hash, display);
         }
         put
     }

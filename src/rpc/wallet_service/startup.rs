@@ -12,8 +12,8 @@ use super::WalletService;
 /// A JSON array of wallet names.
 const FILE: &str = "startup-wallets.json";
 
-fn place(data_folder: &Path) -> PathBuf {
-    data_folder.join(FILE)
+fn list_path(data_dir: &Path) -> PathBuf {
+    data_dir.join(FILE)
 }
 
 impl WalletService {
@@ -23,7 +23,7 @@ impl WalletService {
     /// # Errors
     /// The list is unreadable or corrupt.
     pub(in crate::rpc) fn check_startup_list(&self) -> Result<(), RpcError> {
-        match names(&self.inner.data_folder) {
+        match names(&self.inner.data_dir) {
             Ok(_) => Ok(()),
             Err(error) => {
                 let message = format!("Nothing was done: {error}");
@@ -37,18 +37,18 @@ impl WalletService {
 ///
 /// # Errors
 /// The file is unreadable or corrupt. The error includes its path.
-pub(super) fn names(data_folder: &Path) -> io::Result<Vec<String>> {
-    let path = place(data_folder);
-    let told = |kind, what: String| io::Error::new(kind, format!("{} {what}", path.display()));
+pub(super) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
+    let path = list_path(data_dir);
+    let with_path = |kind, what: String| io::Error::new(kind, format!("{} {what}", path.display()));
     match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             let what = format!(
                 "is corrupt ({error}). It only lists the wallets to load at startup and can be deleted"
             );
-            told(io::ErrorKind::InvalidData, what)
+            with_path(io::ErrorKind::InvalidData, what)
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(told(error.kind(), format!("cannot be read: {error}"))),
+        Err(error) => Err(with_path(error.kind(), format!("cannot be read: {error}"))),
     }
 }
 
@@ -56,17 +56,17 @@ pub(super) fn names(data_folder: &Path) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// The path of the list and the reason it cannot be read.
-pub fn check_startup_wallets(data_folder: &Path) -> Result<(), (PathBuf, io::Error)> {
-    let checked = names(data_folder).map(drop);
-    checked.map_err(|error| (place(data_folder), error))
+pub fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
+    let checked = names(data_dir).map(drop);
+    checked.map_err(|error| (list_path(data_dir), error))
 }
 
 /// Adds or removes a name, replacing the file atomically.
 ///
 /// # Errors
 /// The file cannot be read or written.
-pub(super) fn set(data_folder: &Path, name: &str, wanted: bool) -> io::Result<()> {
-    let mut names = names(data_folder)?;
+pub(super) fn set(data_dir: &Path, name: &str, wanted: bool) -> io::Result<()> {
+    let mut names = names(data_dir)?;
     if names.iter().any(|known| known == name) == wanted {
         return Ok(());
     }
@@ -76,7 +76,7 @@ pub(super) fn set(data_folder: &Path, name: &str, wanted: bool) -> io::Result<()
     }
     let mut content = serde_json::to_vec(&names)?;
     content.push(b'\n');
-    write_whole(&place(data_folder), &content, Readers::AsUsual)
+    write_whole(&list_path(data_dir), &content, Readers::AsUsual)
 }
 
 #[cfg(test)]
@@ -84,21 +84,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_and_go_and_a_damaged_list_is_told() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let known = || names(folder.path()).expect("a list");
+    fn startup_list_is_updated_and_corruption_is_reported() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let known = || names(dir.path()).expect("array");
         assert!(known().is_empty());
         for (name, wanted) in [("a", true), ("b", true), ("a", true), ("c", false)] {
-            set(folder.path(), name, wanted).expect("the folder is writable");
+            set(dir.path(), name, wanted).expect("writable directory");
         }
         assert_eq!(known(), ["a", "b"]);
-        set(folder.path(), "a", false).expect("the folder is writable");
+        set(dir.path(), "a", false).expect("writable directory");
         assert_eq!(known(), ["b"]);
-        fs::write(place(folder.path()), "{").expect("the folder is writable");
-        let error = names(folder.path()).expect_err("no list").to_string();
+        fs::write(list_path(dir.path()), "{").expect("writable directory");
+        let error = names(dir.path()).expect_err("corrupt list").to_string();
         assert!(error.contains(FILE), "{error}");
         assert!(
-            set(folder.path(), "a", true).is_err(),
+            set(dir.path(), "a", true).is_err(),
             "a corrupt list is not overwritten"
         );
     }

@@ -8,8 +8,8 @@ use super::imports::put_descriptor;
 use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Script};
 use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, shown, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::rpc::payments;
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{OwnedAddress, Wallet, check_label};
@@ -24,7 +24,7 @@ pub(super) const GETADDRESSBALANCE: Method = Method {
         Kind::Text,
         "Any address on this network",
     )],
-    about: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
+    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
     result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
     run: getaddressbalance,
 };
@@ -32,14 +32,18 @@ pub(super) const GETADDRESSBALANCE: Method = Method {
 pub(super) const GETNEWADDRESS: Method = Method {
     name: "getnewaddress",
     params: &[
-        optional("label", Kind::Text, "The label for the address (default: empty)"),
+        optional(
+            "label",
+            Kind::Text,
+            "The label for the address (default: empty)",
+        ),
         optional(
             "address_type",
             Kind::Text,
             "Must be \"legacy\", the only address type on this chain",
         ),
     ],
-    about: "Returns a new address for receiving payments.",
+    description: "Returns a new address for receiving payments.",
     result: "\"str\" (string) the address",
     run: getnewaddress,
 };
@@ -51,7 +55,7 @@ pub(super) const GETRAWCHANGEADDRESS: Method = Method {
         Kind::Text,
         "Must be \"legacy\", the only address type on this chain",
     )],
-    about: "Returns a new change address, for use with raw transactions.",
+    description: "Returns a new change address, for use with raw transactions.",
     result: "\"str\" (string) the address",
     run: getrawchangeaddress,
 };
@@ -63,7 +67,7 @@ pub(super) const LISTADDRESSES: Method = Method {
         Kind::Boolean,
         "Include change addresses (default: false)",
     )],
-    about: "Quarry: lists the wallet's addresses on this network, in order of creation.",
+    description: "Quarry: lists the wallet's addresses on this network, in order of creation.",
     result: "[\"str\", ...] (array)",
     run: listaddresses,
 };
@@ -75,7 +79,7 @@ pub(super) const GETADDRESSINFO: Method = Method {
         Kind::Text,
         "Any address on this network",
     )],
-    about: "Returns the wallet's information about an address.",
+    description: "Returns the wallet's information about an address.",
     result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
     run: getaddressinfo,
 };
@@ -90,7 +94,7 @@ pub(super) const SETLABEL: Method = Method {
         ),
         required("label", Kind::Text, "The label"),
     ],
-    about: "Sets the label of an address.",
+    description: "Sets the label of an address.",
     result: "null",
     run: setlabel,
 };
@@ -102,7 +106,7 @@ pub(super) const LISTLABELS: Method = Method {
         Kind::Text,
         "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses (default: both)",
     )],
-    about: "Lists all labels.",
+    description: "Lists all labels.",
     result: "[\"str\", ...] (array)",
     run: listlabels,
 };
@@ -110,7 +114,7 @@ pub(super) const LISTLABELS: Method = Method {
 pub(super) const GETADDRESSESBYLABEL: Method = Method {
     name: "getaddressesbylabel",
     params: &[required("label", Kind::Text, "The label")],
-    about: "Returns the addresses that have the given label.",
+    description: "Returns the addresses that have the given label.",
     result: "{\"<address>\": {\"purpose\": \"str\"}, ...} (object)",
     run: getaddressesbylabel,
 };
@@ -118,20 +122,25 @@ pub(super) const GETADDRESSESBYLABEL: Method = Method {
 pub(super) const LISTADDRESSGROUPINGS: Method = Method {
     name: "listaddressgroupings",
     params: &[],
-    about: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
+    description: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
     result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
     run: listaddressgroupings,
 };
 
-fn getaddressbalance(call: &Call<'_>) -> Answer {
+fn getaddressbalance(call: &Call<'_>) -> RpcResult {
     let address = call
         .args
         .required_address("address", call.context.spec().address_version)?;
-    let transactions = stored(call.context.reader().history_len(&address))?;
+    let transactions = db_read(call.context.reader().history_len(&address))?;
     let ledger = payments::ledger(call.context, address)?;
     let sums = ledger.balances();
     let confirmed = [sums.spendable, sums.immature, sums.being_spent];
-    let overflow = || RpcError::new(code::DATABASE_ERROR, "address balance exceeds the maximum money supply");
+    let overflow = || {
+        RpcError::new(
+            code::DATABASE_ERROR,
+            "address balance exceeds the maximum money supply",
+        )
+    };
     let balance = Amount::checked_sum(confirmed).ok_or_else(overflow)?;
     Ok(json!({
         "address": call.context.address(address),
@@ -173,7 +182,7 @@ pub(super) fn checked_label(label: &str) -> Result<&str, RpcError> {
     Ok(label)
 }
 
-fn getnewaddress(call: &Call<'_>) -> Answer {
+fn getnewaddress(call: &Call<'_>) -> RpcResult {
     let label = label(call)?;
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
@@ -188,7 +197,7 @@ fn getnewaddress(call: &Call<'_>) -> Answer {
     Ok(json!(call.context.address(hash)))
 }
 
-fn getrawchangeaddress(call: &Call<'_>) -> Answer {
+fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
     let new = |open: &mut OpenWallet<'_>| Ok(open.wallet.new_change_address(coin_type)?);
@@ -196,20 +205,20 @@ fn getrawchangeaddress(call: &Call<'_>) -> Answer {
     Ok(json!(call.context.address(hash)))
 }
 
-fn listaddresses(call: &Call<'_>) -> Answer {
+fn listaddresses(call: &Call<'_>) -> RpcResult {
     let with_change = call.args.boolean("include_change").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let addresses = wallet.keys(|wallet| Ok(wallet.addresses(coin_type)))?;
-    let shown = addresses
+    let rendered = addresses
         .iter()
         .filter(|address| with_change || !address.is_change());
-    Ok(shown
+    Ok(rendered
         .map(|address| json!(call.context.address(address.hash)))
         .collect())
 }
 
-fn getaddressinfo(call: &Call<'_>) -> Answer {
+fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
     let hash = call
         .args
@@ -266,7 +275,7 @@ fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) 
     }
 }
 
-fn setlabel(call: &Call<'_>) -> Answer {
+fn setlabel(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
     let label = label(call)?;
     let wallet = call.wallet()?;
@@ -293,7 +302,7 @@ const fn purpose(is_own: bool) -> &'static str {
     if is_own { "receive" } else { "send" }
 }
 
-fn listlabels(call: &Call<'_>) -> Answer {
+fn listlabels(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.text("purpose").filter(|text| !text.is_empty());
     if wanted.is_some_and(|wanted| !["send", "receive", "refund"].contains(&wanted)) {
         return Err(RpcError::invalid_parameter(
@@ -311,7 +320,7 @@ fn listlabels(call: &Call<'_>) -> Answer {
     Ok(json!(labels))
 }
 
-fn getaddressesbylabel(call: &Call<'_>) -> Answer {
+fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
@@ -325,7 +334,7 @@ fn getaddressesbylabel(call: &Call<'_>) -> Answer {
         })
         .collect();
     if found.is_empty() {
-        let wanted = shown(wanted);
+        let wanted = truncated(wanted);
         let message = format!("No addresses with label {wanted}");
         return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
     }
@@ -353,7 +362,7 @@ impl Groups {
     }
 }
 
-fn listaddressgroupings(call: &Call<'_>) -> Answer {
+fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with(call.context, |open| {
         let mut groups = Groups::default();
@@ -361,7 +370,7 @@ fn listaddressgroupings(call: &Call<'_>) -> Answer {
             let owned = open.address(hash);
             owned.is_some_and(|owned| owned.is_change())
         };
-        for tx in open.book.history() {
+        for tx in open.tx_store.history() {
             let spent = tx.debits.iter().map(|(_, coin)| coin.pubkey_hash);
             let first = spent.clone().next();
             let returned = tx.credits.iter().map(|credit| credit.hash);
@@ -373,7 +382,7 @@ fn listaddressgroupings(call: &Call<'_>) -> Answer {
             }
         }
         let mut balances: HashMap<PubkeyHash, u64> = HashMap::new();
-        for coin in open.book.unspent() {
+        for coin in open.tx_store.unspent() {
             if !coin.is_trusted || coin.is_immature {
                 continue;
             }
@@ -381,18 +390,18 @@ fn listaddressgroupings(call: &Call<'_>) -> Answer {
         }
         let labels = labelled(open.wallet, coin_type);
         let all: BTreeSet<PubkeyHash> = groups.0.keys().copied().collect();
-        let mut shown: BTreeMap<PubkeyHash, Vec<Value>> = BTreeMap::new();
+        let mut rendered: BTreeMap<PubkeyHash, Vec<Value>> = BTreeMap::new();
         for hash in all {
             let units = balances.get(&hash).copied().unwrap_or(0);
             let value = Amount::from_units(units).unwrap_or(Amount::MAX);
             let mut one = vec![json!(call.context.address(hash)), amount(value)];
             one.extend(labels.get(&hash).map(|(label, _)| json!(label)));
-            shown
+            rendered
                 .entry(groups.root(hash))
                 .or_default()
                 .push(Value::Array(one));
         }
-        Ok(shown.into_values().map(Value::Array).collect())
+        Ok(rendered.into_values().map(Value::Array).collect())
     })
 }
 
@@ -406,7 +415,7 @@ pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
         let address = Address::parse(text, version);
         address
             .map(|address| address.pubkey_hash())
-            .map_err(|error| RpcError::no_address(text, &error))
+            .map_err(|error| RpcError::invalid_address(text, &error))
     };
     list.iter().map(read).collect()
 }
@@ -437,5 +446,5 @@ pub(super) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
     let address = Address::parse(text, call.context.spec().address_version);
     address
         .map(|address| address.pubkey_hash())
-        .map_err(|error| RpcError::no_address(text, &error))
+        .map_err(|error| RpcError::invalid_address(text, &error))
 }

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{GAP_LIMIT, Wallet, WalletError};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
@@ -42,12 +42,12 @@ pub(super) const CREATEWALLET: Method = Method {
             Kind::Boolean,
             "Not supported: must be false for a wallet with private keys, and is ignored for a watch-only wallet",
         )
-        .or("false"),
+        .with_default("false"),
         optional("descriptors", Kind::Boolean, "Must be true"),
         LOAD_ON_STARTUP,
         optional("external_signer", Kind::Boolean, "Must be false"),
     ],
-    about: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its recovery phrase.",
+    description: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its recovery phrase.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: createwallet,
 };
@@ -58,7 +58,7 @@ pub(super) const LOADWALLET: Method = Method {
         required("filename", Kind::Text, "The wallet name"),
         LOAD_ON_STARTUP,
     ],
-    about: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
+    description: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
     result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
 };
@@ -73,7 +73,7 @@ pub(super) const UNLOADWALLET: Method = Method {
         ),
         LOAD_ON_STARTUP,
     ],
-    about: "Unloads a wallet and removes its keys from memory. The wallet file is kept.",
+    description: "Unloads a wallet and removes its keys from memory. The wallet file is kept.",
     result: "{} (object)",
     run: unloadwallet,
 };
@@ -81,7 +81,7 @@ pub(super) const UNLOADWALLET: Method = Method {
 pub(super) const LISTWALLETS: Method = Method {
     name: "listwallets",
     params: &[],
-    about: "Lists the loaded wallets. The default wallet's name is empty.",
+    description: "Lists the loaded wallets. The default wallet's name is empty.",
     result: "[\"str\", ...] (array)",
     run: listwallets,
 };
@@ -93,7 +93,7 @@ pub(super) const KEYPOOLREFILL: Method = Method {
         Kind::Integer,
         "Ignored: there is no keypool",
     )],
-    about: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
+    description: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
     result: "null",
     run: keypoolrefill,
 };
@@ -101,7 +101,7 @@ pub(super) const KEYPOOLREFILL: Method = Method {
 pub(super) const LISTWALLETDIR: Method = Method {
     name: "listwalletdir",
     params: &[],
-    about: "Lists the wallets on disk.",
+    description: "Lists the wallets on disk.",
     result: "{\"wallets\": [{\"name\": \"str\", \"warnings\": [...]}, ...]} (object)",
     run: listwalletdir,
 };
@@ -109,7 +109,7 @@ pub(super) const LISTWALLETDIR: Method = Method {
 pub(super) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
-    about: "Returns the state of the wallet, including its balances.",
+    description: "Returns the state of the wallet, including its balances.",
     result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
@@ -121,8 +121,8 @@ pub(super) const BACKUPWALLET: Method = Method {
         Kind::Text,
         "The absolute path of the destination file or directory. An existing file is not overwritten",
     )
-    .such_as(r#""/backups/wallet.json""#)],
-    about: "Copies the wallet file. Protect the backup like the wallet itself.",
+    .with_example(r#""/backups/wallet.json""#)],
+    description: "Copies the wallet file. Protect the backup like the wallet itself.",
     result: "null",
     run: backupwallet,
 };
@@ -136,10 +136,10 @@ pub(super) const RESTOREWALLET: Method = Method {
             Kind::Text,
             "The absolute path of a file written by backupwallet",
         )
-        .such_as(r#""/backups/wallet.json""#),
+        .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    about: "Restores and loads a wallet from a backup.",
+    description: "Restores and loads a wallet from a backup.",
     result: "{\"name\": \"str\"} (object)",
     run: restorewallet,
 };
@@ -152,14 +152,18 @@ pub(super) const RESCANBLOCKCHAIN: Method = Method {
             Kind::Integer,
             "Accepted for compatibility: the address index makes a full rescan cheap, so the whole chain is always scanned",
         ),
-        optional("stop_height", Kind::Integer, "Accepted for compatibility, like start_height"),
+        optional(
+            "stop_height",
+            Kind::Integer,
+            "Accepted for compatibility, like start_height",
+        ),
     ],
-    about: "Rebuilds the wallet's transaction history from the blocks that involve its addresses.",
+    description: "Rebuilds the wallet's transaction history from the blocks that involve its addresses.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
     run: rescanblockchain,
 };
 
-fn createwallet(call: &Call<'_>) -> Answer {
+fn createwallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("wallet_name")?;
     if call.args.boolean("descriptors") == Some(false) {
         return Err(RpcError::new(
@@ -174,8 +178,7 @@ fn createwallet(call: &Call<'_>) -> Answer {
     let watches = call.args.boolean("disable_private_keys") == Some(true);
     let avoids_reuse = call.args.boolean("avoid_reuse") == Some(true);
     if avoids_reuse && !watches {
-        let message =
-            "avoid_reuse is not supported for wallets with private keys";
+        let message = "avoid_reuse is not supported for wallets with private keys";
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     check_startup(call, name)?;
@@ -205,8 +208,8 @@ fn createwallet(call: &Call<'_>) -> Answer {
         begin_addresses(call, &mut wallet)?;
     }
     let loaded = call.context.wallet.load(name, wallet)?;
-    note_startup(call, name)?;
-    let mut answer = json!({ "name": loaded.name() });
+    update_startup_list(call, name)?;
+    let mut response = json!({ "name": loaded.name() });
     let mut warnings = Vec::new();
     if call.args.text("passphrase") == Some("") {
         warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
@@ -215,9 +218,9 @@ fn createwallet(call: &Call<'_>) -> Answer {
         warnings.push("avoid_reuse has no effect on a watch-only wallet.");
     }
     if !warnings.is_empty() {
-        answer["warnings"] = json!(warnings);
+        response["warnings"] = json!(warnings);
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// Derives the wallet's account for this network if its keys are available, so that its addresses
@@ -241,7 +244,7 @@ fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
 }
 
 /// Updates the startup list if the call sets `load_on_startup`.
-fn note_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
+fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     let wanted = call.args.boolean(LOAD_ON_STARTUP.name);
     match wanted.filter(|_| !name.is_empty()) {
         Some(wanted) => call.context.wallet.load_on_startup(name, wanted),
@@ -249,15 +252,15 @@ fn note_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     }
 }
 
-fn loadwallet(call: &Call<'_>) -> Answer {
+fn loadwallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("filename")?;
     check_startup(call, name)?;
     let loaded = call.context.wallet.load_from_disk(name)?;
-    note_startup(call, name)?;
+    update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
 }
 
-fn unloadwallet(call: &Call<'_>) -> Answer {
+fn unloadwallet(call: &Call<'_>) -> RpcResult {
     let name = match (call.args.text("wallet_name"), call.wallet) {
         (Some(name), Some(path)) if name != path => {
             return Err(RpcError::invalid_parameter(
@@ -273,18 +276,18 @@ fn unloadwallet(call: &Call<'_>) -> Answer {
     };
     check_startup(call, &name)?;
     call.context.wallet.unload(&name)?;
-    note_startup(call, &name)?;
+    update_startup_list(call, &name)?;
     Ok(Value::Object(Map::new()))
 }
 
-fn listwallets(call: &Call<'_>) -> Answer {
+fn listwallets(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.wallet.names()))
 }
 
-fn listwalletdir(call: &Call<'_>) -> Answer {
+fn listwalletdir(call: &Call<'_>) -> RpcResult {
     let names = call.context.wallet.names_on_disk().map_err(|error| {
-        let folder = call.context.wallet.folder();
-        let message = format!("cannot list {}: {error}", folder.display());
+        let dir = call.context.wallet.dir();
+        let message = format!("cannot list {}: {error}", dir.display());
         RpcError::new(code::WALLET_ERROR, message)
     })?;
     let wallets: Vec<Value> = names
@@ -294,11 +297,11 @@ fn listwalletdir(call: &Call<'_>) -> Answer {
     Ok(json!({ "wallets": wallets }))
 }
 
-fn getwalletinfo(call: &Call<'_>) -> Answer {
+fn getwalletinfo(call: &Call<'_>) -> RpcResult {
     let wallet = call.wallet()?;
     wallet.with(call.context, |open| {
-        let (hash, height) = open.book.tip();
-        let sums = open.book.balances();
+        let (hash, height) = open.tx_store.tip();
+        let sums = open.tx_store.balances();
         let coin_types = open.wallet.coin_types();
         let mut info = json!({
             "walletname": wallet.name(),
@@ -307,7 +310,7 @@ fn getwalletinfo(call: &Call<'_>) -> Answer {
             "balance": amount(sums.trusted),
             "unconfirmed_balance": amount(sums.pending),
             "immature_balance": amount(sums.immature),
-            "txcount": open.book.transaction_count(),
+            "txcount": open.tx_store.transaction_count(),
             "keypoolsize": GAP_LIMIT,
             "keypoolsize_hd_internal": GAP_LIMIT,
             "paytxfee": 0,
@@ -339,7 +342,7 @@ fn absolute(text: &str) -> Result<&Path, RpcError> {
     }
 }
 
-fn backupwallet(call: &Call<'_>) -> Answer {
+fn backupwallet(call: &Call<'_>) -> RpcResult {
     let destination = absolute(call.args.required_text("destination")?)?;
     let wallet = call.wallet()?;
     let file = match (destination.is_dir(), wallet.path().file_name()) {
@@ -350,7 +353,7 @@ fn backupwallet(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn restorewallet(call: &Call<'_>) -> Answer {
+fn restorewallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("wallet_name")?;
     let copy = absolute(call.args.required_text("backup_file")?)?;
     let path = call.context.wallet.path_of(name)?;
@@ -361,11 +364,11 @@ fn restorewallet(call: &Call<'_>) -> Answer {
     let mut wallet = Wallet::restore_file(path, copy)?;
     begin_addresses(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;
-    note_startup(call, name)?;
+    update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
 }
 
-fn rescanblockchain(call: &Call<'_>) -> Answer {
+fn rescanblockchain(call: &Call<'_>) -> RpcResult {
     let tip = call.context.reader().tip().height;
     let start: u32 = call.args.integer("start_height")?.unwrap_or(0);
     let stop: u32 = call.args.integer("stop_height")?.unwrap_or(tip);
@@ -386,7 +389,7 @@ fn rescanblockchain(call: &Call<'_>) -> Answer {
     Ok(json!({ "start_height": start, "stop_height": stop }))
 }
 
-fn keypoolrefill(call: &Call<'_>) -> Answer {
+fn keypoolrefill(call: &Call<'_>) -> RpcResult {
     call.args.integer::<u32>("newsize")?;
     call.wallet()?;
     Ok(Value::Null)

@@ -9,8 +9,8 @@ use crate::primitives::{Amount, PubkeyHash, Txid};
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::Arguments;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
-use crate::rpc::payments::{self, Note, Order};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::rpc::payments::{self, SpendRequest, TxMetadata};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{self, FeeRate, Payee, PreparedPayment, Psbt, WalletCoin, WalletTx};
 
@@ -19,8 +19,12 @@ const INCREMENT: u64 = 1_000;
 /// What it pays more where no rate is asked for (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
 const WALLET_INCREMENT: u64 = 5_000;
 
-const TXID: Param = required("txid", Kind::Text, "The id of a wallet transaction in the mempool");
-const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options").with(&[
+const TXID: Param = required(
+    "txid",
+    Kind::Text,
+    "The id of a wallet transaction in the mempool",
+);
+const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options").with_options(&[
     FEES,
     &[
         optional(
@@ -44,7 +48,7 @@ const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options
 pub(super) const BUMPFEE: Method = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS],
-    about: "Replaces a mempool transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
+    description: "Replaces a mempool transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
     result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: bumpfee,
 };
@@ -52,7 +56,7 @@ pub(super) const BUMPFEE: Method = Method {
 pub(super) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
     params: &[TXID, OPTIONS],
-    about: "Like bumpfee, but returns the replacement as an unsigned PSBT.",
+    description: "Like bumpfee, but returns the replacement as an unsigned PSBT.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: psbtbumpfee,
 };
@@ -71,21 +75,21 @@ pub(super) const BUMPFEEBYCHILD: Method = Method {
             "The target fee rate of parent and child together, in sat/vB",
         ),
     ],
-    about: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its wallet outputs back to the wallet. Use it for incoming transactions, or when a replacement is not wanted.",
+    description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its wallet outputs back to the wallet. Use it for incoming transactions, or when a replacement is not wanted.",
     result: "{\"txid\": \"hex\", \"fee\": n} (object)",
     run: bumpfeebychild,
 };
 
-fn bumpfee(call: &Call<'_>) -> Answer {
+fn bumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     call.wallet()?.with(call.context, |open| {
         payments::check_unlocked(open)?;
         let (old, prepared) = replacement(call, open, &txid)?;
-        let note = Note {
+        let metadata = TxMetadata {
             replaces: Some(txid),
-            ..note_of(call, open, &txid)
+            ..metadata_of(call, open, &txid)
         };
-        let signed = payments::send(call.context, open, prepared, note)?;
+        let signed = payments::send(call.context, open, prepared, metadata)?;
         Ok(json!({
             "txid": signed.txid,
             "origfee": amount(old),
@@ -95,7 +99,7 @@ fn bumpfee(call: &Call<'_>) -> Answer {
     })
 }
 
-fn psbtbumpfee(call: &Call<'_>) -> Answer {
+fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     call.wallet()?.with(call.context, |open| {
         let (old, prepared) = replacement(call, open, &txid)?;
@@ -111,10 +115,10 @@ fn psbtbumpfee(call: &Call<'_>) -> Answer {
 }
 
 /// What was noted with the payment that is replaced.
-fn note_of(call: &Call<'_>, open: &OpenWallet<'_>, txid: &Txid) -> Note {
+fn metadata_of(call: &Call<'_>, open: &OpenWallet<'_>, txid: &Txid) -> TxMetadata {
     let chain = call.context.spec().chain_id();
     let sent = open.wallet.outgoing_payment(&chain, txid);
-    sent.map_or_else(Note::default, |sent| Note {
+    sent.map_or_else(TxMetadata::default, |sent| TxMetadata {
         comment: sent.comment.clone(),
         to: sent.to.clone(),
         replaces: None,
@@ -128,9 +132,9 @@ fn replacement(
     txid: &Txid,
 ) -> Result<(Amount, PreparedPayment), RpcError> {
     let wallet_error = |message: &str| RpcError::new(code::WALLET_ERROR, message);
-    let tx = open.book.transaction(txid).map(|tx| tx.into_owned());
+    let tx = open.tx_store.transaction(txid).map(|tx| tx.into_owned());
     let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
-    if !payments::is_waiting(open, txid) {
+    if !payments::is_in_mempool(open, txid) {
         return Err(wallet_error(
             "Transaction has been mined, or is conflicted with a mined transaction, or does not wait in the mempool",
         ));
@@ -148,7 +152,7 @@ fn replacement(
         ));
     }
     // Such a one may wait nowhere, and would never be mined.
-    let is_spent = |credit: &Payee| open.book.spenders(&tx.point(credit)).next().is_some();
+    let is_spent = |credit: &Payee| open.tx_store.spenders(&tx.point(credit)).next().is_some();
     if tx.credits.iter().any(is_spent) {
         return Err(RpcError::invalid_parameter(
             "Transaction has descendants in the wallet",
@@ -164,7 +168,7 @@ fn replacement(
         .iter()
         .any(|name| options.any(name).is_some());
     let rate = match is_asked {
-        true => fees::chosen(call, Some(options))?,
+        true => fees::requested_rate(call, Some(options))?,
         false => FeeRate::per_kilobyte(old_rate.saturating_add(WALLET_INCREMENT)),
     };
     if rate < least {
@@ -173,17 +177,17 @@ fn replacement(
             least.units_per_kilobyte()
         )));
     }
-    let order = order_again(call, open, &tx, options, rate)?;
-    Ok((old_fee, payments::prepare(call.context, open, order)?))
+    let request = replacement_request(call, open, &tx, options, rate)?;
+    Ok((old_fee, payments::prepare(call.context, open, request)?))
 }
 
-fn order_again(
+fn replacement_request(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     tx: &WalletTx,
     options: &Arguments<'_>,
     rate: FeeRate,
-) -> Result<Order, RpcError> {
+) -> Result<SpendRequest, RpcError> {
     let is_change = |hash: &PubkeyHash| {
         let owned = open.address(hash);
         owned.is_some_and(|owned| owned.is_change()) && open.wallet.label(hash).is_none()
@@ -240,36 +244,36 @@ fn order_again(
         None => same,
     };
     let position = change.and_then(|change| usize::try_from(change.vout).ok());
-    Ok(Order {
+    Ok(SpendRequest {
         fixed,
         change: back_to,
         change_position: position.filter(|at| *at <= to.len()),
         // New unconfirmed coins could keep the replacement from being mined (BIP125, rule 2).
         confirmations: 1..=u32::MAX,
         fee_payers,
-        ..Order::new(to, rate)
+        ..SpendRequest::new(to, rate)
     })
 }
 
-fn bumpfeebychild(call: &Call<'_>) -> Answer {
+fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
     let rate = fees::per_byte(asked)?;
     call.wallet()?.with(call.context, |open| {
         payments::check_unlocked(open)?;
-        let waiting = payments::is_waiting(open, &txid);
+        let unconfirmed = payments::is_in_mempool(open, &txid);
         let entry = call
             .context
             .mempool
             .entry_blocking(txid)
-            .filter(|_| waiting);
+            .filter(|_| unconfirmed);
         let entry = entry.ok_or_else(|| {
             RpcError::not_found("no transaction of the wallet of this id waits in the mempool")
         })?;
-        let known = open.book.transaction(&txid);
+        let known = open.tx_store.transaction(&txid);
         let coins = known.iter().flat_map(|tx| {
             let points = tx.credits.iter().map(|credit| tx.point(credit));
-            points.filter_map(|point| open.book.coin(&point))
+            points.filter_map(|point| open.tx_store.coin(&point))
         });
         let coins: Vec<WalletCoin> = coins.map(|coin| payments::wallet_coin(&coin)).collect();
         if coins.is_empty() {
@@ -287,15 +291,15 @@ fn bumpfeebychild(call: &Call<'_>) -> Answer {
             rate,
             0,
         )?;
-        let order = Order {
+        let request = SpendRequest {
             fee_payers: vec![0],
             fixed: own.coins.clone(),
             add_inputs: false,
             least_fee: own.fee.checked_add(missing).unwrap_or(Amount::MAX),
-            ..Order::new(vec![(hash, sum(&own.coins)?)], rate)
+            ..SpendRequest::new(vec![(hash, sum(&own.coins)?)], rate)
         };
-        let prepared = payments::prepare(call.context, open, order)?;
-        let signed = payments::send(call.context, open, prepared, Note::default())?;
+        let prepared = payments::prepare(call.context, open, request)?;
+        let signed = payments::send(call.context, open, prepared, TxMetadata::default())?;
         Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
     })
 }

@@ -7,7 +7,7 @@ use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
 use crate::primitives::OutPoint;
 use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(super) const MIN_CONFIRMATIONS: Param = optional(
     "minconf",
@@ -26,7 +26,7 @@ pub(super) const GETBALANCE: Method = Method {
         INCLUDE_WATCHONLY,
         AVOID_REUSE,
     ],
-    about: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
+    description: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
     result: "n (numeric) the amount in coins",
     run: getbalance,
 };
@@ -34,7 +34,7 @@ pub(super) const GETBALANCE: Method = Method {
 pub(super) const GETBALANCES: Method = Method {
     name: "getbalances",
     params: &[],
-    about: "Returns the wallet's trusted, untrusted pending and immature balances.",
+    description: "Returns the wallet's trusted, untrusted pending and immature balances.",
     result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getbalances,
 };
@@ -57,9 +57,9 @@ pub(super) const LOCKUNSPENT: Method = Method {
             Kind::Boolean,
             "Store the lock in the wallet file so that it survives a restart. Unlocking always removes a stored lock",
         )
-        .or("false"),
+        .with_default("false"),
     ],
-    about: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic coin selection.",
+    description: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic coin selection.",
     result: "true (boolean)",
     run: lockunspent,
 };
@@ -67,12 +67,12 @@ pub(super) const LOCKUNSPENT: Method = Method {
 pub(super) const LISTLOCKUNSPENT: Method = Method {
     name: "listlockunspent",
     params: &[],
-    about: "Lists the outputs locked with lockunspent.",
+    description: "Lists the outputs locked with lockunspent.",
     result: "[{\"txid\": \"hex\", \"vout\": n}, ...] (array)",
     run: listlockunspent,
 };
 
-fn getbalance(call: &Call<'_>) -> Answer {
+fn getbalance(call: &Call<'_>) -> RpcResult {
     if call.args.text("dummy").is_some_and(|dummy| dummy != "*") {
         return Err(RpcError::new(
             code::METHOD_DEPRECATED,
@@ -83,17 +83,17 @@ fn getbalance(call: &Call<'_>) -> Answer {
     let minimum: i64 = call.args.integer("minconf")?.unwrap_or(0);
     call.wallet()?.with(call.context, |open| {
         if minimum <= 0 {
-            return Ok(amount(open.book.balances().trusted));
+            return Ok(amount(open.tx_store.balances().trusted));
         }
         let minimum = u32::try_from(minimum).unwrap_or(u32::MAX);
-        Ok(amount(open.book.spendable(minimum)))
+        Ok(amount(open.tx_store.spendable(minimum)))
     })
 }
 
-fn getbalances(call: &Call<'_>) -> Answer {
+fn getbalances(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with(call.context, |open| {
-        let sums = open.book.balances();
-        let (hash, height) = open.book.tip();
+        let sums = open.tx_store.balances();
+        let (hash, height) = open.tx_store.tip();
         Ok(json!({
             "mine": {
                 "trusted": amount(sums.trusted),
@@ -105,7 +105,7 @@ fn getbalances(call: &Call<'_>) -> Answer {
     })
 }
 
-fn lockunspent(call: &Call<'_>) -> Answer {
+fn lockunspent(call: &Call<'_>) -> RpcResult {
     let unlock = call.args.boolean("unlock").unwrap_or(false);
     let points = call.args.list("transactions").map(outpoints).transpose()?;
     let persistent = call.args.boolean("persistent").unwrap_or(false);
@@ -114,22 +114,22 @@ fn lockunspent(call: &Call<'_>) -> Answer {
         let Some(points) = points else {
             if unlock {
                 open.wallet.let_go(&chain, None)?;
-                open.kept_back.clear();
+                open.locked_coins.clear();
             }
             return Ok(json!(true));
         };
         let wrong = RpcError::invalid_parameter;
         for point in &points {
-            if open.book.place(&point.txid).is_none() {
+            if open.tx_store.place(&point.txid).is_none() {
                 return Err(wrong("Invalid parameter, unknown transaction"));
             }
-            if open.book.output(point).is_none() {
+            if open.tx_store.output(point).is_none() {
                 return Err(wrong("Invalid parameter, vout index out of bounds"));
             }
-            if open.book.coin(point).is_none() {
+            if open.tx_store.coin(point).is_none() {
                 return Err(wrong("Invalid parameter, expected unspent output"));
             }
-            match (unlock, open.kept_back.contains(point)) {
+            match (unlock, open.locked_coins.contains(point)) {
                 (true, false) => return Err(wrong("Invalid parameter, expected locked output")),
                 (false, true) if !persistent => {
                     return Err(wrong("Invalid parameter, output already locked"));
@@ -144,17 +144,17 @@ fn lockunspent(call: &Call<'_>) -> Answer {
         }
         for point in points {
             match unlock {
-                true => open.kept_back.remove(&point),
-                false => open.kept_back.insert(point),
+                true => open.locked_coins.remove(&point),
+                false => open.locked_coins.insert(point),
             };
         }
         Ok(json!(true))
     })
 }
 
-fn listlockunspent(call: &Call<'_>) -> Answer {
+fn listlockunspent(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with(call.context, |open| {
         let show = |point: &OutPoint| json!({ "txid": point.txid, "vout": point.vout });
-        Ok(open.kept_back.iter().map(show).collect())
+        Ok(open.locked_coins.iter().map(show).collect())
     })
 }

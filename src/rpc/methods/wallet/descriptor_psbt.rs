@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet};
 
 use serde_json::json;
 
-use super::psbt::{PSBT, fill_previous, finalize_all, given, processed};
+use super::psbt::{PSBT, fill_previous, finalize_all, processed, psbt_argument};
 use super::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::primitives::PubkeyHash;
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::rpc::scan_objects;
 use crate::wallet::{DerivedKey, Psbt};
 
@@ -27,10 +27,10 @@ pub(super) const DESCRIPTORPROCESSPSBT: Method = Method {
             Kind::Boolean,
             "Include BIP32 derivation paths for inputs and outputs",
         )
-        .or("true"),
-        optional("finalize", Kind::Boolean, "Finalize signed inputs").or("true"),
+        .with_default("true"),
+        optional("finalize", Kind::Boolean, "Finalize signed inputs").with_default("true"),
     ],
-    about: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs it with their private keys. The keys are not stored.",
+    description: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs it with their private keys. The keys are not stored.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: descriptorprocesspsbt,
 };
@@ -45,13 +45,13 @@ pub(super) const UTXOUPDATEPSBT: Method = Method {
             "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         ),
     ],
-    about: "Updates a PSBT with previous transactions from the chain and the mempool, and with derivation paths from the given descriptors.",
+    description: "Updates a PSBT with previous transactions from the chain and the mempool, and with derivation paths from the given descriptors.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: utxoupdatepsbt,
 };
 
-fn descriptorprocesspsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
+fn descriptorprocesspsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
     let finalize = call.args.boolean("finalize").unwrap_or(true);
@@ -62,8 +62,8 @@ fn descriptorprocesspsbt(call: &Call<'_>) -> Answer {
     Ok(processed(&psbt))
 }
 
-fn utxoupdatepsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
+fn utxoupdatepsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
     apply_descriptors(call, &mut psbt, true, false)?;
     Ok(json!(psbt.to_text()))
 }
@@ -83,7 +83,7 @@ fn apply_descriptors(
     // Descriptors may share keys. Signing every input again for each duplicate could take minutes.
     let mut signed = HashSet::new();
     for object in objects {
-        call.check_running()?;
+        call.check_cancelled()?;
         let (descriptors, first, end) = scan_objects::read(call, object)?;
         let keys = descriptors.iter().flat_map(|descriptor| {
             let hashes = (first..end).zip(descriptor.hashes(first, end));
@@ -100,7 +100,7 @@ fn apply_descriptors(
                 && signed.insert(hash)
             {
                 for input in &owned.inputs {
-                    call.check_running()?;
+                    call.check_cancelled()?;
                     psbt.sign(*input, &key);
                 }
             }
@@ -145,7 +145,7 @@ impl Owned {
     /// Adds the key's origin to its outputs and to its inputs that are not yet finalized.
     fn put_key(&self, call: &Call<'_>, psbt: &mut Psbt, key: &DerivedKey) -> Result<(), RpcError> {
         for input in &self.inputs {
-            call.check_running()?;
+            call.check_cancelled()?;
             if !psbt.is_final(*input) {
                 psbt.put_input_key(*input, key);
             }

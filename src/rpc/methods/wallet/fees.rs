@@ -11,7 +11,7 @@ use crate::wallet::FeeRate;
 
 /// `fee_rate` is in sat/vB but is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis. Dividing
 /// by this constant gives sat/kvB.
-const UNITS_OF_A_DECIMAL: u64 = 100_000;
+const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 /// The fee options. Most methods also accept them as top-level parameters.
 pub(super) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
@@ -34,7 +34,7 @@ pub(super) const FEE_PER_KILOBYTE: &[Param] = &[optional(
 )];
 
 /// The fee rate requested by the call's arguments or options.
-pub(super) fn chosen(
+pub(super) fn requested_rate(
     call: &Call<'_>,
     options: Option<&Arguments<'_>>,
 ) -> Result<FeeRate, RpcError> {
@@ -67,17 +67,20 @@ pub(super) fn chosen(
     }
     if let Some(target) = target {
         let blocks = conf_target(target.as_u64())?;
-        let room = call.context.spec().max_block_size;
-        let estimate = call.context.mempool.estimate_fee_blocking(blocks, room);
+        let block_size = call.context.spec().max_block_size;
+        let estimate = call
+            .context
+            .mempool
+            .estimate_fee_blocking(blocks, block_size);
         if let Some(found) = estimate {
             return Ok(FeeRate::per_kilobyte(found.rate));
         }
     }
-    Ok(least(call))
+    Ok(mempool_minimum(call))
 }
 
 /// The mempool's current minimum fee rate, which rises when it is full.
-pub(super) fn least(call: &Call<'_>) -> FeeRate {
+pub(super) fn mempool_minimum(call: &Call<'_>) -> FeeRate {
     let info = call.context.mempool.info_blocking();
     let rate = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
     FeeRate::per_kilobyte(rate)
@@ -88,9 +91,9 @@ pub(super) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
     let units = amount_of("fee_rate", value).map(Amount::units);
     match units
         .ok()
-        .filter(|units| units.is_multiple_of(UNITS_OF_A_DECIMAL))
+        .filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB))
     {
-        Some(units) => Ok(FeeRate::per_kilobyte(units / UNITS_OF_A_DECIMAL)),
+        Some(units) => Ok(FeeRate::per_kilobyte(units / PARSED_PER_SAT_KVB)),
         None => Err(RpcError::new(
             code::TYPE_ERROR,
             "Invalid amount: fee_rate must be a non-negative rate in sat/vB with up to 3 decimals",

@@ -5,25 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::rpc::method::{Answer, Call, Kind, Method, optional};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional};
 
 pub(super) const GETHDKEYS: Method = Method {
     name: "gethdkeys",
-    params: &[optional("options", Kind::Object, "Filter and output options").with(&[&[
-        optional(
-            "active_only",
-            Kind::Boolean,
-            "Only include keys of active descriptors",
-        )
-        .or("false"),
-        optional(
-            "private",
-            Kind::Boolean,
-            "Include private keys, which give full control of the funds",
-        )
-        .or("false"),
-    ]])],
-    about: "Lists the wallet's BIP32 keys on this network and the descriptors that use them. For the recovery phrase, the account key is listed, below which derivation is unhardened.",
+    params: &[
+        optional("options", Kind::Object, "Filter and output options").with_options(&[&[
+            optional(
+                "active_only",
+                Kind::Boolean,
+                "Only include keys of active descriptors",
+            )
+            .with_default("false"),
+            optional(
+                "private",
+                Kind::Boolean,
+                "Include private keys, which give full control of the funds",
+            )
+            .with_default("false"),
+        ]]),
+    ],
+    description: "Lists the wallet's BIP32 keys on this network and the descriptors that use them. For the recovery phrase, the account key is listed, below which derivation is unhardened.",
     result: "[{\"xpub\": \"str\", \"has_private\": true|false, \"xprv\"?: \"str\", \"descriptors\": [{\"desc\": \"str\", \"active\": true|false}, ...]}, ...] (array)",
     run: gethdkeys,
 };
@@ -36,7 +38,7 @@ struct Used {
     descriptors: BTreeSet<(String, bool)>,
 }
 
-fn gethdkeys(call: &Call<'_>) -> Answer {
+fn gethdkeys(call: &Call<'_>) -> RpcResult {
     let options = call.args.options("options")?;
     let active_only = options.boolean("active_only").unwrap_or(false);
     let private = options.boolean("private").unwrap_or(false);
@@ -70,10 +72,10 @@ fn show(key: &str, used: &Used, has_private: bool) -> Value {
     let descriptors: Vec<Value> = descriptors
         .map(|(text, active)| json!({ "desc": text, "active": active }))
         .collect();
-    let mut shown = json!({ "xpub": key, "has_private": has_private });
+    let mut rendered = json!({ "xpub": key, "has_private": has_private });
     if let Some(private) = &used.private {
-        shown["xprv"] = json!(private.as_str());
+        rendered["xprv"] = json!(private.as_str());
     }
-    shown["descriptors"] = json!(descriptors);
-    shown
+    rendered["descriptors"] = json!(descriptors);
+    rendered
 }

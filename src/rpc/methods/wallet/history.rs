@@ -8,9 +8,11 @@ use serde_json::{Map, Value, json};
 use super::options::INCLUDE_WATCHONLY;
 use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Transaction, Txid};
 use crate::rpc::amount::{amount, signed_amount};
-use crate::rpc::describe::{self, Shown};
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
+use crate::rpc::describe::{self, TxView};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{
+    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
+};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{Payee, Place, WalletTx};
 
@@ -25,8 +27,12 @@ pub(super) const LISTTRANSACTIONS: Method = Method {
             Kind::Text,
             "Only list incoming transactions with this label, or \"*\" for all (default)",
         )
-        .also("dummy"),
-        optional("count", Kind::Integer, "The number of entries to return (default: 10)"),
+        .with_alias("dummy"),
+        optional(
+            "count",
+            Kind::Integer,
+            "The number of entries to return (default: 10)",
+        ),
         optional(
             "skip",
             Kind::Integer,
@@ -34,7 +40,7 @@ pub(super) const LISTTRANSACTIONS: Method = Method {
         ),
         INCLUDE_WATCHONLY,
     ],
-    about: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
+    description: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
     result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
     run: listtransactions,
 };
@@ -69,7 +75,7 @@ pub(super) const LISTSINCEBLOCK: Method = Method {
             "Only list incoming transactions with this label",
         ),
     ],
-    about: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
+    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
     result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
     run: listsinceblock,
 };
@@ -85,7 +91,7 @@ pub(super) const GETTRANSACTION: Method = Method {
             "Include the decoded transaction in `decoded` (default: false)",
         ),
     ],
-    about: "Returns details of a wallet transaction.",
+    description: "Returns details of a wallet transaction.",
     result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
     run: gettransaction,
 };
@@ -93,7 +99,7 @@ pub(super) const GETTRANSACTION: Method = Method {
 pub(super) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    about: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
+    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
     result: "null",
     run: abandontransaction,
 };
@@ -134,13 +140,13 @@ impl<'a, 'w> View<'a, 'w> {
     /// The history entries of a transaction, sends before receives as in Bitcoin Core.
     fn entries(&self, tx: &WalletTx, with_common: bool) -> Vec<Map<String, Value>> {
         let mut entries = Vec::new();
-        let shown: Vec<&Payee> = tx
+        let rendered: Vec<&Payee> = tx
             .credits
             .iter()
             .filter(|credit| self.include_change || !self.is_change(tx, credit))
             .collect();
         if tx.is_outgoing() && self.label.is_none() {
-            let mut sent: Vec<&Payee> = tx.payees.iter().chain(shown.iter().copied()).collect();
+            let mut sent: Vec<&Payee> = tx.payees.iter().chain(rendered.iter().copied()).collect();
             sent.sort_by_key(|payee| payee.vout);
             for payee in sent {
                 let mut entry = self.entry(payee, "send");
@@ -155,7 +161,7 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let category = match tx.place {
             Place::Block { height, .. } if tx.is_coinbase => {
-                match self.open.book.is_too_young(height) {
+                match self.open.tx_store.is_too_young(height) {
                     true => "immature",
                     false => "generate",
                 }
@@ -164,8 +170,8 @@ impl<'a, 'w> View<'a, 'w> {
             _ => "receive",
         };
         // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
-        let can_come = self.open.book.confirmations(tx.place) >= 0;
-        for payee in shown.into_iter().filter(|_| can_come) {
+        let is_viable = self.open.tx_store.confirmations(tx.place) >= 0;
+        for payee in rendered.into_iter().filter(|_| is_viable) {
             if self
                 .label
                 .is_some_and(|wanted| self.label_of(payee) != Some(wanted))
@@ -204,7 +210,7 @@ impl<'a, 'w> View<'a, 'w> {
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
         put(
             "confirmations",
-            json!(self.open.book.confirmations(tx.place)),
+            json!(self.open.tx_store.confirmations(tx.place)),
         );
         if tx.is_coinbase {
             put("generated", json!(true));
@@ -222,16 +228,16 @@ impl<'a, 'w> View<'a, 'w> {
                 put("blocktime", json!(time));
             }
             Place::Mempool | Place::Sent | Place::Abandoned | Place::Conflicted { .. } => {
-                put("trusted", json!(self.open.book.trusts(tx)));
+                put("trusted", json!(self.open.tx_store.trusts(tx)));
             }
         }
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
-        let rivals = self.rivals(tx);
-        let waits = |txid: &&Txid| self.open.book.place(txid) == Some(Place::Mempool);
-        let waiting: Vec<&Txid> = rivals.iter().filter(waits).collect();
-        put("mempoolconflicts", json!(waiting));
-        put("walletconflicts", json!(rivals));
+        let conflicts = self.conflicts(tx);
+        let waits = |txid: &&Txid| self.open.tx_store.place(txid) == Some(Place::Mempool);
+        let unconfirmed: Vec<&Txid> = conflicts.iter().filter(waits).collect();
+        put("mempoolconflicts", json!(unconfirmed));
+        put("walletconflicts", json!(conflicts));
         if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
             if let Some(txid) = sent.replaced_by {
                 put("replaced_by_txid", json!(txid));
@@ -257,19 +263,19 @@ impl<'a, 'w> View<'a, 'w> {
 
     /// Other wallet transactions that spend the same coins, including those made by another copy of
     /// the wallet.
-    fn rivals(&self, tx: &WalletTx) -> Vec<Txid> {
-        let is_known = |txid: &Txid| *txid != tx.txid && self.open.book.place(txid).is_some();
+    fn conflicts(&self, tx: &WalletTx) -> Vec<Txid> {
+        let is_known = |txid: &Txid| *txid != tx.txid && self.open.tx_store.place(txid).is_some();
         let points = tx.debits.iter().map(|(point, _)| point);
         let spenders = points.flat_map(|point| {
             let sent = self.open.wallet.outgoing_spenders(&self.chain, point);
-            sent.iter().chain(self.open.book.spenders(point))
+            sent.iter().chain(self.open.tx_store.spenders(point))
         });
-        let rivals: BTreeSet<Txid> = spenders.copied().filter(is_known).collect();
-        rivals.into_iter().collect()
+        let conflicts: BTreeSet<Txid> = spenders.copied().filter(is_known).collect();
+        conflicts.into_iter().collect()
     }
 }
 
-fn listtransactions(call: &Call<'_>) -> Answer {
+fn listtransactions(call: &Call<'_>) -> RpcResult {
     let count: i64 = call.args.integer("count")?.unwrap_or(10);
     let skip: i64 = call.args.integer("skip")?.unwrap_or(0);
     let label = call.args.text("label");
@@ -287,7 +293,7 @@ fn listtransactions(call: &Call<'_>) -> Answer {
         let wanted = count.saturating_add(skip);
         // Collect entries newest first until there are enough, then reverse.
         let mut newest: Vec<Value> = Vec::new();
-        for tx in open.book.newest_first() {
+        for tx in open.tx_store.newest_first() {
             if newest.len() >= wanted {
                 break;
             }
@@ -302,11 +308,11 @@ fn listtransactions(call: &Call<'_>) -> Answer {
 }
 
 /// Whether the transaction conflicts with a block at or below `height`.
-fn is_ruled_out(tx: &WalletTx, height: u32) -> bool {
+fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
     matches!(tx.place, Place::Conflicted { with: Some((_, at)) } if at <= height)
 }
 
-fn listsinceblock(call: &Call<'_>) -> Answer {
+fn listsinceblock(call: &Call<'_>) -> RpcResult {
     let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
     let target = u32::try_from(target).ok().filter(|target| *target > 0);
     let target = target.ok_or_else(|| RpcError::invalid_parameter("Invalid parameter"))?;
@@ -320,7 +326,7 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
         // Walk back from the given block to the active chain.
-        let mut left_behind: Vec<BlockHash> = Vec::new();
+        let mut stale_blocks: Vec<BlockHash> = Vec::new();
         let mut at = since;
         let mut fork = None;
         while let Some(hash) = at {
@@ -330,20 +336,20 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
                 fork = Some(info.height);
                 break;
             }
-            left_behind.push(hash);
+            stale_blocks.push(hash);
             at = Some(info.header.prev_block);
         }
         let first = fork.map_or(0, |height| height.saturating_add(1));
-        let newer = open.book.history_since(first);
+        let newer = open.tx_store.history_since(first);
         // Conflicts at or below the fork point were reported by an earlier call.
-        let newer = newer.filter(|tx| fork.is_none_or(|height| !is_ruled_out(tx, height)));
+        let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
         let entries = newer.flat_map(|tx| view.entries(&tx, true));
-        let transactions = with_commas(entries.map(|entry| Value::Object(entry).to_string()));
+        let transactions = join_with_commas(entries.map(|entry| Value::Object(entry).to_string()));
         let coin_type = call.context.spec().coin_type;
         let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
         let mut removed = Vec::new();
-        for hash in left_behind.iter().filter(|_| include_removed) {
-            let block = stored(reader.block(hash))?;
+        for hash in stale_blocks.iter().filter(|_| include_removed) {
+            let block = db_read(reader.block(hash))?;
             let block = block
                 .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
             let time = u64::from(block.header.time);
@@ -351,14 +357,14 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
                 let txid = tx.txid();
                 // The store knows transactions that were mined again, are in the mempool, or were
                 // sent by the wallet. Others are reconstructed from the stale block.
-                let known = open.book.transaction(&txid).map(Cow::into_owned);
-                let shown = known.or_else(|| open.book.lost(tx, txid, time, &owns));
-                let entries = shown.iter().flat_map(|tx| view.entries(tx, true));
+                let known = open.tx_store.transaction(&txid).map(Cow::into_owned);
+                let rendered = known.or_else(|| open.tx_store.lost(tx, txid, time, &owns));
+                let entries = rendered.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
             }
         }
         // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
-        let (tip, height) = open.book.tip();
+        let (tip, height) = open.tx_store.tip();
         let height = height.saturating_add(1).saturating_sub(target);
         let last = reader.ancestor(&tip, height);
         let removed = match include_removed {
@@ -367,21 +373,21 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
         };
         let last = last.unwrap_or(tip);
         let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
-        call.answer_with_text(enclosed(r#"{"transactions":["#, transactions, &end))
+        call.raw_result(wrap_in_place(r#"{"transactions":["#, transactions, &end))
     })
 }
 
-fn gettransaction(call: &Call<'_>) -> Answer {
+fn gettransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbose = call.args.boolean("verbose").unwrap_or(false);
     call.wallet()?.with(call.context, |open| {
-        let tx = open.book.transaction(&txid);
+        let tx = open.tx_store.transaction(&txid);
         let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
         let view = View::new(call, open, None);
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
         let is_young = matches!(tx.place, Place::Block { height, .. }
-            if tx.is_coinbase && open.book.is_too_young(height));
+            if tx.is_coinbase && open.tx_store.is_too_young(height));
         // An immature coinbase does not count towards `amount`, but appears in `details`.
         let change = if is_young {
             0
@@ -399,17 +405,17 @@ fn gettransaction(call: &Call<'_>) -> Answer {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
             if verbose {
                 let version = call.context.spec().address_version;
-                let shown = Shown {
+                let rendered = TxView {
                     tx: &whole,
                     txid,
                     spent: None,
                     with_prevouts: false,
                 };
-                let decoded = describe::transaction(&shown, version);
+                let decoded = describe::transaction(&rendered, version);
                 fields.insert("decoded".into(), Value::Object(decoded));
             }
         }
-        let (hash, height) = open.book.tip();
+        let (hash, height) = open.tx_store.tip();
         let last = json!({ "hash": hash, "height": height });
         fields.insert("lastprocessedblock".into(), last);
         Ok(Value::Object(fields))
@@ -422,33 +428,33 @@ pub(super) fn transaction(
     open: &OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<Option<Transaction>, RpcError> {
-    if let Some(location) = stored(call.context.reader().transaction(txid))? {
+    if let Some(location) = db_read(call.context.reader().transaction(txid))? {
         return Ok(Some(location.tx));
     }
-    if let Some(waiting) = call.context.mempool.get_blocking(*txid) {
-        return Ok(Some((*waiting).clone()));
+    if let Some(unconfirmed) = call.context.mempool.get_blocking(*txid) {
+        return Ok(Some((*unconfirmed).clone()));
     }
     let chain = call.context.spec().chain_id();
     let sent = open.wallet.outgoing_payment(&chain, txid);
     Ok(sent.map(|sent| sent.tx.clone()))
 }
 
-fn abandontransaction(call: &Call<'_>) -> Answer {
+fn abandontransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let chain = call.context.spec().chain_id();
     call.wallet()?.with(call.context, |open| {
-        if open.book.place(&txid).is_none() {
+        if open.tx_store.place(&txid).is_none() {
             return Err(RpcError::not_found("Invalid or non-wallet transaction id"));
         }
-        let given_up = open.book.to_give_up(&txid);
-        if given_up.is_empty() {
+        let abandoned = open.tx_store.to_give_up(&txid);
+        if abandoned.is_empty() {
             return Err(RpcError::not_found(
                 "Transaction not eligible for abandonment",
             ));
         }
         // Persist first, so that the inputs are not freed unless a restart would free them too.
-        open.wallet.abandon(&chain, &given_up)?;
-        open.book.abandon(&txid);
+        open.wallet.abandon(&chain, &abandoned)?;
+        open.tx_store.abandon(&txid);
         Ok(Value::Null)
     })
 }

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::addresses::{checked_label, label};
 use crate::primitives::{OutPoint, PubkeyHash};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::rpc::raw_transaction::outpoint;
 use crate::rpc::scan_objects::{check_count, check_length, index, range_of};
 use crate::wallet::{Descriptor, Import, ListedDescriptor};
@@ -21,7 +21,7 @@ pub(super) const IMPORTDESCRIPTORS: Method = Method {
         Kind::List,
         "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`",
     )],
-    about: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
+    description: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
     result: "[{\"success\": true|false, \"error\"?: {...}}, ...] (array) one result per request",
     run: importdescriptors,
 };
@@ -33,7 +33,7 @@ pub(super) const LISTDESCRIPTORS: Method = Method {
         Kind::Boolean,
         "Include private keys, which give full control of the funds (default: false)",
     )],
-    about: "Lists the wallet's descriptors on this network: the receive and change descriptors of its recovery phrase, and any imported ones.",
+    description: "Lists the wallet's descriptors on this network: the receive and change descriptors of its recovery phrase, and any imported ones.",
     result: "{\"wallet_name\": \"str\", \"descriptors\": [{\"desc\": \"str\", \"timestamp\": n, \"active\": true|false, \"internal\"?: true|false, \"range\"?: [n, n], \"next\"?: n, \"next_index\"?: n}, ...]} (object)",
     run: listdescriptors,
 };
@@ -41,7 +41,7 @@ pub(super) const LISTDESCRIPTORS: Method = Method {
 pub(super) const GETDESCRIPTORINFO: Method = Method {
     name: "getdescriptorinfo",
     params: &[required("descriptor", Kind::Text, "The descriptor")],
-    about: "Analyzes a descriptor and returns its public form and checksum.",
+    description: "Analyzes a descriptor and returns its public form and checksum.",
     result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \"hasprivatekeys\": true|false} (object)",
     run: getdescriptorinfo,
 };
@@ -49,24 +49,20 @@ pub(super) const GETDESCRIPTORINFO: Method = Method {
 pub(super) const DERIVEADDRESSES: Method = Method {
     name: "deriveaddresses",
     params: &[
-        required(
-            "descriptor",
-            Kind::Text,
-            "The descriptor, with checksum",
-        ),
+        required("descriptor", Kind::Text, "The descriptor, with checksum"),
         optional(
             "range",
             Kind::IntegerOrList,
             "For a ranged descriptor, the range to derive: end or [begin, end]",
         ),
     ],
-    about: "Derives the addresses of a descriptor.",
+    description: "Derives the addresses of a descriptor.",
     result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a multipath descriptor",
     run: deriveaddresses,
 };
 
 /// Imports one unranged descriptor and applies the call's label to its address.
-pub(super) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> Answer {
+pub(super) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> RpcResult {
     let label = label(call)?;
     let wallet = call.wallet()?;
     let coin_type = call.context.spec().coin_type;
@@ -89,7 +85,7 @@ pub(super) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> Answer {
     Ok(Value::Null)
 }
 
-fn importdescriptors(call: &Call<'_>) -> Answer {
+fn importdescriptors(call: &Call<'_>) -> RpcResult {
     let requests = call.args.list("requests").unwrap_or_default();
     check_count(requests)?;
     let coin_type = call.context.spec().coin_type;
@@ -99,9 +95,9 @@ fn importdescriptors(call: &Call<'_>) -> Answer {
         if wallet.is_locked() {
             return Err(crate::wallet::WalletError::Locked.into());
         }
-        let mut answers = Vec::with_capacity(requests.len());
+        let mut responses = Vec::with_capacity(requests.len());
         for request in requests {
-            let done = understand(call, request).and_then(|(imports, label)| {
+            let done = parse_import(call, request).and_then(|(imports, label)| {
                 wallet.import(coin_type, &imports)?;
                 if let Some(label) = label {
                     let hashes: Vec<PubkeyHash> = imports
@@ -112,17 +108,20 @@ fn importdescriptors(call: &Call<'_>) -> Answer {
                 }
                 Ok(())
             });
-            answers.push(match done {
+            responses.push(match done {
                 Ok(()) => json!({ "success": true }),
                 Err(error) => json!({ "success": false, "error": error.to_json() }),
             });
         }
-        Ok(Value::Array(answers))
+        Ok(Value::Array(responses))
     })
 }
 
 /// Parses one import request into its imports and optional label.
-fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<String>), RpcError> {
+fn parse_import(
+    call: &Call<'_>,
+    request: &Value,
+) -> Result<(Vec<Import>, Option<String>), RpcError> {
     let wrong = |message: &str| RpcError::new(code::TYPE_ERROR, message);
     let fields = request
         .as_object()
@@ -139,8 +138,8 @@ fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<S
         "label",
     ];
     if let Some(unknown) = fields.keys().find(|name| !KNOWN.contains(&name.as_str())) {
-        let shown: String = unknown.chars().take(40).collect();
-        return Err(wrong(&format!("Unexpected key {shown}")));
+        let rendered: String = unknown.chars().take(40).collect();
+        return Err(wrong(&format!("Unexpected key {rendered}")));
     }
     let text = fields.get("desc").and_then(Value::as_str);
     let text = text.ok_or_else(|| RpcError::invalid_parameter("Descriptor not found."))?;
@@ -217,7 +216,7 @@ fn understand(call: &Call<'_>, request: &Value) -> Result<(Vec<Import>, Option<S
     ))
 }
 
-fn listdescriptors(call: &Call<'_>) -> Answer {
+fn listdescriptors(call: &Call<'_>) -> RpcResult {
     let private = call.args.boolean("private").unwrap_or(false);
     let spec = call.context.spec();
     let wallet = call.wallet()?;
@@ -259,7 +258,7 @@ fn listdescriptors(call: &Call<'_>) -> Answer {
     Ok(json!({ "wallet_name": wallet.name(), "descriptors": descriptors }))
 }
 
-fn getdescriptorinfo(call: &Call<'_>) -> Answer {
+fn getdescriptorinfo(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("descriptor")?;
     let spec = call.context.spec();
     let descriptors = Descriptor::parse_all(text, spec)?;
@@ -277,7 +276,7 @@ fn getdescriptorinfo(call: &Call<'_>) -> Answer {
     Ok(info)
 }
 
-fn deriveaddresses(call: &Call<'_>) -> Answer {
+fn deriveaddresses(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("descriptor")?;
     let descriptors = Descriptor::parse_checked(text, call.context.spec())?;
     let range = call.args.any("range");
@@ -326,7 +325,10 @@ pub(super) fn put_descriptor(
 pub(super) fn outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
     let object = |value: &Value| {
         let fields = value.as_object().ok_or_else(|| {
-            RpcError::new(code::TYPE_ERROR, "each outpoint must be an object with txid and vout")
+            RpcError::new(
+                code::TYPE_ERROR,
+                "each outpoint must be an object with txid and vout",
+            )
         })?;
         outpoint(fields)
     };

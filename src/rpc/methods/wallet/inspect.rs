@@ -2,19 +2,19 @@
 
 use serde_json::{Map, Value, json};
 
-use super::psbt::{PSBT, given, states};
+use super::psbt::{PSBT, psbt_argument, states};
 use super::send::rate_of;
 use crate::primitives::{Amount, Encode, Transaction};
 use crate::rpc::amount::amount;
-use crate::rpc::describe::{self, Shown};
-use crate::rpc::method::{Answer, Call, Method};
+use crate::rpc::describe::{self, TxView};
+use crate::rpc::method::{Call, Method, RpcResult};
 use crate::rpc::script_text::asm;
 use crate::wallet::{InputState, PsbtKey};
 
 pub(super) const DECODEPSBT: Method = Method {
     name: "decodepsbt",
     params: &[PSBT],
-    about: "Decodes a base64-encoded PSBT.",
+    description: "Decodes a base64-encoded PSBT.",
     result: "{\"tx\": {...}, \"global_xpubs\": [...], \"psbt_version\": n, \"proprietary\": [...], \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} (object)",
     run: decodepsbt,
 };
@@ -22,7 +22,7 @@ pub(super) const DECODEPSBT: Method = Method {
 pub(super) const ANALYZEPSBT: Method = Method {
     name: "analyzepsbt",
     params: &[PSBT],
-    about: "Returns the status of a PSBT and its inputs, and the next role that must process it.",
+    description: "Returns the status of a PSBT and its inputs, and the next role that must process it.",
     result: "{\"inputs\": [{\"has_utxo\": true|false, \"is_final\": true|false, \"missing\"?: {...}, \"next\": \"str\"}, ...], \"estimated_vsize\"?: n, \"estimated_feerate\"?: n, \"fee\"?: n, \"next\": \"str\"} (object)",
     run: analyzepsbt,
 };
@@ -38,17 +38,17 @@ fn shown_keys(keys: &[PsbtKey]) -> Value {
     keys.iter().map(show).collect()
 }
 
-fn decodepsbt(call: &Call<'_>) -> Answer {
-    let psbt = given(call)?;
+fn decodepsbt(call: &Call<'_>) -> RpcResult {
+    let psbt = psbt_argument(call)?;
     let version = call.context.spec().address_version;
     let show = |tx: &Transaction| {
-        let shown = Shown {
+        let rendered = TxView {
             tx,
             txid: tx.txid(),
             spent: None,
             with_prevouts: false,
         };
-        Value::Object(describe::transaction(&shown, version))
+        Value::Object(describe::transaction(&rendered, version))
     };
     let inputs = (0..psbt.transaction().inputs.len()).map(|at| {
         let input = psbt.input(at);
@@ -88,7 +88,7 @@ fn decodepsbt(call: &Call<'_>) -> Answer {
             false => json!({ "bip32_derivs": shown_keys(&keys) }),
         }
     });
-    let mut answer = json!({
+    let mut response = json!({
         "tx": show(psbt.transaction()),
         "global_xpubs": [],
         "psbt_version": 0,
@@ -98,9 +98,9 @@ fn decodepsbt(call: &Call<'_>) -> Answer {
         "outputs": outputs.collect::<Vec<_>>(),
     });
     if let Some(fee) = psbt.fee() {
-        answer["fee"] = amount(fee);
+        response["fee"] = amount(fee);
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The BIP174 role that must process an input next.
@@ -113,8 +113,8 @@ const fn next_role(state: InputState) -> &'static str {
     }
 }
 
-fn analyzepsbt(call: &Call<'_>) -> Answer {
-    let psbt = given(call)?;
+fn analyzepsbt(call: &Call<'_>) -> RpcResult {
+    let psbt = psbt_argument(call)?;
     let count = psbt.transaction().inputs.len();
     let states = states(call, &psbt)?;
     let inputs: Vec<Value> = (0..count)
@@ -134,7 +134,7 @@ fn analyzepsbt(call: &Call<'_>) -> Answer {
     // The overall next role is that of the least complete input.
     let order = [InputState::NoCoin, InputState::Unsigned, InputState::Signed];
     let last = order.into_iter().find(|state| states.contains(state));
-    let mut answer = json!({
+    let mut response = json!({
         "inputs": inputs,
         "next": next_role(last.unwrap_or(InputState::Final)),
     });
@@ -148,9 +148,9 @@ fn analyzepsbt(call: &Call<'_>) -> Answer {
         let size = u64::try_from(size).unwrap_or(u64::MAX);
         let rate = rate_of(fee, size).units_per_kilobyte();
         let rate = Amount::from_units(rate);
-        answer["estimated_vsize"] = json!(size);
-        answer["estimated_feerate"] = amount(rate.unwrap_or(Amount::MAX));
-        answer["fee"] = amount(fee);
+        response["estimated_vsize"] = json!(size);
+        response["estimated_feerate"] = amount(rate.unwrap_or(Amount::MAX));
+        response["fee"] = amount(fee);
     }
-    Ok(answer)
+    Ok(response)
 }

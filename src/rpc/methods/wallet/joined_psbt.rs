@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, required};
 use crate::wallet::Psbt;
 
 pub(super) const JOINPSBTS: Method = Method {
@@ -13,13 +13,13 @@ pub(super) const JOINPSBTS: Method = Method {
         Kind::List,
         "Two or more base64-encoded PSBTs with no inputs in common",
     )
-    .such_as(r#"["PSBT1", "PSBT2"]"#)],
-    about: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
+    .with_example(r#"["PSBT1", "PSBT2"]"#)],
+    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: joinpsbts,
 };
 
-fn joinpsbts(call: &Call<'_>) -> Answer {
+fn joinpsbts(call: &Call<'_>) -> RpcResult {
     let texts = call.args.required_texts("txs")?;
     if texts.len() < 2 {
         return Err(RpcError::invalid_parameter(

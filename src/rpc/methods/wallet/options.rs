@@ -8,9 +8,9 @@ use serde_json::Value;
 use super::addresses::address_of;
 use crate::primitives::{Amount, PubkeyHash, Transaction};
 use crate::rpc::arguments::{Arguments, type_name};
-use crate::rpc::error::{RpcError, code, shown};
+use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::method::{Call, Kind, Param, optional};
-use crate::rpc::payments::Order;
+use crate::rpc::payments::SpendRequest;
 use crate::rpc::wallet_service::OpenWallet;
 
 pub(super) const INCLUDE_WATCHONLY: Param = optional(
@@ -18,12 +18,8 @@ pub(super) const INCLUDE_WATCHONLY: Param = optional(
     Kind::Boolean,
     "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has all its keys",
 );
-pub(super) const AVOID_REUSE: Param = optional(
-    "avoid_reuse",
-    Kind::Boolean,
-    "Not supported: must be false",
-)
-.or("false");
+pub(super) const AVOID_REUSE: Param =
+    optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
 
 /// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
 pub(super) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
@@ -43,7 +39,7 @@ pub(super) const CONFIRMATIONS: &[Param] = &[
         Kind::Integer,
         "Only select coins with at least this many confirmations; does not apply to preselected inputs",
     )
-    .or("0"),
+    .with_default("0"),
     optional(
         "maxconf",
         Kind::Integer,
@@ -63,19 +59,19 @@ pub(super) const FUNDING: &[Param] = &[
         Kind::Boolean,
         "Allow spending unconfirmed outputs received from others",
     )
-    .or("false"),
+    .with_default("false"),
     optional(
         "change_address",
         Kind::Text,
         "The address that receives the change (default: a new change address)",
     )
-    .also("changeAddress"),
+    .with_alias("changeAddress"),
     optional(
         "change_position",
         Kind::Integer,
         "The 0-based index of the change output (default: last)",
     )
-    .also("changePosition"),
+    .with_alias("changePosition"),
     optional(
         "change_type",
         Kind::Text,
@@ -86,42 +82,42 @@ pub(super) const FUNDING: &[Param] = &[
         Kind::List,
         "Indexes or addresses of the outputs from which the fee is deducted, in equal parts",
     )
-    .also("subtractFeeFromOutputs"),
+    .with_alias("subtractFeeFromOutputs"),
     optional(
         "max_tx_weight",
         Kind::Integer,
         "The maximum transaction weight, at 4 weight units per byte",
     )
-    .or("400000"),
+    .with_default("400000"),
 ];
 
 /// Options of the methods that can return a transaction without broadcasting it.
-pub(super) const KEPT: &[Param] = &[
+pub(super) const TX_OPTIONS: &[Param] = &[
     optional(
         "lock_unspents",
         Kind::Boolean,
         "Lock the selected coins if the transaction is not broadcast",
     )
-    .or("false")
-    .also("lockUnspents"),
+    .with_default("false")
+    .with_alias("lockUnspents"),
     optional(
         "locktime",
         Kind::Integer,
         "The block height or Unix time before which the transaction cannot be mined",
     )
-    .also("lock_time"),
+    .with_alias("lock_time"),
     optional(
         "replaceable",
         Kind::Boolean,
         "Signal BIP125 replaceability in the sequence numbers",
     )
-    .or("false"),
+    .with_default("false"),
     optional(
         "include_watching",
         Kind::Boolean,
         "Ignored, as in Bitcoin Core 30 and later",
     )
-    .also("includeWatching"),
+    .with_alias("includeWatching"),
     optional(
         "solving_data",
         Kind::Object,
@@ -135,25 +131,25 @@ const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
 
 /// Parses the [`CONFIRMATIONS`] options into a range.
 pub(super) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
-    let least: i64 = options.integer("minconf")?.unwrap_or(0);
-    if least < 0 {
+    let min: i64 = options.integer("minconf")?.unwrap_or(0);
+    if min < 0 {
         return Err(RpcError::invalid_parameter("Negative minconf"));
     }
-    let most: i64 = options.integer("maxconf")?.unwrap_or(i64::MAX);
-    if most < least {
+    let max: i64 = options.integer("maxconf")?.unwrap_or(i64::MAX);
+    if max < min {
         return Err(RpcError::invalid_parameter(format!(
-            "maxconf can't be lower than minconf: {most} < {least}"
+            "maxconf can't be lower than minconf: {max} < {min}"
         )));
     }
-    Ok(within(least, most))
+    Ok(within(min, max))
 }
 
 /// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
-pub(super) fn within(least: i64, most: i64) -> RangeInclusive<u32> {
+pub(super) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
     let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
-    match most < 0 {
+    match max < 0 {
         true => RangeInclusive::new(1, 0),
-        false => whole(least)..=whole(most),
+        false => whole(min)..=whole(max),
     }
 }
 
@@ -161,10 +157,10 @@ pub(super) fn within(least: i64, most: i64) -> RangeInclusive<u32> {
 pub(super) fn apply_options(
     call: &Call<'_>,
     options: &Arguments<'_>,
-    order: &mut Order,
+    request: &mut SpendRequest,
 ) -> Result<(), RpcError> {
     if let Some(address) = options.text("change_address") {
-        order.change = Some(address_of(call, address).map_err(|error| {
+        request.change = Some(address_of(call, address).map_err(|error| {
             let message = "Change address must be a valid bitcoin address";
             RpcError::not_found(format!("{message}: {}", error.message))
         })?);
@@ -173,18 +169,18 @@ pub(super) fn apply_options(
     let position: Option<i64> = options.integer("change_position")?;
     if let Some(position) = position.filter(|at| *at != -1) {
         let at = usize::try_from(position).ok();
-        let at = at.filter(|at| *at <= order.recipients.len());
+        let at = at.filter(|at| *at <= request.recipients.len());
         let outside = || RpcError::invalid_parameter("changePosition out of bounds");
-        order.change_position = Some(at.ok_or_else(outside)?);
+        request.change_position = Some(at.ok_or_else(outside)?);
     }
     let payers = options.list("subtract_fee_from_outputs");
-    order.fee_payers = fee_payers(call, &order.recipients, payers.unwrap_or_default())?;
-    order.include_unsafe = options.boolean("include_unsafe").unwrap_or(false);
-    order.confirmations = confirmations(options)?;
+    request.fee_payers = fee_payers(call, &request.recipients, payers.unwrap_or_default())?;
+    request.include_unsafe = options.boolean("include_unsafe").unwrap_or(false);
+    request.confirmations = confirmations(options)?;
     if let Some(time) = options.integer("locktime")? {
-        order.lock_time = time;
+        request.lock_time = time;
     }
-    order.replaceable = options.boolean("replaceable").unwrap_or(false);
+    request.replaceable = options.boolean("replaceable").unwrap_or(false);
     if let Some(weight) = options.integer::<i64>("max_tx_weight")? {
         let weight = u64::try_from(weight).ok();
         let weight = weight.filter(|weight| MAX_WEIGHTS.contains(weight));
@@ -192,7 +188,7 @@ pub(super) fn apply_options(
             let message = "Maximum transaction weight must be between 260 and 400000";
             RpcError::new(code::WALLET_ERROR, message)
         };
-        order.max_bytes = weight.ok_or_else(outside)? / 4;
+        request.max_bytes = weight.ok_or_else(outside)? / 4;
     }
     if options
         .text("change_type")
@@ -202,7 +198,7 @@ pub(super) fn apply_options(
             "Unknown change type: only \"legacy\" is supported",
         ));
     }
-    order.add_inputs = options.boolean("add_inputs").unwrap_or(order.add_inputs);
+    request.add_inputs = options.boolean("add_inputs").unwrap_or(request.add_inputs);
     Ok(())
 }
 
@@ -220,16 +216,17 @@ pub(super) fn fee_payers(
     let mut found = Vec::with_capacity(list.len());
     let mut seen = HashSet::new();
     // Use a map, as both lists may have 100,000 entries. A repeated address means its first output.
-    let places = recipients.iter().enumerate().rev();
-    let places: HashMap<PubkeyHash, usize> = places.map(|(at, (hash, _))| (*hash, at)).collect();
+    let positions = recipients.iter().enumerate().rev();
+    let positions: HashMap<PubkeyHash, usize> =
+        positions.map(|(at, (hash, _))| (*hash, at)).collect();
     for payer in list {
         let at = match payer {
             Value::String(address) => {
                 let hash = address_of(call, address).ok();
-                match hash.and_then(|hash| places.get(&hash)) {
+                match hash.and_then(|hash| positions.get(&hash)) {
                     Some(at) => *at,
                     None => {
-                        let address = shown(address);
+                        let address = truncated(address);
                         return wrong(format!("destination {address} not found in tx outputs"));
                     }
                 }
@@ -255,10 +252,10 @@ pub(super) fn fee_payers(
 }
 
 /// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
-pub(super) fn keep_back(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
+pub(super) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
     if options.boolean("lock_unspents").unwrap_or(false) {
         let used = tx.inputs.iter().map(|input| input.previous_output);
-        open.kept_back.extend(used);
+        open.locked_coins.extend(used);
     }
 }
 
@@ -268,16 +265,16 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn confirmations_are_those_that_a_coin_can_have() {
-        const OPTIONS: Param = optional("options", Kind::Object, "").with(&[CONFIRMATIONS]);
+    fn confirmation_range_is_validated_and_clamped() {
+        const OPTIONS: Param = optional("options", Kind::Object, "").with_options(&[CONFIRMATIONS]);
         let of = |options: Value| {
             let options = Arguments::of_object(&OPTIONS, Some(&options))?;
             confirmations(&options)
         };
         assert_eq!(of(json!({})), Ok(0..=u32::MAX));
         assert_eq!(of(json!({ "minconf": 6, "maxconf": 6 })), Ok(6..=6));
-        let most = json!({ "minconf": 5_000_000_000_i64 });
-        assert_eq!(of(most), Ok(u32::MAX..=u32::MAX));
+        let max = json!({ "minconf": 5_000_000_000_i64 });
+        assert_eq!(of(max), Ok(u32::MAX..=u32::MAX));
         for (options, code) in [
             (json!({ "minconf": -1 }), code::INVALID_PARAMETER),
             (json!({ "maxconf": -1 }), code::INVALID_PARAMETER),
@@ -288,7 +285,7 @@ mod tests {
             (json!({ "minconf": "1" }), code::TYPE_ERROR),
             (json!({ "maxconf": 1.5 }), code::TYPE_ERROR),
         ] {
-            let error = of(options.clone()).expect_err("it is none");
+            let error = of(options.clone()).expect_err("invalid range");
             assert_eq!(error.code, code, "{options}");
         }
         assert_eq!(within(-5, 0), 0..=0);

@@ -6,11 +6,11 @@ use super::sign::{FUND_OPTIONS, SIGHASH_TYPE, check_hash_type, fund};
 use crate::keys::SecretKey;
 use crate::primitives::{Encode, PubkeyHash, Script, Transaction, hash160};
 use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::rpc::payments;
 use crate::rpc::raw_transaction::{
-    ISWITNESS, LOCKTIME, OUTPUTS, PARTS, TX_VERSION, assemble, check_size, decode,
+    CREATE_PARAMS, ISWITNESS, LOCKTIME, OUTPUTS, TX_VERSION, assemble, check_size, decode,
 };
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{InputState, Psbt, PsbtError};
@@ -23,8 +23,8 @@ pub(super) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded 
 
 pub(super) const CREATEPSBT: Method = Method {
     name: "createpsbt",
-    params: PARTS,
-    about: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
+    params: CREATE_PARAMS,
+    description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: createpsbt,
 };
@@ -40,7 +40,7 @@ pub(super) const CONVERTTOPSBT: Method = Method {
         ),
         ISWITNESS,
     ],
-    about: "Converts a raw transaction to a PSBT.",
+    description: "Converts a raw transaction to a PSBT.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: converttopsbt,
 };
@@ -59,7 +59,7 @@ pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
             ..OUTPUTS
         },
         LOCKTIME,
-        optional("options", Kind::Object, "Funding options").with(FUND_OPTIONS),
+        optional("options", Kind::Object, "Funding options").with_options(FUND_OPTIONS),
         optional(
             "bip32derivs",
             Kind::Boolean,
@@ -67,7 +67,7 @@ pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
         ),
         TX_VERSION,
     ],
-    about: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
+    description: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
     result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
     run: walletcreatefundedpsbt,
 };
@@ -93,7 +93,7 @@ pub(super) const WALLETPROCESSPSBT: Method = Method {
             "Finalize signed inputs (default: true)",
         ),
     ],
-    about: "Updates a PSBT with information from the wallet, and signs it.",
+    description: "Updates a PSBT with information from the wallet, and signs it.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: walletprocesspsbt,
 };
@@ -105,7 +105,7 @@ pub(super) const COMBINEPSBT: Method = Method {
         Kind::List,
         "Base64-encoded PSBTs of the same transaction",
     )],
-    about: "Combines several PSBTs of the same transaction into one.",
+    description: "Combines several PSBTs of the same transaction into one.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: combinepsbt,
 };
@@ -120,7 +120,7 @@ pub(super) const FINALIZEPSBT: Method = Method {
             "Return the final transaction if the PSBT is complete (default: true)",
         ),
     ],
-    about: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
+    description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
     result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
     run: finalizepsbt,
 };
@@ -132,14 +132,14 @@ impl From<PsbtError> for RpcError {
             PsbtError::Malformed(_)
             | PsbtError::Transaction
             | PsbtError::Signed
-            | PsbtError::Repeated(_) => code::DESERIALIZATION_ERROR,
+            | PsbtError::DuplicateKey(_) => code::DESERIALIZATION_ERROR,
         };
         Self::new(code, error.to_string())
     }
 }
 
 /// Parses the `psbt` argument and checks its size.
-pub(super) fn given(call: &Call<'_>) -> Result<Psbt, RpcError> {
+pub(super) fn psbt_argument(call: &Call<'_>) -> Result<Psbt, RpcError> {
     let psbt = Psbt::parse(call.args.required_text("psbt")?)?;
     check_size(psbt.transaction(), call.context.spec())?;
     Ok(psbt)
@@ -150,9 +150,9 @@ pub(super) fn given(call: &Call<'_>) -> Result<Psbt, RpcError> {
 /// # Errors
 /// The transactions exceed [`MAX_PREVIOUS`], or the call was cancelled.
 pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
-    let mut room = MAX_PREVIOUS;
+    let mut budget = MAX_PREVIOUS;
     for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let Some(point) = psbt.point(input) else {
             continue;
         };
@@ -160,14 +160,14 @@ pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
         if psbt.is_final(input) || psbt.coin(input).is_some() {
             continue;
         }
-        let waiting = call.context.mempool.get_blocking(point.txid);
-        let previous = match waiting {
-            Some(waiting) => Some((*waiting).clone()),
-            None => stored(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
+        let unconfirmed = call.context.mempool.get_blocking(point.txid);
+        let previous = match unconfirmed {
+            Some(unconfirmed) => Some((*unconfirmed).clone()),
+            None => db_read(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
         };
         if let Some(previous) = previous {
-            let left = room.checked_sub(previous.encoded_len());
-            room = left.ok_or_else(|| {
+            let left = budget.checked_sub(previous.encoded_len());
+            budget = left.ok_or_else(|| {
                 RpcError::invalid_parameter(
                     "the previous transactions of the PSBT's inputs are too large in total",
                 )
@@ -206,12 +206,12 @@ pub(super) fn fill(
     Ok(())
 }
 
-fn createpsbt(call: &Call<'_>) -> Answer {
+fn createpsbt(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     Ok(json!(Psbt::of(&tx)?.to_text()))
 }
 
-fn converttopsbt(call: &Call<'_>) -> Answer {
+fn converttopsbt(call: &Call<'_>) -> RpcResult {
     let mut tx = decode(call.args.required_text("hexstring")?)?;
     if call.args.boolean("permitsigdata").unwrap_or(false) {
         for input in &mut tx.inputs {
@@ -221,7 +221,7 @@ fn converttopsbt(call: &Call<'_>) -> Answer {
     Ok(json!(Psbt::of(&tx)?.to_text()))
 }
 
-fn walletcreatefundedpsbt(call: &Call<'_>) -> Answer {
+fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
     call.wallet()?.with(call.context, |open| {
@@ -236,8 +236,8 @@ fn walletcreatefundedpsbt(call: &Call<'_>) -> Answer {
     })
 }
 
-fn walletprocesspsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
+fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
     let sign = call.args.boolean("sign").unwrap_or(true);
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
@@ -258,11 +258,11 @@ fn walletprocesspsbt(call: &Call<'_>) -> Answer {
 /// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
 /// just signed ones, because clients then expect `hex`.
 pub(super) fn processed(psbt: &Psbt) -> Value {
-    let mut answer = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
+    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
     if let Some(tx) = psbt.extract() {
-        answer["hex"] = json!(hex::encode(tx.to_bytes()));
+        response["hex"] = json!(hex::encode(tx.to_bytes()));
     }
-    answer
+    response
 }
 
 /// Builds a finalized PSBT from the unsigned and signed versions of a wallet transaction.
@@ -284,7 +284,7 @@ pub(super) fn complete_psbt(
 /// The call was cancelled.
 pub(super) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
     let inputs = 0..psbt.transaction().inputs.len();
-    let state = |input| call.check_running().map(|()| psbt.state(input));
+    let state = |input| call.check_cancelled().map(|()| psbt.state(input));
     inputs.map(state).collect()
 }
 
@@ -294,7 +294,7 @@ pub(super) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, Rp
 /// The call was cancelled.
 pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
+        call.check_cancelled()?;
         psbt.finalize(input);
     }
     Ok(psbt.is_complete())
@@ -303,13 +303,13 @@ pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, Rpc
 /// Signs every input for which the wallet has the key.
 fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let Some((_, hash)) = psbt.coin(input) else {
             continue;
         };
         let key = match open.wallet.secret_key_for(&hash)? {
             Some(key) => Some(key),
-            None => named_key(open, psbt, input, &hash)?,
+            None => key_from_origin(open, psbt, input, &hash)?,
         };
         if let Some(key) = key {
             psbt.sign(input, &key);
@@ -320,7 +320,7 @@ fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(
 
 /// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a
 /// watch-only copy of the wallet revealed but this wallet has not.
-fn named_key(
+fn key_from_origin(
     open: &OpenWallet<'_>,
     psbt: &Psbt,
     input: usize,
@@ -333,7 +333,7 @@ fn named_key(
     }
 }
 
-fn combinepsbt(call: &Call<'_>) -> Answer {
+fn combinepsbt(call: &Call<'_>) -> RpcResult {
     let list = call.args.list("txs").unwrap_or_default();
     let mut combined: Option<Psbt> = None;
     for value in list {
@@ -350,8 +350,8 @@ fn combinepsbt(call: &Call<'_>) -> Answer {
     Ok(json!(combined.ok_or_else(none)?.to_text()))
 }
 
-fn finalizepsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
+fn finalizepsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
     let extract = call.args.boolean("extract").unwrap_or(true);
     let complete = finalize_all(call, &mut psbt)?;
     match psbt.extract().filter(|_| extract) {

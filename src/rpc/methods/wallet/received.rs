@@ -11,7 +11,7 @@ use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Txid};
 use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{Place, WalletTx};
 
@@ -28,7 +28,7 @@ pub(super) const GETRECEIVEDBYADDRESS: Method = Method {
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "Returns the total amount received by an address, including spent outputs.",
+    description: "Returns the total amount received by an address, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbyaddress,
 };
@@ -40,7 +40,7 @@ pub(super) const GETRECEIVEDBYLABEL: Method = Method {
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "Returns the total amount received by the addresses with a label, including spent outputs.",
+    description: "Returns the total amount received by the addresses with a label, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
 };
@@ -58,7 +58,7 @@ pub(super) const LISTRECEIVEDBYADDRESS: Method = Method {
         optional("address_filter", Kind::Text, "Only list this address"),
         IMMATURE,
     ],
-    about: "Lists the total amount received by each address, including spent outputs.",
+    description: "Lists the total amount received by each address, including spent outputs.",
     result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \"txids\": [\"hex\", ...]}, ...] (array)",
     run: listreceivedbyaddress,
 };
@@ -75,7 +75,7 @@ pub(super) const LISTRECEIVEDBYLABEL: Method = Method {
         INCLUDE_WATCHONLY,
         IMMATURE,
     ],
-    about: "Lists the total amount received by each label, including spent outputs.",
+    description: "Lists the total amount received by each label, including spent outputs.",
     result: "[{\"amount\": n, \"confirmations\": n, \"label\": \"str\"}, ...] (array)",
     run: listreceivedbylabel,
 };
@@ -100,13 +100,13 @@ fn received(
     let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
     let counts = |tx: &WalletTx| match tx.place {
         Place::Block { height, .. } => {
-            immature || !tx.is_coinbase || !open.book.is_too_young(height)
+            immature || !tx.is_coinbase || !open.tx_store.is_too_young(height)
         }
         Place::Mempool => true,
         Place::Sent | Place::Abandoned | Place::Conflicted { .. } => false,
     };
-    for tx in open.book.history().filter(|tx| counts(tx)) {
-        let confirmations = open.book.confirmations(tx.place);
+    for tx in open.tx_store.history().filter(|tx| counts(tx)) {
+        let confirmations = open.tx_store.confirmations(tx.place);
         if confirmations < least {
             continue;
         }
@@ -129,7 +129,7 @@ fn units(units: u64) -> Value {
     amount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }
 
-fn getreceivedbyaddress(call: &Call<'_>) -> Answer {
+fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
     call.wallet()?.with(call.context, |open| {
         if !open.wallet.owns(&hash) {
@@ -143,7 +143,7 @@ fn getreceivedbyaddress(call: &Call<'_>) -> Answer {
     })
 }
 
-fn getreceivedbylabel(call: &Call<'_>) -> Answer {
+fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with(call.context, |open| {
@@ -162,7 +162,7 @@ fn getreceivedbylabel(call: &Call<'_>) -> Answer {
     })
 }
 
-fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
+fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let spec = call.context.spec();
     let filter = call.args.text("address_filter");
@@ -181,7 +181,7 @@ fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
         let labelled = labelled(open.wallet, spec.coin_type);
         let own = labelled.iter().filter(|(_, (_, is_own))| *is_own);
         let nothing = Received::default();
-        let shown = own
+        let rendered = own
             .filter(|(hash, _)| filter.is_none_or(|wanted| wanted == **hash))
             .map(|(hash, (label, _))| (hash, label, all.get(hash)))
             .filter(|(_, _, sum)| sum.is_some() || with_empty)
@@ -195,11 +195,11 @@ fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
                     "txids": sum.txids,
                 })
             });
-        Ok(shown.collect())
+        Ok(rendered.collect())
     })
 }
 
-fn listreceivedbylabel(call: &Call<'_>) -> Answer {
+fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with(call.context, |open| {
@@ -215,13 +215,13 @@ fn listreceivedbylabel(call: &Call<'_>) -> Answer {
                 *sum = Some((units + more.units, confirmations.min(more.confirmations)));
             }
         }
-        let shown = by_label
+        let rendered = by_label
             .into_iter()
             .filter(|(_, sum)| sum.is_some() || with_empty)
             .map(|(label, sum)| {
                 let (sum, confirmations) = sum.unwrap_or((0, 0));
                 json!({ "amount": units(sum), "confirmations": confirmations, "label": label })
             });
-        Ok(shown.collect())
+        Ok(rendered.collect())
     })
 }

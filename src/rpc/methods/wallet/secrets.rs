@@ -8,7 +8,7 @@ use super::addresses::address_of;
 use super::imports::import_one;
 use crate::keys::{PublicKey, SecretKey};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{Descriptor, WalletError};
 
 /// Maximum unlock timeout in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
@@ -21,7 +21,7 @@ pub(super) const ENCRYPTWALLET: Method = Method {
         Kind::Text,
         "The passphrase; must not be empty",
     )],
-    about: "Encrypts and locks the wallet. The recovery phrase does not change, and existing backups remain unencrypted.",
+    description: "Encrypts and locks the wallet. The recovery phrase does not change, and existing backups remain unencrypted.",
     result: "\"str\" (string) further instructions",
     run: encryptwallet,
 };
@@ -36,7 +36,7 @@ pub(super) const WALLETPASSPHRASE: Method = Method {
             "The time in seconds until the wallet locks again",
         ),
     ],
-    about: "Unlocks the wallet for signing until the timeout expires.",
+    description: "Unlocks the wallet for signing until the timeout expires.",
     result: "null",
     run: walletpassphrase,
 };
@@ -47,7 +47,7 @@ pub(super) const WALLETPASSPHRASECHANGE: Method = Method {
         required("oldpassphrase", Kind::Text, "The current passphrase"),
         required("newpassphrase", Kind::Text, "The new passphrase"),
     ],
-    about: "Changes the wallet passphrase.",
+    description: "Changes the wallet passphrase.",
     result: "null",
     run: walletpassphrasechange,
 };
@@ -55,7 +55,7 @@ pub(super) const WALLETPASSPHRASECHANGE: Method = Method {
 pub(super) const WALLETLOCK: Method = Method {
     name: "walletlock",
     params: &[],
-    about: "Locks the wallet by removing its private keys from memory. Unlock it with walletpassphrase.",
+    description: "Locks the wallet by removing its private keys from memory. Unlock it with walletpassphrase.",
     result: "null",
     run: walletlock,
 };
@@ -63,7 +63,7 @@ pub(super) const WALLETLOCK: Method = Method {
 pub(super) const DUMPPRIVKEY: Method = Method {
     name: "dumpprivkey",
     params: &[required("address", Kind::Text, "A wallet address")],
-    about: "Returns the private key of an address. Together with a public descriptor from listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
+    description: "Returns the private key of an address. Together with a public descriptor from listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
     result: "\"str\" (string) the private key in WIF",
     run: dumpprivkey,
 };
@@ -73,7 +73,7 @@ const RESCAN: Param = optional(
     Kind::Boolean,
     "Must be true: the address index finds the history immediately",
 )
-.or("true");
+.with_default("true");
 
 pub(super) const IMPORTPRIVKEY: Method = Method {
     name: "importprivkey",
@@ -86,7 +86,7 @@ pub(super) const IMPORTPRIVKEY: Method = Method {
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
-    about: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be restored from the recovery phrase.",
+    description: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be restored from the recovery phrase.",
     result: "null",
     run: importprivkey,
 };
@@ -102,9 +102,9 @@ pub(super) const IMPORTADDRESS: Method = Method {
             Kind::Boolean,
             "Must be false: P2SH is not supported",
         )
-        .or("false"),
+        .with_default("false"),
     ],
-    about: "Adds an address to a watch-only wallet, like importdescriptors with addr(ADDRESS).",
+    description: "Adds an address to a watch-only wallet, like importdescriptors with addr(ADDRESS).",
     result: "null",
     run: importaddress,
 };
@@ -112,16 +112,20 @@ pub(super) const IMPORTADDRESS: Method = Method {
 pub(super) const IMPORTPUBKEY: Method = Method {
     name: "importpubkey",
     params: &[
-        required("pubkey", Kind::Text, "The hex-encoded compressed public key"),
+        required(
+            "pubkey",
+            Kind::Text,
+            "The hex-encoded compressed public key",
+        ),
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
-    about: "Adds a public key to a watch-only wallet, like importdescriptors with pkh(KEY).",
+    description: "Adds a public key to a watch-only wallet, like importdescriptors with pkh(KEY).",
     result: "null",
     run: importpubkey,
 };
 
-fn encryptwallet(call: &Call<'_>) -> Answer {
+fn encryptwallet(call: &Call<'_>) -> RpcResult {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
     wallet.keys(|wallet| {
@@ -148,7 +152,7 @@ fn encryptwallet(call: &Call<'_>) -> Answer {
     ))
 }
 
-fn walletpassphrase(call: &Call<'_>) -> Answer {
+fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
     // As in Bitcoin Core, an unencrypted wallet is reported before any other argument error.
@@ -171,7 +175,7 @@ fn walletpassphrase(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn walletpassphrasechange(call: &Call<'_>) -> Answer {
+fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
     let old = call.args.required_text("oldpassphrase")?;
     let new = call.args.required_text("newpassphrase")?;
     if old.is_empty() || new.is_empty() {
@@ -189,12 +193,12 @@ fn walletpassphrasechange(call: &Call<'_>) -> Answer {
     Ok(Value::Null)
 }
 
-fn walletlock(call: &Call<'_>) -> Answer {
+fn walletlock(call: &Call<'_>) -> RpcResult {
     call.wallet()?.lock()?;
     Ok(Value::Null)
 }
 
-fn dumpprivkey(call: &Call<'_>) -> Answer {
+fn dumpprivkey(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
     let text = call.args.required_text("address")?;
     let hash = address_of(call, text)?;
@@ -222,7 +226,7 @@ fn check_rescan(call: &Call<'_>) -> Result<(), RpcError> {
     }
 }
 
-fn importprivkey(call: &Call<'_>) -> Answer {
+fn importprivkey(call: &Call<'_>) -> RpcResult {
     check_rescan(call)?;
     let text = call.args.required_text("privkey")?;
     let key = SecretKey::from_wif(text, call.context.spec().wif_version).map_err(|error| {
@@ -232,7 +236,7 @@ fn importprivkey(call: &Call<'_>) -> Answer {
     import_one(call, Descriptor::of_secret(key))
 }
 
-fn importaddress(call: &Call<'_>) -> Answer {
+fn importaddress(call: &Call<'_>) -> RpcResult {
     check_rescan(call)?;
     if call.args.boolean("p2sh") == Some(true) {
         return Err(RpcError::not_found(
@@ -243,7 +247,7 @@ fn importaddress(call: &Call<'_>) -> Answer {
     import_one(call, Descriptor::of_hash(hash))
 }
 
-fn importpubkey(call: &Call<'_>) -> Answer {
+fn importpubkey(call: &Call<'_>) -> RpcResult {
     check_rescan(call)?;
     const WRONG: &str = "Pubkey must be a hex string";
     let bytes = call.args.required_hex("pubkey", WRONG)?;

@@ -9,9 +9,9 @@ use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::amount_of;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::payments::{self, Note, Order};
+use crate::rpc::payments::{self, SpendRequest, TxMetadata};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{FeeRate, SignedPayment};
 
@@ -20,7 +20,7 @@ const REPLACEABLE: Param = optional(
     Kind::Boolean,
     "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
 )
-.or("false");
+.with_default("false");
 const COMMENT: Param = optional(
     "comment",
     Kind::Text,
@@ -32,7 +32,7 @@ const VERBOSE: Param = optional(
     "Return an object that includes the fee (default: false)",
 );
 /// The result description of `sendtoaddress` and `sendmany`.
-const SENT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
+const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
 
 pub(super) const SENDFROM: Method = Method {
     name: "sendfrom",
@@ -46,7 +46,7 @@ pub(super) const SENDFROM: Method = Method {
         required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
     ],
-    about: "Quarry: sends an amount using only the coins of one wallet address.",
+    description: "Quarry: sends an amount using only the coins of one wallet address.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
     run: sendfrom,
 };
@@ -57,7 +57,11 @@ pub(super) const SENDTOADDRESS: Method = Method {
         required("address", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         COMMENT,
-        optional("comment_to", Kind::Text, "The recipient's name, stored only in the wallet"),
+        optional(
+            "comment_to",
+            Kind::Text,
+            "The recipient's name, stored only in the wallet",
+        ),
         optional(
             "subtractfeefromamount",
             Kind::Boolean,
@@ -70,8 +74,8 @@ pub(super) const SENDTOADDRESS: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Sends an amount to an address. Change goes to a new address.",
-    result: SENT,
+    description: "Sends an amount to an address. Change goes to a new address.",
+    result: SEND_RESULT,
     run: sendtoaddress,
 };
 
@@ -90,7 +94,7 @@ pub(super) const SENDMANY: Method = Method {
             Kind::Integer,
             "Only spend coins with at least this many confirmations (ignored by Bitcoin Core)",
         )
-        .or("0"),
+        .with_default("0"),
         COMMENT,
         optional(
             "subtractfeefrom",
@@ -103,17 +107,17 @@ pub(super) const SENDMANY: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Sends to multiple addresses in one transaction.",
-    result: SENT,
+    description: "Sends to multiple addresses in one transaction.",
+    result: SEND_RESULT,
     run: sendmany,
 };
 
-fn sendfrom(call: &Call<'_>) -> Answer {
+fn sendfrom(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let from = call.args.required_address("from", version)?;
     let to = call.args.required_address("to", version)?;
     let paid = call.args.positive_amount("amount")?;
-    let rate = fees::chosen(call, None)?;
+    let rate = fees::requested_rate(call, None)?;
     call.wallet()?.with(call.context, |open| {
         payments::check_unlocked(open)?;
         if !open.wallet.owns(&from) {
@@ -121,48 +125,48 @@ fn sendfrom(call: &Call<'_>) -> Answer {
             let message = format!("{address} is not an address of this wallet");
             return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
         }
-        let order = Order {
+        let request = SpendRequest {
             from: Some(from),
-            ..Order::new(vec![(to, paid)], rate)
+            ..SpendRequest::new(vec![(to, paid)], rate)
         };
-        Ok(describe(&pay(call, open, order, Note::default())?))
+        Ok(describe(&pay(call, open, request, TxMetadata::default())?))
     })
 }
 
 pub(super) fn pay(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
-    order: Order,
-    note: Note,
+    request: SpendRequest,
+    metadata: TxMetadata,
 ) -> Result<SignedPayment, RpcError> {
     payments::check_unlocked(open)?;
-    let prepared = payments::prepare(call.context, open, order)?;
-    payments::send(call.context, open, prepared, note)
+    let prepared = payments::prepare(call.context, open, request)?;
+    payments::send(call.context, open, prepared, metadata)
 }
 
-fn sendtoaddress(call: &Call<'_>) -> Answer {
+fn sendtoaddress(call: &Call<'_>) -> RpcResult {
     let to = address_of(call, call.args.required_text("address")?)?;
     let paid = call.args.positive_amount("amount")?;
-    let rate = fees::chosen(call, None)?;
+    let rate = fees::requested_rate(call, None)?;
     check_avoid_reuse(call)?;
     let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
-    let order = Order {
+    let request = SpendRequest {
         replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
         fee_payers: if subtract { vec![0] } else { Vec::new() },
-        ..Order::new(vec![(to, paid)], rate)
+        ..SpendRequest::new(vec![(to, paid)], rate)
     };
     let text = |name| call.args.text(name).unwrap_or_default().to_owned();
-    let note = Note {
+    let metadata = TxMetadata {
         comment: text("comment"),
         to: text("comment_to"),
         replaces: None,
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, order, note))?;
-    Ok(told(call, &signed))
+    let signed = wallet.with(call.context, |open| pay(call, open, request, metadata))?;
+    Ok(send_result(call, &signed))
 }
 
-fn sendmany(call: &Call<'_>) -> Answer {
+fn sendmany(call: &Call<'_>) -> RpcResult {
     if call
         .args
         .text("dummy")
@@ -178,19 +182,19 @@ fn sendmany(call: &Call<'_>) -> Answer {
     let payers = call.args.list("subtractfeefrom").unwrap_or_default();
     let fee_payers = fee_payers(call, &recipients, payers)?;
     let least: i64 = call.args.integer("minconf")?.unwrap_or(0);
-    let order = Order {
+    let request = SpendRequest {
         fee_payers,
         confirmations: within(least, i64::MAX),
         replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
-        ..Order::new(recipients, fees::chosen(call, None)?)
+        ..SpendRequest::new(recipients, fees::requested_rate(call, None)?)
     };
-    let note = Note {
+    let metadata = TxMetadata {
         comment: call.args.text("comment").unwrap_or_default().to_owned(),
-        ..Note::default()
+        ..TxMetadata::default()
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, order, note))?;
-    Ok(told(call, &signed))
+    let signed = wallet.with(call.context, |open| pay(call, open, request, metadata))?;
+    Ok(send_result(call, &signed))
 }
 
 /// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
@@ -234,7 +238,7 @@ pub(super) fn recipients(
     Ok(found)
 }
 
-fn told(call: &Call<'_>, signed: &SignedPayment) -> Value {
+fn send_result(call: &Call<'_>, signed: &SignedPayment) -> Value {
     if !call.args.boolean("verbose").unwrap_or(false) {
         return json!(signed.txid);
     }

@@ -7,14 +7,14 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::fees::{self, FEE_PER_KILOBYTE, FEES};
-use super::options::{CONFIRMATIONS, FUNDING, KEPT, apply_options, keep_back};
+use super::options::{CONFIRMATIONS, FUNDING, TX_OPTIONS, apply_options, lock_inputs};
 use crate::keys::{Address, SecretKey, SighashCache, message_signer, sign_message, signed_script};
 use crate::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction};
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::amount_of;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
-use crate::rpc::payments::{self, Order};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::rpc::payments::{self, SpendRequest};
 use crate::rpc::raw_transaction::{
     ISWITNESS, check_size, decode, decode_unfunded, is_signed, outpoint,
 };
@@ -31,7 +31,7 @@ pub(super) const SIGHASH_TYPE: Param = optional(
     Kind::Text,
     "The signature hash type: only \"ALL\" and \"DEFAULT\" are supported",
 );
-const SIGNED: &str = "{\"hex\": \"hex\", \"complete\": true|false, \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
+const SIGN_RESULT: &str = "{\"hex\": \"hex\", \"complete\": true|false, \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
 
 pub(super) const SIGNMESSAGE: Method = Method {
     name: "signmessage",
@@ -39,7 +39,7 @@ pub(super) const SIGNMESSAGE: Method = Method {
         required("address", Kind::Text, "The wallet address whose key signs"),
         required("message", Kind::Text, "The message to sign"),
     ],
-    about: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
+    description: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
     result: "\"str\" (string) the base64-encoded signature",
     run: signmessage,
 };
@@ -47,14 +47,10 @@ pub(super) const SIGNMESSAGE: Method = Method {
 pub(super) const SIGNMESSAGEWITHPRIVKEY: Method = Method {
     name: "signmessagewithprivkey",
     params: &[
-        required(
-            "privkey",
-            Kind::Text,
-            "The private key in WIF",
-        ),
+        required("privkey", Kind::Text, "The private key in WIF"),
         required("message", Kind::Text, "The message to sign"),
     ],
-    about: "Signs a message with the given private key, in Bitcoin's signed message format.",
+    description: "Signs a message with the given private key, in Bitcoin's signed message format.",
     result: "\"str\" (string) the base64-encoded signature",
     run: signmessagewithprivkey,
 };
@@ -66,7 +62,7 @@ pub(super) const VERIFYMESSAGE: Method = Method {
         required("signature", Kind::Text, "The base64-encoded signature"),
         required("message", Kind::Text, "The signed message"),
     ],
-    about: "Verifies a signed message.",
+    description: "Verifies a signed message.",
     result: "true|false (boolean)",
     run: verifymessage,
 };
@@ -78,8 +74,8 @@ pub(super) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
         PREVTXS,
         SIGHASH_TYPE,
     ],
-    about: "Signs the inputs of a raw transaction that spend wallet coins.",
-    result: SIGNED,
+    description: "Signs the inputs of a raw transaction that spend wallet coins.",
+    result: SIGN_RESULT,
     run: signrawtransactionwithwallet,
 };
 
@@ -87,22 +83,18 @@ pub(super) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
     name: "signrawtransactionwithkey",
     params: &[
         required("hexstring", Kind::Text, "The hex-encoded transaction"),
-        required(
-            "privkeys",
-            Kind::List,
-            "The private keys in WIF",
-        ),
+        required("privkeys", Kind::List, "The private keys in WIF"),
         PREVTXS,
         SIGHASH_TYPE,
     ],
-    about: "Signs the inputs of a raw transaction with the given private keys.",
-    result: SIGNED,
+    description: "Signs the inputs of a raw transaction with the given private keys.",
+    result: SIGN_RESULT,
     run: signrawtransactionwithkey,
 };
 
 /// The options that [`fund`] reads.
 pub(super) const FUND_OPTIONS: &[&[Param]] =
-    &[FUNDING, CONFIRMATIONS, KEPT, FEES, FEE_PER_KILOBYTE];
+    &[FUNDING, CONFIRMATIONS, TX_OPTIONS, FEES, FEE_PER_KILOBYTE];
 /// Only `fundrawtransaction` has this option; other methods take weights with each input.
 const INPUT_WEIGHTS: &[Param] = &[optional(
     "input_weights",
@@ -118,22 +110,22 @@ pub(super) const FUNDRAWTRANSACTION: Method = Method {
             Kind::Text,
             "The hex-encoded transaction, with or without inputs",
         ),
-        optional("options", Kind::Object, "Funding options").with(&[
+        optional("options", Kind::Object, "Funding options").with_options(&[
             FUNDING,
             CONFIRMATIONS,
-            KEPT,
+            TX_OPTIONS,
             FEES,
             FEE_PER_KILOBYTE,
             INPUT_WEIGHTS,
         ]),
         ISWITNESS,
     ],
-    about: "Adds wallet inputs and change to a transaction to cover its outputs and fee. Does not sign it.",
+    description: "Adds wallet inputs and change to a transaction to cover its outputs and fee. Does not sign it.",
     result: "{\"hex\": \"hex\", \"fee\": n, \"changepos\": n} (object)",
     run: fundrawtransaction,
 };
 
-fn signmessage(call: &Call<'_>) -> Answer {
+fn signmessage(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let hash = call.args.required_address("address", version)?;
     let message = call.args.required_text("message")?;
@@ -151,7 +143,7 @@ fn signature_of(key: &SecretKey, message: &str) -> Value {
     json!(STANDARD.encode(sign_message(key, message.as_bytes())))
 }
 
-fn signmessagewithprivkey(call: &Call<'_>) -> Answer {
+fn signmessagewithprivkey(call: &Call<'_>) -> RpcResult {
     let key = call.args.required_text("privkey")?;
     let message = call.args.required_text("message")?;
     Ok(signature_of(&key_of(call, key)?, message))
@@ -164,7 +156,7 @@ fn key_of(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError> {
     })
 }
 
-fn verifymessage(call: &Call<'_>) -> Answer {
+fn verifymessage(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("address")?;
     let version = call.context.spec().address_version;
     let hash = Address::parse(text, version)?.pubkey_hash();
@@ -197,9 +189,9 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
         .collect();
     let mut coins = payments::previous_coins(call.context, &points)?;
     for value in call.args.list("prevtxs").unwrap_or_default() {
-        let fields = value
-            .as_object()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "prevtxs: each entry must be an object"))?;
+        let fields = value.as_object().ok_or_else(|| {
+            RpcError::new(code::TYPE_ERROR, "prevtxs: each entry must be an object")
+        })?;
         let needed = ["txid", "vout", "scriptPubKey"];
         if let Some(missing) = needed.iter().find(|name| !fields.contains_key(**name)) {
             let message = format!("Missing {missing}");
@@ -243,7 +235,7 @@ fn sign(
     call: &Call<'_>,
     mut tx: Transaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, RpcError>,
-) -> Answer {
+) -> RpcResult {
     check_hash_type(call)?;
     check_size(&tx, call.context.spec())?;
     let coins = coins(call, &tx)?;
@@ -251,7 +243,7 @@ fn sign(
     let digests = SighashCache::new(&tx);
     let mut errors = Vec::new();
     for index in 0..tx.inputs.len() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let Some(input) = tx.inputs.get(index) else {
             continue;
         };
@@ -282,17 +274,17 @@ fn sign(
             }));
         }
     }
-    let mut answer = json!({
+    let mut response = json!({
         "hex": hex::encode(tx.to_bytes()),
         "complete": errors.is_empty(),
     });
     if !errors.is_empty() {
-        answer["errors"] = Value::Array(errors);
+        response["errors"] = Value::Array(errors);
     }
-    Ok(answer)
+    Ok(response)
 }
 
-fn signrawtransactionwithwallet(call: &Call<'_>) -> Answer {
+fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
     let tx = decode(call.args.required_text("hexstring")?)?;
     call.wallet()?
         .with(call.context, |open: &mut OpenWallet<'_>| {
@@ -301,20 +293,20 @@ fn signrawtransactionwithwallet(call: &Call<'_>) -> Answer {
         })
 }
 
-fn signrawtransactionwithkey(call: &Call<'_>) -> Answer {
+fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {
     let tx = decode(call.args.required_text("hexstring")?)?;
     let mut keys = HashMap::new();
     for value in call.args.list("privkeys").unwrap_or_default() {
-        let text = value
-            .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "privkeys: each key must be a string"))?;
+        let text = value.as_str().ok_or_else(|| {
+            RpcError::new(code::TYPE_ERROR, "privkeys: each key must be a string")
+        })?;
         let key = key_of(call, text)?;
         keys.insert(key.public_key().pubkey_hash(), key);
     }
     sign(call, tx, |hash| Ok(keys.get(hash).cloned()))
 }
 
-fn fundrawtransaction(call: &Call<'_>) -> Answer {
+fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     call.wallet()?.with(call.context, |open| {
         let (funded, fee, position) = fund(call, open, &tx, true)?;
@@ -327,7 +319,7 @@ fn fundrawtransaction(call: &Call<'_>) -> Answer {
 }
 
 /// Maps insufficient funds to the generic wallet error, as Bitcoin Core's `FundTransaction` does.
-pub(super) fn cannot_fund(error: RpcError, adds_inputs: bool) -> RpcError {
+pub(super) fn funding_error(error: RpcError, adds_inputs: bool) -> RpcError {
     const CHOSEN: &str = "The preselected coins total amount does not cover the transaction target. \
 Please allow other inputs to be automatically selected or include more coins manually";
     match (error.code, adds_inputs) {
@@ -359,17 +351,17 @@ pub(super) fn fund(
         .iter()
         .map(|input| input.previous_output)
         .collect();
-    let fixed = payments::chosen_coins(open, &points)?;
-    let mut order = Order {
+    let fixed = payments::preselected_coins(open, &points)?;
+    let mut request = SpendRequest {
         lock_time: tx.lock_time,
         fixed,
         add_inputs,
-        ..Order::new(to, fees::chosen(call, Some(options))?)
+        ..SpendRequest::new(to, fees::requested_rate(call, Some(options))?)
     };
-    apply_options(call, options, &mut order)?;
-    let adds = order.add_inputs;
-    let prepared = payments::prepare(call.context, open, order);
-    let prepared = prepared.map_err(|error| cannot_fund(error, adds))?;
+    apply_options(call, options, &mut request)?;
+    let adds = request.add_inputs;
+    let prepared = payments::prepare(call.context, open, request);
+    let prepared = prepared.map_err(|error| funding_error(error, adds))?;
     let mut funded = prepared.tx;
     funded.version = tx.version;
     for input in &mut funded.inputs {
@@ -379,7 +371,7 @@ pub(super) fn fund(
             .find(|one| one.previous_output == input.previous_output);
         input.sequence = given.map_or(input.sequence, |given| given.sequence);
     }
-    keep_back(open, options, &funded);
+    lock_inputs(open, options, &funded);
     let position = prepared
         .change_position
         .and_then(|at| i64::try_from(at).ok());

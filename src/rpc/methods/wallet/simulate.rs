@@ -8,7 +8,7 @@ use super::options::INCLUDE_WATCHONLY;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
 use crate::rpc::amount::signed_amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::rpc::payments::previous_coins;
 use crate::rpc::raw_transaction::decode_unfunded;
 
@@ -20,14 +20,14 @@ pub(super) const SIMULATERAWTRANSACTION: Method = Method {
             Kind::List,
             "Hex-encoded transactions; each may spend outputs of earlier ones",
         ),
-        optional("options", Kind::Object, "Ignored options").with(&[&[INCLUDE_WATCHONLY]]),
+        optional("options", Kind::Object, "Ignored options").with_options(&[&[INCLUDE_WATCHONLY]]),
     ],
-    about: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
+    description: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
     result: "{\"balance_change\": n} (object)",
     run: simulaterawtransaction,
 };
 
-fn simulaterawtransaction(call: &Call<'_>) -> Answer {
+fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     let texts = call.args.required_texts("rawtxs")?;
     let transactions = texts.into_iter().map(decode_unfunded);
     let transactions: Vec<Transaction> = transactions.collect::<Result<_, _>>()?;
@@ -47,7 +47,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> Answer {
 
 /// The coins that a transaction spends, from the chain and the mempool.
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
-    call.check_running()?;
+    call.check_cancelled()?;
     let inputs = tx.inputs.iter().map(|input| input.previous_output);
     previous_coins(call.context, &inputs.collect::<Vec<_>>())
 }

@@ -5,38 +5,40 @@ use serde_json::{Value, json};
 use super::addresses::{address_of, unique};
 use super::fees::{self, CONF_TARGET, FEE_RATE, FEES};
 use super::imports::outpoints;
-use super::options::{CONFIRMATIONS, FUNDING, KEPT, apply_options, confirmations, keep_back};
+use super::options::{
+    CONFIRMATIONS, FUNDING, TX_OPTIONS, apply_options, confirmations, lock_inputs,
+};
 use super::psbt::{complete_psbt, fill};
 use super::send::recipients;
-use super::sign::cannot_fund;
+use super::sign::funding_error;
 use crate::primitives::{Amount, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
 use crate::rpc::amount::amount;
 use crate::rpc::arguments::Arguments;
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::payments::{self, Note, Order};
+use crate::rpc::payments::{self, SpendRequest, TxMetadata};
 use crate::rpc::raw_transaction::{self, SEQUENCE_REPLACEABLE, TX_VERSION};
 use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{self, PreparedPayment, Psbt};
 
 const INPUTS: &str = "inputs";
 /// Options that control whether the transaction is broadcast.
-const SENDING: &[Param] = &[
+const BROADCAST_OPTIONS: &[Param] = &[
     optional(
         "add_to_wallet",
         Kind::Boolean,
         "If false, sign and return the transaction without broadcasting it",
     )
-    .or("true"),
+    .with_default("true"),
     optional(
         "psbt",
         Kind::Boolean,
         "Return a PSBT instead of broadcasting",
     )
-    .or("false"),
+    .with_default("false"),
 ];
-const MADE: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not broadcast, and is unsigned for a watch-only wallet";
+const SEND_RESULT: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not broadcast, and is unsigned for a watch-only wallet";
 
 pub(super) const SENDALL: Method = Method {
     name: "sendall",
@@ -49,7 +51,7 @@ pub(super) const SENDALL: Method = Method {
         CONF_TARGET,
         ESTIMATE_MODE,
         FEE_RATE,
-        optional("options", Kind::Object, "Input and broadcast options").with(&[
+        optional("options", Kind::Object, "Input and broadcast options").with_options(&[
             &[
                 optional(
                     INPUTS,
@@ -61,17 +63,17 @@ pub(super) const SENDALL: Method = Method {
                     Kind::Boolean,
                     "Skip coins that are worth less than the fee to spend them",
                 )
-                .or("false"),
+                .with_default("false"),
                 TX_VERSION,
             ],
             CONFIRMATIONS,
-            SENDING,
-            KEPT,
+            BROADCAST_OPTIONS,
+            TX_OPTIONS,
             FEES,
         ]),
     ],
-    about: "Sends the wallet's entire balance, minus the fee.",
-    result: MADE,
+    description: "Sends the wallet's entire balance, minus the fee.",
+    result: SEND_RESULT,
     run: sendall,
 };
 
@@ -91,7 +93,7 @@ pub(super) const SEND: Method = Method {
             Kind::Object,
             "Funding and broadcast options",
         )
-        .with(&[
+        .with_options(&[
             &[optional(
                 INPUTS,
                 Kind::List,
@@ -99,18 +101,18 @@ pub(super) const SEND: Method = Method {
             )],
             FUNDING,
             CONFIRMATIONS,
-            SENDING,
-            KEPT,
+            BROADCAST_OPTIONS,
+            TX_OPTIONS,
             FEES,
         ]),
         TX_VERSION,
     ],
-    about: "Creates, signs and broadcasts a transaction.",
-    result: MADE,
+    description: "Creates, signs and broadcasts a transaction.",
+    result: SEND_RESULT,
     run: send,
 };
 
-fn sendall(call: &Call<'_>) -> Answer {
+fn sendall(call: &Call<'_>) -> RpcResult {
     let list = call.args.list("recipients").unwrap_or_default();
     let mut to: Vec<(PubkeyHash, Option<Amount>)> = Vec::new();
     for one in list {
@@ -129,10 +131,10 @@ fn sendall(call: &Call<'_>) -> Answer {
     }
     unique(call, to.iter().map(|(hash, _)| *hash))?;
     let options = call.args.options("options")?;
-    let rate = fees::chosen(call, Some(options))?;
+    let rate = fees::requested_rate(call, Some(options))?;
     // As in Bitcoin Core, `inputs: null` selects no coins. Treating it as omitted would sweep the
     // wallet.
-    let points = options.names(INPUTS).then(|| options.list(INPUTS));
+    let points = options.contains(INPUTS).then(|| options.list(INPUTS));
     let points = points.map(|list| outpoints(list.unwrap_or_default()));
     let points = points.transpose()?;
     for name in ["send_max", "minconf", "maxconf"] {
@@ -148,8 +150,8 @@ fn sendall(call: &Call<'_>) -> Answer {
     call.wallet()?.with(call.context, |open| {
         check_not_locked(open)?;
         let mut coins = match &points {
-            Some(points) => payments::chosen_coins(open, points)?,
-            None => payments::spendable(open, open.book.unspent_with(allowed, None), false),
+            Some(points) => payments::preselected_coins(open, points)?,
+            None => payments::spendable(open, open.tx_store.unspent_with(allowed, None), false),
         };
         if options.boolean("send_max").unwrap_or(false) {
             coins = wallet::worth_spending(coins, rate)?;
@@ -165,24 +167,24 @@ fn sendall(call: &Call<'_>) -> Answer {
     })
 }
 
-fn send(call: &Call<'_>) -> Answer {
+fn send(call: &Call<'_>) -> RpcResult {
     let outputs = call.args.any("outputs").unwrap_or(&Value::Null);
     let options = call.args.options("options")?;
-    let rate = fees::chosen(call, Some(options))?;
+    let rate = fees::requested_rate(call, Some(options))?;
     let version = raw_transaction::version(call.args)?;
     let to = recipients(call, outputs)?;
     let points = outpoints(options.list(INPUTS).unwrap_or_default())?;
     call.wallet()?.with(call.context, |open| {
         check_not_locked(open)?;
-        let mut order = Order {
-            fixed: payments::chosen_coins(open, &points)?,
+        let mut request = SpendRequest {
+            fixed: payments::preselected_coins(open, &points)?,
             add_inputs: points.is_empty(),
-            ..Order::new(to, rate)
+            ..SpendRequest::new(to, rate)
         };
-        apply_options(call, options, &mut order)?;
-        let adds = order.add_inputs;
-        let prepared = payments::prepare(call.context, open, order);
-        let mut prepared = prepared.map_err(|error| cannot_fund(error, adds))?;
+        apply_options(call, options, &mut request)?;
+        let adds = request.add_inputs;
+        let prepared = payments::prepare(call.context, open, request);
+        let mut prepared = prepared.map_err(|error| funding_error(error, adds))?;
         prepared.tx.version = version;
         finish(call, open, prepared, options)
     })
@@ -198,7 +200,7 @@ fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
 
 /// Applies the sequence numbers given with preselected inputs, which may encode relative lock
 /// times.
-fn put_sequences(tx: &mut Transaction, named: &[Value]) -> Result<(), RpcError> {
+fn set_sequences(tx: &mut Transaction, named: &[Value]) -> Result<(), RpcError> {
     let named = named.iter().filter(|value| !value["sequence"].is_null());
     for value in named {
         let named = raw_transaction::input(value, SEQUENCE_FINAL)?;
@@ -217,24 +219,24 @@ fn finish(
     open: &mut OpenWallet<'_>,
     mut prepared: PreparedPayment,
     options: &Arguments<'_>,
-) -> Answer {
-    put_sequences(&mut prepared.tx, options.list(INPUTS).unwrap_or_default())?;
+) -> RpcResult {
+    set_sequences(&mut prepared.tx, options.list(INPUTS).unwrap_or_default())?;
     let fee = amount(prepared.fee);
     if !open.wallet.has_private_keys() {
         let mut psbt = Psbt::of(&prepared.tx)?;
         fill(call, open, &mut psbt, true)?;
-        keep_back(open, options, &prepared.tx);
+        lock_inputs(open, options, &prepared.tx);
         return Ok(json!({ "complete": false, "fee": fee, "psbt": psbt.to_text() }));
     }
     let as_psbt = options.boolean("psbt").unwrap_or(false);
     if options.boolean("add_to_wallet").unwrap_or(true) && !as_psbt {
-        let signed = payments::send(call.context, open, prepared, Note::default())?;
+        let signed = payments::send(call.context, open, prepared, TxMetadata::default())?;
         return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
     }
     let bare = prepared.tx.clone();
     let signed = payments::sign(call.context, open, prepared)?;
     let psbt = complete_psbt(call, open, &bare, &signed.tx)?;
-    keep_back(open, options, &bare);
+    lock_inputs(open, options, &bare);
     Ok(json!({
         "txid": signed.txid,
         "complete": true,

@@ -11,8 +11,8 @@ use super::coins::MIN_CONFIRMATIONS;
 use super::options::within;
 use crate::primitives::{Amount, OutPoint, PubkeyHash};
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, optional};
-use crate::rpc::wallet_service::{OpenWallet, ShownAddress};
+use crate::rpc::method::{Call, Kind, Method, RpcResult, optional};
+use crate::rpc::wallet_service::{AddressDisplay, OpenWallet};
 use crate::wallet::{Descriptor, ListedCoin, Source};
 
 pub(super) const LISTUNSPENT: Method = Method {
@@ -24,16 +24,34 @@ pub(super) const LISTUNSPENT: Method = Method {
             Kind::Integer,
             "Only include coins with at most this many confirmations (default: 9999999)",
         ),
-        optional("addresses", Kind::List, "Only include coins of these addresses"),
+        optional(
+            "addresses",
+            Kind::List,
+            "Only include coins of these addresses",
+        ),
         optional(
             "include_unsafe",
             Kind::Boolean,
             "Include unconfirmed outputs received from others (default: true)",
         ),
-        optional("query_options", Kind::Object, "Further filters").with(&[&[
-            optional("minimumAmount", Kind::Amount, "The minimum value of each coin").or("0"),
-            optional("maximumAmount", Kind::Amount, "The maximum value of each coin"),
-            optional("maximumCount", Kind::Integer, "The maximum number of coins, or 0 for all").or("0"),
+        optional("query_options", Kind::Object, "Further filters").with_options(&[&[
+            optional(
+                "minimumAmount",
+                Kind::Amount,
+                "The minimum value of each coin",
+            )
+            .with_default("0"),
+            optional(
+                "maximumAmount",
+                Kind::Amount,
+                "The maximum value of each coin",
+            ),
+            optional(
+                "maximumCount",
+                Kind::Integer,
+                "The maximum number of coins, or 0 for all",
+            )
+            .with_default("0"),
             optional(
                 "minimumSumAmount",
                 Kind::Amount,
@@ -44,10 +62,10 @@ pub(super) const LISTUNSPENT: Method = Method {
                 Kind::Boolean,
                 "Include immature coinbase outputs",
             )
-            .or("false"),
+            .with_default("false"),
         ]]),
     ],
-    about: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
     result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
     run: listunspent,
 };
@@ -87,7 +105,7 @@ impl Query {
         })
     }
 
-    fn takes(&self, coin: &ListedCoin) -> bool {
+    fn accepts(&self, coin: &ListedCoin) -> bool {
         (coin.is_trusted || self.include_unsafe)
             && (!coin.is_immature || self.include_immature)
             && (self.least..=self.most).contains(&coin.coin.value)
@@ -115,8 +133,8 @@ impl Found {
         let mut positions: HashMap<PubkeyHash, usize> = HashMap::new();
         let mut total = 0;
         let (confirmations, addresses) = (query.confirmations.clone(), query.addresses.as_ref());
-        for coin in open.book.unspent_with(confirmations, addresses) {
-            if !query.takes(&coin) || open.kept_back.contains(&coin.outpoint) {
+        for coin in open.tx_store.unspent_with(confirmations, addresses) {
+            if !query.accepts(&coin) || open.locked_coins.contains(&coin.outpoint) {
                 continue;
             }
             if found.coins.len() >= query.max_count || total >= query.enough.units() {
@@ -172,7 +190,7 @@ struct Shared<'a> {
 }
 
 impl<'a> Shared<'a> {
-    fn new(shown: &'a ShownAddress, label: Option<&'a str>) -> Self {
+    fn new(shown: &'a AddressDisplay, label: Option<&'a str>) -> Self {
         let descriptor = shown.descriptor.as_ref();
         Self {
             address: &shown.address,
@@ -195,13 +213,13 @@ impl<'a> Shared<'a> {
 /// Upper bound on a coin's JSON size, excluding the address fields.
 const COIN_BYTES: usize = 180;
 
-fn listunspent(call: &Call<'_>) -> Answer {
+fn listunspent(call: &Call<'_>) -> RpcResult {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
     let found = wallet.with(call.context, |open| Ok(Found::collect(&query, open)))?;
     let spec = call.context.spec();
-    let shown = wallet.shown(found.key_changes, &found.hashes, |position| {
-        ShownAddress::new(&found.hashes[position], found.source(position), spec)
+    let shown = wallet.address_displays(found.key_changes, &found.hashes, |position| {
+        AddressDisplay::new(&found.hashes[position], found.source(position), spec)
     });
     let shared = shown.iter().zip(&found.labels);
     let shared: Vec<String> = shared
@@ -220,7 +238,7 @@ fn listunspent(call: &Call<'_>) -> Answer {
         put_coin(&mut text, coin, &shared[*at]);
     }
     text.push(']');
-    call.answer_with_text(text)
+    call.raw_result(text)
 }
 
 fn put_coin(text: &mut String, coin: &ListedCoin, shared: &str) {
