@@ -13,13 +13,13 @@ use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkHandle;
 use crate::primitives::PubkeyHash;
+use crate::wallet_service::WalletService;
 
-use super::active::ActiveCalls;
 use super::error::{RpcError, db_read};
-use super::wallet_service::WalletService;
+use super::server::active_calls::ActiveCalls;
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
-pub(super) const MAX_LONG_POLLS: usize = 8;
+pub(crate) const MAX_LONG_POLLS: usize = 8;
 
 /// Limits the number of concurrent `getblocktemplate` long polls.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Default for LongPolls {
 
 impl LongPolls {
     /// Acquires a long poll permit; `None` if all are in use.
-    pub(super) fn take(&self) -> Option<SemaphorePermit<'_>> {
+    pub(crate) fn take(&self) -> Option<SemaphorePermit<'_>> {
         self.0.try_acquire().ok()
     }
 }
@@ -74,29 +74,29 @@ pub struct RpcContext {
 
 impl RpcContext {
     /// Read access to the chain.
-    pub(super) fn reader(&self) -> &ChainReader {
+    pub(crate) fn reader(&self) -> &ChainReader {
         self.chain.reader()
     }
 
     /// The node's Unix time, which `setmocktime` can override.
-    pub(super) fn now(&self) -> u64 {
+    pub(crate) fn now(&self) -> u64 {
         (self.clock)()
     }
 
     /// The chain spec.
-    pub(super) fn spec(&self) -> &ChainSpec {
+    pub(crate) fn spec(&self) -> &ChainSpec {
         self.chain.reader().spec()
     }
 
     /// Whether an address was ever paid, in the chain or by what waits. Blocks. The mempool is asked first: what is mined in
     /// between is not missed.
-    pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, RpcError> {
+    pub(crate) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, RpcError> {
         let unconfirmed = self.mempool.address_delta_blocking(*hash);
         Ok(!unconfirmed.txids.is_empty() || db_read(self.reader().has_history(hash))?)
     }
 
     /// Encodes a public key hash as an address of this network.
-    pub(super) fn address(&self, hash: PubkeyHash) -> String {
+    pub(crate) fn address(&self, hash: PubkeyHash) -> String {
         Address::new(hash, self.spec().address_version).to_string()
     }
 }

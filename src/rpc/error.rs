@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chain::SubmitError;
 use crate::keys::AddressError;
-use crate::wallet::{DescriptorError, LedgerError, PaymentError, WalletError};
+use crate::wallet::{DescriptorError, LedgerError, PaymentError, PsbtError, WalletError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.
 macro_rules! codes {
@@ -18,7 +18,7 @@ macro_rules! codes {
         }
 
         /// Each error code with its description.
-        pub(super) const CODES: &[(i32, &str)] = &[$(($code, concat!($($description),+))),+];
+        pub(crate) const CODES: &[(i32, &str)] = &[$(($code, concat!($($description),+))),+];
     };
 }
 
@@ -121,7 +121,7 @@ impl RpcError {
     }
 
     /// An invalid address, in the Bitcoin Core wording that clients match on.
-    pub(super) fn invalid_address(text: &str, error: &AddressError) -> Self {
+    pub(crate) fn invalid_address(text: &str, error: &AddressError) -> Self {
         let text = truncated(text);
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
@@ -132,7 +132,7 @@ impl RpcError {
     }
 
     /// The JSON-RPC `error` object.
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         json!({ "code": self.code, "message": self.message })
     }
 }
@@ -245,11 +245,24 @@ impl From<DescriptorError> for RpcError {
 }
 
 /// Maps a failed database read to error -20.
-pub(super) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
+pub(crate) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
     result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
 }
 
 /// Truncates user input for quoting in an error message.
-pub(super) fn truncated(text: &str) -> String {
+pub(crate) fn truncated(text: &str) -> String {
     text.chars().take(80).collect()
+}
+
+impl From<PsbtError> for RpcError {
+    fn from(error: PsbtError) -> Self {
+        let code = match &error {
+            PsbtError::Different | PsbtError::Twice(_) => code::INVALID_PARAMETER,
+            PsbtError::Malformed(_)
+            | PsbtError::Transaction
+            | PsbtError::Signed
+            | PsbtError::DuplicateKey(_) => code::DESERIALIZATION_ERROR,
+        };
+        Self::new(code, error.to_string())
+    }
 }

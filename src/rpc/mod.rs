@@ -15,47 +15,26 @@
 //! | `context` | the node services available to handlers |
 //! | `error` | error codes, and the mapping from other modules' errors |
 
-mod active;
-mod amount;
-mod answer_room;
-mod arguments;
-mod block_stats;
 mod client;
 mod context;
-mod cookie;
-mod describe;
 mod error;
-mod method;
+mod json;
 mod methods;
-mod node_file;
-mod one_state;
-mod openrpc;
-mod param;
-mod payments;
-mod protocol;
-mod raw_transaction;
-mod reference;
-mod repeated;
-mod scan_objects;
-mod script_text;
+mod schema;
 mod server;
-mod shape;
-mod text_params;
-mod users;
-mod wallet_service;
 
 #[cfg(test)]
 mod tests;
 
-pub use active::ActiveCalls;
+pub use crate::wallet_service::{WalletService, check_startup_wallets, sync_wallets};
+pub use client::cli_params::{named_params, positional_params};
+pub use client::node_file::{NODE_FILE, NodeFile};
 pub use client::{Client, ClientError};
 pub use context::{LongPolls, RpcContext};
-pub use cookie::{COOKIE_FILE, Cookie, CookieError};
 pub use error::{RpcError, code};
-pub use node_file::{NODE_FILE, NodeFile};
-pub use openrpc::openrpc;
-pub use reference::reference;
+pub use schema::openrpc::openrpc;
+pub use schema::reference::reference;
+pub use server::active_calls::ActiveCalls;
+pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
+pub use server::users::{NewUserError, RpcUser, UserError};
 pub use server::{MAX_BODY, RpcConfig, serve};
-pub use text_params::{named_params, positional_params};
-pub use users::{NewUserError, RpcUser, UserError};
-pub use wallet_service::{WalletService, check_startup_wallets, sync_wallets};

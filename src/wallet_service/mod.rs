@@ -1,1 +1,247 @@
-//! The loaded wallets of a running node.
+//! The loaded wallets of a running node: sync, rescan, spending and rebroadcast.
+//!
+//! The default wallet is `wallet.json` in the data directory. Its name is empty, as in Bitcoin
+//! Core, and it counts as loaded whenever its file exists. Named wallets live in `wallets/` and
+//! must be loaded explicitly. Each wallet has its own lock, so call its methods only from blocking
+//! threads.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
+//! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
+//! | `rebroadcast`, `foreign_inputs` | outgoing transactions that are not yet confirmed |
+//! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `startup` | the list of wallets to load at startup |
+//! | `context`, `error` | the node services that wallets use; errors |
+
+mod address_cache;
+mod foreign_inputs;
+mod loaded;
+mod rebroadcast;
+mod rescan;
+mod spend;
+mod startup;
+mod sync;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fs, io};
+
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::wallet;
+use crate::wallet::{Wallet, WalletError};
+
+pub(crate) use address_cache::AddressDisplay;
+pub(crate) use loaded::{LoadedWallet, OpenWallet};
+pub(crate) use rebroadcast::record_outgoing;
+pub use startup::check_startup_wallets;
+pub use sync::sync_wallets;
+
+/// The wallets of a data directory. Clones share the same wallets.
+///
+/// The default wallet's file may be created later, and other processes may add addresses to wallet
+/// files. Both are detected on each use.
+#[derive(Debug, Clone)]
+pub struct WalletService {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    data_dir: PathBuf,
+    /// Keyed by wallet name; the default wallet's name is empty.
+    loaded: Mutex<BTreeMap<String, LoadedWallet>>,
+}
+
+impl WalletService {
+    /// Creates the service for a data directory without reading any file.
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let data_dir = data_dir.into();
+        let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
+        let default = LoadedWallet::new(String::new(), default);
+        Self {
+            inner: Arc::new(Inner {
+                data_dir,
+                loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
+            }),
+        }
+    }
+
+    /// The directory of the named wallets.
+    pub(crate) fn dir(&self) -> PathBuf {
+        wallet::named_folder(&self.inner.data_dir)
+    }
+
+    /// Returns the named wallet, or the only loaded wallet if no name is given.
+    ///
+    /// # Errors
+    /// The wallet is not loaded, or several are loaded and no name is given.
+    pub(crate) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, RpcError> {
+        let loaded = self.loaded();
+        if let Some(name) = name {
+            return loaded.get(name).cloned().ok_or_else(not_loaded);
+        }
+        let mut existing = loaded.values().filter(|wallet| wallet.exists());
+        match (existing.next(), existing.next()) {
+            (Some(only), None) => Ok(only.clone()),
+            (Some(_), Some(_)) => Err(RpcError::new(
+                code::WALLET_NOT_SPECIFIED,
+                "Multiple wallets are loaded. Please select which wallet to use by requesting the RPC through the /wallet/<walletname> URI path.",
+            )),
+            // Fall back to the default wallet, whose "not found" error explains how to create it.
+            (None, _) => loaded.get("").cloned().ok_or_else(|| {
+                RpcError::new(
+                    code::WALLET_NOT_FOUND,
+                    "No wallet is loaded. Load a wallet using loadwallet or create a new one with createwallet.",
+                )
+            }),
+        }
+    }
+
+    /// The names of the loaded wallets.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let loaded = self.loaded();
+        let existing = loaded.iter().filter(|(_, wallet)| wallet.exists());
+        existing.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The names of all wallets on disk.
+    ///
+    /// # Errors
+    /// The wallet directory cannot be listed.
+    pub(crate) fn names_on_disk(&self) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        if self.path_of("").is_ok_and(|path| path.exists()) {
+            names.push(String::new());
+        }
+        let entries = match fs::read_dir(self.dir()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
+            other => other?,
+        };
+        for entry in entries {
+            names.extend(wallet::name_of_file(&entry?.path()).map(str::to_owned));
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// The path of the named wallet's file, whether or not it exists.
+    ///
+    /// # Errors
+    /// The name is not a valid wallet name.
+    pub(crate) fn path_of(&self, name: &str) -> Result<PathBuf, RpcError> {
+        let path = wallet::wallet_file(&self.inner.data_dir, name);
+        path.map_err(|error| RpcError::invalid_parameter(error.to_string()))
+    }
+
+    /// Registers an opened or newly created wallet.
+    ///
+    /// # Errors
+    /// A wallet with this name is already loaded.
+    pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, RpcError> {
+        let mut loaded = self.loaded();
+        // The default wallet has an entry even before its file is created.
+        if !name.is_empty() && loaded.contains_key(name) {
+            return Err(RpcError::new(
+                code::WALLET_ALREADY_LOADED,
+                format!("Wallet \"{name}\" is already loaded."),
+            ));
+        }
+        let path = wallet.path().to_owned();
+        let made = LoadedWallet::with_wallet(name.to_owned(), path, wallet);
+        loaded.insert(name.to_owned(), made.clone());
+        Ok(made)
+    }
+
+    /// Opens and registers a wallet file.
+    ///
+    /// # Errors
+    /// The file does not exist or cannot be opened, or the wallet is already loaded.
+    pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, RpcError> {
+        let path = self.path_of(name)?;
+        let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::exists);
+        let wallet = match Wallet::open(path) {
+            Err(WalletError::NotFound { path }) => {
+                return Err(RpcError::new(
+                    code::WALLET_NOT_FOUND,
+                    format!(
+                        "Wallet file verification failed. Failed to load database path '{}'. Path does not exist.",
+                        path.display()
+                    ),
+                ));
+            }
+            other => other?,
+        };
+        if is_loaded && name.is_empty() {
+            // The default wallet is loaded implicitly, so loading it again is not an error.
+            return self.select(Some(name));
+        }
+        self.load(name, wallet)
+    }
+
+    /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
+    /// Failures are only logged, because the node works without wallets. Blocking.
+    pub fn load_startup_wallets(&self) {
+        match self.path_of("").map(Wallet::open) {
+            Ok(Err(WalletError::NotFound { .. }) | Ok(_)) | Err(_) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "cannot open the default wallet"),
+        }
+        let names = startup::names(&self.inner.data_dir).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot read the list of startup wallets");
+            Vec::new()
+        });
+        for name in names {
+            if let Err(error) = self.load_from_disk(&name) {
+                tracing::warn!(wallet = name, %error, "cannot load wallet");
+            }
+        }
+    }
+
+    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Blocking.
+    pub(crate) fn sync(&self, context: &RpcContext, should_rebroadcast: bool) {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        for wallet in wallets {
+            if let Err(error) = wallet.sync(context, should_rebroadcast) {
+                // The next call that uses the wallet reports the error to the user.
+                tracing::debug!(wallet = wallet.name(), %error, "wallet sync failed");
+            }
+        }
+    }
+
+    /// Adds a wallet to the startup list or removes it.
+    ///
+    /// # Errors
+    /// The list cannot be updated.
+    pub(crate) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), RpcError> {
+        // The lock serializes the read-modify-write of the list.
+        let _loaded = self.loaded();
+        startup::set(&self.inner.data_dir, name, wanted).map_err(|error| {
+            let message = format!("Wallet load on startup setting could not be updated: {error}");
+            RpcError::new(code::WALLET_ERROR, message)
+        })
+    }
+
+    /// Unloads a wallet and drops its keys from memory.
+    ///
+    /// # Errors
+    /// The wallet is not loaded.
+    pub(crate) fn unload(&self, name: &str) -> Result<(), RpcError> {
+        let wallet = self.loaded().remove(name).ok_or_else(not_loaded)?;
+        wallet.unload();
+        Ok(())
+    }
+
+    fn loaded(&self) -> MutexGuard<'_, BTreeMap<String, LoadedWallet>> {
+        // Poisoning is ignored: single inserts and removals cannot leave the map inconsistent.
+        let lock = self.inner.loaded.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn not_loaded() -> RpcError {
+    let message = "Requested wallet does not exist or is not loaded";
+    RpcError::new(code::WALLET_NOT_FOUND, message)
+}

@@ -9,7 +9,7 @@ use crate::keys::Address;
 use crate::miner::{GenerateError, Wanted, generate_block_blocking, generate_within_blocking};
 use crate::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::Descriptor;
 
 const MAXTRIES: Param = optional(
@@ -25,7 +25,7 @@ const MORE: Param = optional(
 )
 .with_default("0");
 
-pub(super) static METHODS: &[Method] = &[
+pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "generateblock",
         params: &[

@@ -7,18 +7,18 @@ use serde_json::{Map, Value, json};
 
 use crate::mempool::{EntryInfo, MempoolInfo, OrphanInfo};
 use crate::primitives::{Amount, Encode, OutPoint, Txid};
-use crate::rpc::amount::{amount, signed_amount};
-use crate::rpc::arguments::Arguments;
-use crate::rpc::describe::WEIGHT;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{
+use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::core_types::WEIGHT;
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
 
 const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
 const ENTRIES_RESULT: &str = "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object)";
 
-pub(super) static METHODS: &[Method] = &[
+pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getmempoolancestors",
         params: &[

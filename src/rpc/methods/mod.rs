@@ -3,81 +3,61 @@
 //! Names, parameters, results and error codes follow Bitcoin Core. Extensions are marked "Quarry:"
 //! in their help.
 
-mod activity;
-mod block_template;
-mod blockchain;
-mod blocks;
-mod coins;
-mod control;
-mod core_list;
-mod generating;
-mod harness;
-mod hash_rate;
-mod headers;
-mod mempool;
-mod mining;
-mod network;
-mod omitted;
-mod packages;
-mod peers;
-mod raw;
-mod scan;
-mod set_digest;
-mod transactions;
-mod util;
-mod verify;
-mod waiting;
-mod wallet;
+pub(crate) mod blockchain;
+pub(crate) mod consistent_read;
+pub(crate) mod control;
+pub(crate) mod generating;
+pub(crate) mod mempool;
+pub(crate) mod mining;
+pub(crate) mod network;
+pub(crate) mod raw_transactions;
+pub(crate) mod util;
+pub(crate) mod wallet;
 
-use super::method::{Call, Method, RpcResult};
+use crate::rpc::schema::method::{Call, Method, RpcResult};
 
-pub(super) use core_list::CORE;
-pub(super) use omitted::reason;
-
-/// The method tables in help order. A category has one entry for each of its files.
+/// The method tables in help order. A category may have several tables.
 static CATEGORIES: &[(&str, &[Method])] = &[
-    ("Blockchain", activity::METHODS),
-    ("Blockchain", blockchain::METHODS),
-    ("Blockchain", blocks::METHODS),
-    ("Blockchain", coins::METHODS),
-    ("Blockchain", scan::METHODS),
-    ("Blockchain", verify::METHODS),
-    ("Blockchain", waiting::METHODS),
+    ("Blockchain", blockchain::activity::METHODS),
+    ("Blockchain", blockchain::blocks::METHODS),
+    ("Blockchain", blockchain::chain::METHODS),
+    ("Blockchain", blockchain::scan::METHODS),
+    ("Blockchain", blockchain::utxo::METHODS),
+    ("Blockchain", blockchain::verify::METHODS),
     ("Control", control::METHODS),
-    ("Control", harness::METHODS),
     ("Generating", generating::METHODS),
     ("Mempool", mempool::METHODS),
-    ("Mining", hash_rate::METHODS),
-    ("Mining", headers::METHODS),
     ("Mining", mining::METHODS),
+    ("Mining", mining::hash_rate::METHODS),
     ("Network", network::METHODS),
-    ("Network", peers::METHODS),
-    ("Rawtransactions", packages::METHODS),
-    ("Rawtransactions", raw::METHODS),
-    ("Rawtransactions", transactions::METHODS),
+    ("Network", network::peers::METHODS),
+    ("Rawtransactions", raw_transactions::METHODS),
+    ("Rawtransactions", raw_transactions::create::METHODS),
+    ("Rawtransactions", raw_transactions::packages::METHODS),
+    ("Rawtransactions", raw_transactions::relay::METHODS),
     ("Rawtransactions", wallet::RAW_METHODS),
     ("Util", util::METHODS),
-    ("Util", wallet::UTIL_METHODS),
+    ("Util", util::KEY_METHODS),
     ("Wallet", wallet::METHODS),
 ];
 
 /// Looks up a method by name.
-pub(super) fn find(name: &str) -> Option<&'static Method> {
+pub(crate) fn find(name: &str) -> Option<&'static Method> {
     let mut all = CATEGORIES.iter().flat_map(|(_, methods)| methods.iter());
     all.find(|method| method.name == name)
 }
 
 /// Handles several calls of one method at once.
-pub(super) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
+pub(crate) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
 
 /// The handler for consecutive batch requests to a method, if it has a faster one. The results are
 /// the same as for sequential calls.
-pub(super) fn batch_handler(name: &str) -> Option<BatchHandler> {
-    (name == "sendrawtransaction").then_some(transactions::send)
+pub(crate) fn batch_handler(name: &str) -> Option<BatchHandler> {
+    (name == "sendrawtransaction").then_some(raw_transactions::relay::send)
 }
 
 /// All categories, each with its methods sorted by name.
-pub(super) fn by_category() -> Vec<(&'static str, Vec<&'static Method>)> {
+pub(crate) fn by_category() -> Vec<(&'static str, Vec<&'static Method>)> {
     let mut sorted: Vec<(&str, Vec<&Method>)> = Vec::new();
     for (category, methods) in CATEGORIES {
         let known = sorted.iter_mut().find(|(name, _)| name == category);

@@ -4,8 +4,9 @@ use std::fs;
 
 use serde_json::json;
 
-use super::Node;
 use crate::rpc::{Client, ClientError, Cookie, NodeFile};
+
+use super::Node;
 
 #[test]
 fn a_running_node_is_found_and_called() {

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::mempool::TxSource;
 use crate::primitives::{COIN, Encode, OutPoint};
+
+use super::Node;
 
 #[test]
 fn echo_returns_its_arguments() {

@@ -1,29 +1,16 @@
 //! RPC integration tests, against a full server on loopback with a chain in a temporary directory.
 
-mod calls;
-mod chain_calls;
+mod cancellation;
+mod chain;
 mod client;
-mod core_words;
-mod descriptors;
-mod ended;
-mod following;
-mod foretold;
-mod generating;
-mod guard;
+mod core_compat;
 mod harness;
-mod joined;
-mod mempool_calls;
-mod money;
-mod options;
+mod http;
+mod mempool;
 mod parameters;
-mod proofs;
 mod protocol;
 mod schema;
-mod storm;
-mod template;
-mod wallet_history;
-mod wallet_keys;
-mod wallets;
+mod wallet;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -38,17 +25,18 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser, WalletService,
-};
 use crate::chain::SettableClock;
 use crate::chain::testing::TestChain;
 use crate::http::testing::{Answer, exchange};
 use crate::mempool::testing::Running;
 use crate::wallet::Wallet;
 
+use super::{
+    ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser, WalletService,
+};
+
 /// A test node without networking or miner. Shuts down on drop.
-pub(super) struct Node {
+pub(crate) struct Node {
     pub context: Arc<RpcContext>,
     /// Declared before `chain` so that it is dropped first.
     _mempool: Running,

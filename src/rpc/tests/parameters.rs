@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::primitives::{BlockHash, BlockHeader, COIN, Encode};
+
+use super::Node;
 
 const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 

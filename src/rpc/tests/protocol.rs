@@ -2,12 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::Node;
-use crate::rpc::method::{Kind, Param};
 use crate::rpc::methods::by_category;
-use crate::rpc::protocol::MAX_BATCH;
+use crate::rpc::schema::method::{Kind, Param};
+use crate::rpc::server::protocol::MAX_BATCH;
 
-pub(super) fn parsed(text: &str) -> Value {
+use super::Node;
+
+pub(crate) fn parsed(text: &str) -> Value {
     serde_json::from_str(text).expect("JSON response")
 }
 

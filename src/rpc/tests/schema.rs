@@ -2,8 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Node;
 use crate::rpc::openrpc;
+
+use super::Node;
 
 /// Validates a value against the subset of JSON Schema that result descriptions produce. The error
 /// names the mismatch.
@@ -56,7 +57,7 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
 }
 
 /// Asserts that a result matches its method's schema in the OpenRPC document.
-pub(super) fn assert_as_described(method: &str, result: &Value) {
+pub(crate) fn assert_as_described(method: &str, result: &Value) {
     let document = openrpc();
     let methods = document["methods"].as_array().expect("array");
     let found = methods.iter().find(|found| found["name"] == method);
@@ -113,8 +114,9 @@ fn every_example_can_be_called() {
 
 #[test]
 fn schema_checker_detects_mismatches() {
-    let schema = crate::rpc::shape::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
-        .expect("valid notation");
+    let schema =
+        crate::rpc::schema::result::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
+            .expect("valid notation");
     let fits = |value: Value| check(&schema, &value, "result").is_ok();
     assert!(fits(json!({ "a": 1, "c": { "k": 2 } })));
     for wrong in [

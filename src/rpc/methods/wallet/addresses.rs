@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use serde_json::{Map, Value, json};
 
-use super::imports::put_descriptor;
 use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Script};
-use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
-use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::rpc::payments;
-use crate::rpc::wallet_service::OpenWallet;
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{OwnedAddress, Wallet, check_label};
+use crate::wallet_service::{OpenWallet, spend};
+
+use super::descriptors::put_descriptor;
 
 /// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
 
-pub(super) const GETADDRESSBALANCE: Method = Method {
+pub(crate) const GETADDRESSBALANCE: Method = Method {
     name: "getaddressbalance",
     params: &[required(
         "address",
@@ -29,7 +29,7 @@ pub(super) const GETADDRESSBALANCE: Method = Method {
     run: getaddressbalance,
 };
 
-pub(super) const GETNEWADDRESS: Method = Method {
+pub(crate) const GETNEWADDRESS: Method = Method {
     name: "getnewaddress",
     params: &[
         optional(
@@ -48,7 +48,7 @@ pub(super) const GETNEWADDRESS: Method = Method {
     run: getnewaddress,
 };
 
-pub(super) const GETRAWCHANGEADDRESS: Method = Method {
+pub(crate) const GETRAWCHANGEADDRESS: Method = Method {
     name: "getrawchangeaddress",
     params: &[optional(
         "address_type",
@@ -60,7 +60,7 @@ pub(super) const GETRAWCHANGEADDRESS: Method = Method {
     run: getrawchangeaddress,
 };
 
-pub(super) const LISTADDRESSES: Method = Method {
+pub(crate) const LISTADDRESSES: Method = Method {
     name: "listaddresses",
     params: &[optional(
         "include_change",
@@ -72,7 +72,7 @@ pub(super) const LISTADDRESSES: Method = Method {
     run: listaddresses,
 };
 
-pub(super) const GETADDRESSINFO: Method = Method {
+pub(crate) const GETADDRESSINFO: Method = Method {
     name: "getaddressinfo",
     params: &[required(
         "address",
@@ -84,7 +84,7 @@ pub(super) const GETADDRESSINFO: Method = Method {
     run: getaddressinfo,
 };
 
-pub(super) const SETLABEL: Method = Method {
+pub(crate) const SETLABEL: Method = Method {
     name: "setlabel",
     params: &[
         required(
@@ -99,7 +99,7 @@ pub(super) const SETLABEL: Method = Method {
     run: setlabel,
 };
 
-pub(super) const LISTLABELS: Method = Method {
+pub(crate) const LISTLABELS: Method = Method {
     name: "listlabels",
     params: &[optional(
         "purpose",
@@ -111,7 +111,7 @@ pub(super) const LISTLABELS: Method = Method {
     run: listlabels,
 };
 
-pub(super) const GETADDRESSESBYLABEL: Method = Method {
+pub(crate) const GETADDRESSESBYLABEL: Method = Method {
     name: "getaddressesbylabel",
     params: &[required("label", Kind::Text, "The label")],
     description: "Returns the addresses that have the given label.",
@@ -119,7 +119,7 @@ pub(super) const GETADDRESSESBYLABEL: Method = Method {
     run: getaddressesbylabel,
 };
 
-pub(super) const LISTADDRESSGROUPINGS: Method = Method {
+pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
     name: "listaddressgroupings",
     params: &[],
     description: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
@@ -132,7 +132,7 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
         .args
         .required_address("address", call.context.spec().address_version)?;
     let transactions = db_read(call.context.reader().history_len(&address))?;
-    let ledger = payments::ledger(call.context, address)?;
+    let ledger = spend::ledger(call.context, address)?;
     let sums = ledger.balances();
     let confirmed = [sums.spendable, sums.immature, sums.being_spent];
     let overflow = || {
@@ -166,12 +166,12 @@ fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
 }
 
 /// The validated `label` argument, empty if omitted. Call this before modifying the wallet.
-pub(super) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
+pub(crate) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
     checked_label(call.args.text("label").unwrap_or_default())
 }
 
 /// Validates a label.
-pub(super) fn checked_label(label: &str) -> Result<&str, RpcError> {
+pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
     if label == ANY_LABEL {
         return Err(RpcError::new(
             code::WALLET_INVALID_LABEL_NAME,
@@ -285,7 +285,7 @@ fn setlabel(call: &Call<'_>) -> RpcResult {
 
 /// The address book: each labelled or revealed receiving address, with its label (empty by default)
 /// and whether it belongs to the wallet.
-pub(super) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
+pub(crate) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
     let mut all: BTreeMap<PubkeyHash, (String, bool)> = listed
@@ -406,7 +406,7 @@ fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
 }
 
 /// Parses an array of addresses.
-pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
+pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
     let version = call.context.spec().address_version;
     let read = |value: &Value| {
         let text = value
@@ -421,7 +421,7 @@ pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
 }
 
 /// Collects addresses into a set, rejecting duplicates.
-pub(super) fn unique(
+pub(crate) fn unique(
     call: &Call<'_>,
     all: impl IntoIterator<Item = PubkeyHash>,
 ) -> Result<HashSet<PubkeyHash>, RpcError> {
@@ -437,7 +437,7 @@ pub(super) fn unique(
 }
 
 /// Parses a recipient address.
-pub(super) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
+pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     if text == "data" {
         return Err(RpcError::invalid_parameter(
             "data outputs are not supported on this chain",

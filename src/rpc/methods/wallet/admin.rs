@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{GAP_LIMIT, Wallet, WalletError};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
@@ -18,7 +18,7 @@ const LOAD_ON_STARTUP: Param = optional(
     "Add the wallet to the startup list (true) or remove it (false); omit to leave it unchanged. The default wallet, whose name is empty, is always loaded",
 );
 
-pub(super) const CREATEWALLET: Method = Method {
+pub(crate) const CREATEWALLET: Method = Method {
     name: "createwallet",
     params: &[
         required("wallet_name", Kind::Text, "The name of the new wallet, also used for its file"),
@@ -52,7 +52,7 @@ pub(super) const CREATEWALLET: Method = Method {
     run: createwallet,
 };
 
-pub(super) const LOADWALLET: Method = Method {
+pub(crate) const LOADWALLET: Method = Method {
     name: "loadwallet",
     params: &[
         required("filename", Kind::Text, "The wallet name"),
@@ -63,7 +63,7 @@ pub(super) const LOADWALLET: Method = Method {
     run: loadwallet,
 };
 
-pub(super) const UNLOADWALLET: Method = Method {
+pub(crate) const UNLOADWALLET: Method = Method {
     name: "unloadwallet",
     params: &[
         optional(
@@ -78,7 +78,7 @@ pub(super) const UNLOADWALLET: Method = Method {
     run: unloadwallet,
 };
 
-pub(super) const LISTWALLETS: Method = Method {
+pub(crate) const LISTWALLETS: Method = Method {
     name: "listwallets",
     params: &[],
     description: "Lists the loaded wallets. The default wallet's name is empty.",
@@ -86,7 +86,7 @@ pub(super) const LISTWALLETS: Method = Method {
     run: listwallets,
 };
 
-pub(super) const KEYPOOLREFILL: Method = Method {
+pub(crate) const KEYPOOLREFILL: Method = Method {
     name: "keypoolrefill",
     params: &[optional(
         "newsize",
@@ -98,7 +98,7 @@ pub(super) const KEYPOOLREFILL: Method = Method {
     run: keypoolrefill,
 };
 
-pub(super) const LISTWALLETDIR: Method = Method {
+pub(crate) const LISTWALLETDIR: Method = Method {
     name: "listwalletdir",
     params: &[],
     description: "Lists the wallets on disk.",
@@ -106,7 +106,7 @@ pub(super) const LISTWALLETDIR: Method = Method {
     run: listwalletdir,
 };
 
-pub(super) const GETWALLETINFO: Method = Method {
+pub(crate) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
     description: "Returns the state of the wallet, including its balances.",
@@ -114,7 +114,7 @@ pub(super) const GETWALLETINFO: Method = Method {
     run: getwalletinfo,
 };
 
-pub(super) const BACKUPWALLET: Method = Method {
+pub(crate) const BACKUPWALLET: Method = Method {
     name: "backupwallet",
     params: &[required(
         "destination",
@@ -127,7 +127,7 @@ pub(super) const BACKUPWALLET: Method = Method {
     run: backupwallet,
 };
 
-pub(super) const RESTOREWALLET: Method = Method {
+pub(crate) const RESTOREWALLET: Method = Method {
     name: "restorewallet",
     params: &[
         required("wallet_name", Kind::Text, "The name of the restored wallet"),
@@ -144,7 +144,7 @@ pub(super) const RESTOREWALLET: Method = Method {
     run: restorewallet,
 };
 
-pub(super) const RESCANBLOCKCHAIN: Method = Method {
+pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",
     params: &[
         optional(

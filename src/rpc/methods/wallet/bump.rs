@@ -2,17 +2,20 @@
 
 use serde_json::{Value, json};
 
-use super::fees::{self, FEES};
+use crate::primitives::{Amount, PubkeyHash, Txid};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet;
+use crate::wallet::{FeeRate, Payee, PreparedPayment, Psbt, WalletCoin, WalletTx};
+use crate::wallet_service::spend::{SpendRequest, TxMetadata};
+use crate::wallet_service::{OpenWallet, spend};
+
+use super::fees;
+use super::fees::FEES;
 use super::psbt::fill;
 use super::send::recipients;
-use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::rpc::amount::amount;
-use crate::rpc::arguments::Arguments;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::rpc::payments::{self, SpendRequest, TxMetadata};
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{self, FeeRate, Payee, PreparedPayment, Psbt, WalletCoin, WalletTx};
 
 /// What a replacement must pay more for each 1000 bytes than what it replaces, at least (the mempool's price of relaying).
 const INCREMENT: u64 = 1_000;
@@ -45,7 +48,7 @@ const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options
     ],
 ]);
 
-pub(super) const BUMPFEE: Method = Method {
+pub(crate) const BUMPFEE: Method = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS],
     description: "Replaces a mempool transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
@@ -53,7 +56,7 @@ pub(super) const BUMPFEE: Method = Method {
     run: bumpfee,
 };
 
-pub(super) const PSBTBUMPFEE: Method = Method {
+pub(crate) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
     params: &[TXID, OPTIONS],
     description: "Like bumpfee, but returns the replacement as an unsigned PSBT.",
@@ -61,7 +64,7 @@ pub(super) const PSBTBUMPFEE: Method = Method {
     run: psbtbumpfee,
 };
 
-pub(super) const BUMPFEEBYCHILD: Method = Method {
+pub(crate) const BUMPFEEBYCHILD: Method = Method {
     name: "bumpfeebychild",
     params: &[
         required(
@@ -83,13 +86,13 @@ pub(super) const BUMPFEEBYCHILD: Method = Method {
 fn bumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
+        spend::check_unlocked(open)?;
         let (old, prepared) = replacement(call, open, &txid)?;
         let metadata = TxMetadata {
             replaces: Some(txid),
             ..metadata_of(call, open, &txid)
         };
-        let signed = payments::send(call.context, open, prepared, metadata)?;
+        let signed = spend::send(call.context, open, prepared, metadata)?;
         Ok(json!({
             "txid": signed.txid,
             "origfee": amount(old),
@@ -134,7 +137,7 @@ fn replacement(
     let wallet_error = |message: &str| RpcError::new(code::WALLET_ERROR, message);
     let tx = open.tx_store.transaction(txid).map(|tx| tx.into_owned());
     let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
-    if !payments::is_in_mempool(open, txid) {
+    if !spend::is_in_mempool(open, txid) {
         return Err(wallet_error(
             "Transaction has been mined, or is conflicted with a mined transaction, or does not wait in the mempool",
         ));
@@ -178,7 +181,7 @@ fn replacement(
         )));
     }
     let request = replacement_request(call, open, &tx, options, rate)?;
-    Ok((old_fee, payments::prepare(call.context, open, request)?))
+    Ok((old_fee, spend::prepare(call.context, open, request)?))
 }
 
 fn replacement_request(
@@ -260,8 +263,8 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
     let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
     let rate = fees::per_byte(asked)?;
     call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
-        let unconfirmed = payments::is_in_mempool(open, &txid);
+        spend::check_unlocked(open)?;
+        let unconfirmed = spend::is_in_mempool(open, &txid);
         let entry = call
             .context
             .mempool
@@ -275,7 +278,7 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
             let points = tx.credits.iter().map(|credit| tx.point(credit));
             points.filter_map(|point| open.tx_store.coin(&point))
         });
-        let coins: Vec<WalletCoin> = coins.map(|coin| payments::wallet_coin(&coin)).collect();
+        let coins: Vec<WalletCoin> = coins.map(|coin| spend::wallet_coin(&coin)).collect();
         if coins.is_empty() {
             let message = "the transaction has no unspent output to the wallet";
             return Err(RpcError::new(code::WALLET_ERROR, message));
@@ -284,7 +287,7 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
         let paid = u64::try_from(entry.ancestors.fee).unwrap_or(u64::MAX);
         let whole = rate.fee(entry.ancestors.size)?.units();
         let missing = Amount::from_units(whole.saturating_sub(paid)).unwrap_or(Amount::MAX);
-        let hash = payments::change_address(call.context, open)?;
+        let hash = spend::change_address(call.context, open)?;
         let own = wallet::prepare_all(
             &wallet::worth_spending(coins, rate)?,
             &[(hash, None)],
@@ -298,8 +301,8 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
             least_fee: own.fee.checked_add(missing).unwrap_or(Amount::MAX),
             ..SpendRequest::new(vec![(hash, sum(&own.coins)?)], rate)
         };
-        let prepared = payments::prepare(call.context, open, request)?;
-        let signed = payments::send(call.context, open, prepared, TxMetadata::default())?;
+        let prepared = spend::prepare(call.context, open, request)?;
+        let signed = spend::send(call.context, open, prepared, TxMetadata::default())?;
         Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
     })
 }

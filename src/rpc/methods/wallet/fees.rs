@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use crate::primitives::Amount;
-use crate::rpc::arguments::{Arguments, amount_of};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Param, optional};
 use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target};
+use crate::rpc::schema::arguments::{Arguments, amount_of};
+use crate::rpc::schema::method::{Call, Kind, Param, optional};
 use crate::wallet::FeeRate;
 
 /// `fee_rate` is in sat/vB but is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis. Dividing
@@ -14,27 +14,27 @@ use crate::wallet::FeeRate;
 const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 /// The fee options. Most methods also accept them as top-level parameters.
-pub(super) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
-pub(super) const FEE_RATE: Param = optional(
+pub(crate) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
+pub(crate) const FEE_RATE: Param = optional(
     "fee_rate",
     Kind::Amount,
     "The fee rate in sat/vB, with up to 3 decimals (default: the mempool minimum, usually 0)",
 );
-pub(super) const CONF_TARGET: Param = optional(
+pub(crate) const CONF_TARGET: Param = optional(
     "conf_target",
     Kind::Integer,
     "Estimate the fee rate for confirmation within this many blocks",
 );
 
 /// The alternative fee option of `fundrawtransaction`, in coins/kvB.
-pub(super) const FEE_PER_KILOBYTE: &[Param] = &[optional(
+pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
     "feeRate",
     Kind::Amount,
     "The fee rate in coins/kvB, as an alternative to fee_rate",
 )];
 
 /// The fee rate requested by the call's arguments or options.
-pub(super) fn requested_rate(
+pub(crate) fn requested_rate(
     call: &Call<'_>,
     options: Option<&Arguments<'_>>,
 ) -> Result<FeeRate, RpcError> {
@@ -80,14 +80,14 @@ pub(super) fn requested_rate(
 }
 
 /// The mempool's current minimum fee rate, which rises when it is full.
-pub(super) fn mempool_minimum(call: &Call<'_>) -> FeeRate {
+pub(crate) fn mempool_minimum(call: &Call<'_>) -> FeeRate {
     let info = call.context.mempool.info_blocking();
     let rate = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
     FeeRate::per_kilobyte(rate)
 }
 
 /// Parses a fee rate in sat/vB with up to 3 decimals.
-pub(super) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
+pub(crate) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
     let units = amount_of("fee_rate", value).map(Amount::units);
     match units
         .ok()

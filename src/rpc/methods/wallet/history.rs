@@ -5,21 +5,23 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::options::INCLUDE_WATCHONLY;
 use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Transaction, Txid};
-use crate::rpc::amount::{amount, signed_amount};
-use crate::rpc::describe::{self, TxView};
 use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::method::{
+use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::TxView;
+use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
-use crate::rpc::wallet_service::OpenWallet;
 use crate::wallet::{Payee, Place, WalletTx};
+use crate::wallet_service::OpenWallet;
+
+use super::options::INCLUDE_WATCHONLY;
 
 /// The wildcard that matches every label.
 const ANY_LABEL: &str = "*";
 
-pub(super) const LISTTRANSACTIONS: Method = Method {
+pub(crate) const LISTTRANSACTIONS: Method = Method {
     name: "listtransactions",
     params: &[
         optional(
@@ -45,7 +47,7 @@ pub(super) const LISTTRANSACTIONS: Method = Method {
     run: listtransactions,
 };
 
-pub(super) const LISTSINCEBLOCK: Method = Method {
+pub(crate) const LISTSINCEBLOCK: Method = Method {
     name: "listsinceblock",
     params: &[
         optional(
@@ -80,7 +82,7 @@ pub(super) const LISTSINCEBLOCK: Method = Method {
     run: listsinceblock,
 };
 
-pub(super) const GETTRANSACTION: Method = Method {
+pub(crate) const GETTRANSACTION: Method = Method {
     name: "gettransaction",
     params: &[
         required("txid", Kind::Text, "The transaction id"),
@@ -96,7 +98,7 @@ pub(super) const GETTRANSACTION: Method = Method {
     run: gettransaction,
 };
 
-pub(super) const ABANDONTRANSACTION: Method = Method {
+pub(crate) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
     description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
@@ -411,7 +413,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
                     spent: None,
                     with_prevouts: false,
                 };
-                let decoded = describe::transaction(&rendered, version);
+                let decoded = core_types::transaction(&rendered, version);
                 fields.insert("decoded".into(), Value::Object(decoded));
             }
         }
@@ -423,7 +425,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
 }
 
 /// Fetches a full wallet transaction from the chain, the mempool or the wallet's journal.
-pub(super) fn transaction(
+pub(crate) fn transaction(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     txid: &Txid,

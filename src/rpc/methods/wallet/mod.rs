@@ -2,57 +2,53 @@
 
 mod addresses;
 mod admin;
+mod balances;
 mod bump;
-mod coins;
-mod descriptor_psbt;
+mod descriptors;
 mod fees;
-mod hd_keys;
 mod history;
-mod imports;
-mod inspect;
-mod joined_psbt;
+mod keys;
 mod options;
 mod psbt;
+mod raw;
 mod received;
-mod secrets;
 mod send;
-mod sign;
+mod send_options;
 mod simulate;
-mod spend;
 mod unspent;
 
-use crate::rpc::method::Method;
+use crate::rpc::schema::method::Method;
 
-pub(super) static METHODS: &[Method] = &[
+pub(crate) static METHODS: &[Method] = &[
     history::ABANDONTRANSACTION,
     admin::BACKUPWALLET,
     bump::BUMPFEE,
     bump::BUMPFEEBYCHILD,
     admin::CREATEWALLET,
-    secrets::DUMPPRIVKEY,
-    secrets::ENCRYPTWALLET,
+    keys::DUMPPRIVKEY,
+    keys::ENCRYPTWALLET,
     addresses::GETADDRESSBALANCE,
     addresses::GETADDRESSESBYLABEL,
     addresses::GETADDRESSINFO,
-    coins::GETBALANCE,
-    coins::GETBALANCES,
-    hd_keys::GETHDKEYS,
+    balances::GETBALANCE,
+    balances::GETBALANCES,
+    descriptors::GETHDKEYS,
     addresses::GETNEWADDRESS,
     addresses::GETRAWCHANGEADDRESS,
     received::GETRECEIVEDBYADDRESS,
     received::GETRECEIVEDBYLABEL,
     history::GETTRANSACTION,
     admin::GETWALLETINFO,
-    secrets::IMPORTADDRESS,
-    imports::IMPORTDESCRIPTORS,
-    secrets::IMPORTPRIVKEY,
-    secrets::IMPORTPUBKEY,
+    keys::IMPORTADDRESS,
+    descriptors::IMPORTDESCRIPTORS,
+    keys::IMPORTPRIVKEY,
+    keys::IMPORTPUBKEY,
     admin::KEYPOOLREFILL,
     addresses::LISTADDRESSES,
     addresses::LISTADDRESSGROUPINGS,
-    imports::LISTDESCRIPTORS,
+    descriptors::LISTDESCRIPTORS,
     addresses::LISTLABELS,
-    coins::LISTLOCKUNSPENT,
+    balances::LISTLOCKUNSPENT,
     received::LISTRECEIVEDBYADDRESS,
     received::LISTRECEIVEDBYLABEL,
     history::LISTSINCEBLOCK,
@@ -61,44 +57,26 @@ pub(super) static METHODS: &[Method] = &[
     admin::LISTWALLETDIR,
     admin::LISTWALLETS,
     admin::LOADWALLET,
-    coins::LOCKUNSPENT,
+    balances::LOCKUNSPENT,
     bump::PSBTBUMPFEE,
     admin::RESCANBLOCKCHAIN,
     admin::RESTOREWALLET,
-    spend::SEND,
-    spend::SENDALL,
+    send_options::SEND,
+    send_options::SENDALL,
     send::SENDFROM,
     send::SENDMANY,
     send::SENDTOADDRESS,
     addresses::SETLABEL,
-    sign::SIGNMESSAGE,
-    sign::SIGNRAWTRANSACTIONWITHWALLET,
+    keys::SIGNMESSAGE,
+    raw::SIGNRAWTRANSACTIONWITHWALLET,
     simulate::SIMULATERAWTRANSACTION,
     admin::UNLOADWALLET,
     psbt::WALLETCREATEFUNDEDPSBT,
-    secrets::WALLETLOCK,
-    secrets::WALLETPASSPHRASE,
-    secrets::WALLETPASSPHRASECHANGE,
+    keys::WALLETLOCK,
+    keys::WALLETPASSPHRASE,
+    keys::WALLETPASSPHRASECHANGE,
     psbt::WALLETPROCESSPSBT,
 ];
 
-pub(super) static RAW_METHODS: &[Method] = &[
-    inspect::ANALYZEPSBT,
-    psbt::COMBINEPSBT,
-    psbt::CONVERTTOPSBT,
-    psbt::CREATEPSBT,
-    inspect::DECODEPSBT,
-    descriptor_psbt::DESCRIPTORPROCESSPSBT,
-    psbt::FINALIZEPSBT,
-    sign::FUNDRAWTRANSACTION,
-    joined_psbt::JOINPSBTS,
-    sign::SIGNRAWTRANSACTIONWITHKEY,
-    descriptor_psbt::UTXOUPDATEPSBT,
-];
-
-pub(super) static UTIL_METHODS: &[Method] = &[
-    imports::DERIVEADDRESSES,
-    imports::GETDESCRIPTORINFO,
-    sign::SIGNMESSAGEWITHPRIVKEY,
-    sign::VERIFYMESSAGE,
-];
+/// Wallet methods that the help lists under "Rawtransactions", as Bitcoin Core does.
+pub(crate) static RAW_METHODS: &[Method] = &[raw::FUNDRAWTRANSACTION];

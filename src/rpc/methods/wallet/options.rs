@@ -5,24 +5,25 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use super::addresses::address_of;
 use crate::primitives::{Amount, PubkeyHash, Transaction};
-use crate::rpc::arguments::{Arguments, type_name};
 use crate::rpc::error::{RpcError, code, truncated};
-use crate::rpc::method::{Call, Kind, Param, optional};
-use crate::rpc::payments::SpendRequest;
-use crate::rpc::wallet_service::OpenWallet;
+use crate::rpc::schema::arguments::{Arguments, type_name};
+use crate::rpc::schema::method::{Call, Kind, Param, optional};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::spend::SpendRequest;
 
-pub(super) const INCLUDE_WATCHONLY: Param = optional(
+use super::addresses::address_of;
+
+pub(crate) const INCLUDE_WATCHONLY: Param = optional(
     "include_watchonly",
     Kind::Boolean,
     "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has all its keys",
 );
-pub(super) const AVOID_REUSE: Param =
+pub(crate) const AVOID_REUSE: Param =
     optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
 
 /// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
-pub(super) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
+pub(crate) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.boolean(AVOID_REUSE.name) {
         Some(true) => Err(RpcError::new(
             code::WALLET_ERROR,
@@ -33,7 +34,7 @@ pub(super) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
 }
 
 /// Confirmation limits for automatic coin selection.
-pub(super) const CONFIRMATIONS: &[Param] = &[
+pub(crate) const CONFIRMATIONS: &[Param] = &[
     optional(
         "minconf",
         Kind::Integer,
@@ -48,7 +49,7 @@ pub(super) const CONFIRMATIONS: &[Param] = &[
 ];
 
 /// Coin selection and change options. The aliases are the names in `fundrawtransaction`.
-pub(super) const FUNDING: &[Param] = &[
+pub(crate) const FUNDING: &[Param] = &[
     optional(
         "add_inputs",
         Kind::Boolean,
@@ -92,7 +93,7 @@ pub(super) const FUNDING: &[Param] = &[
 ];
 
 /// Options of the methods that can return a transaction without broadcasting it.
-pub(super) const TX_OPTIONS: &[Param] = &[
+pub(crate) const TX_OPTIONS: &[Param] = &[
     optional(
         "lock_unspents",
         Kind::Boolean,
@@ -130,7 +131,7 @@ pub(super) const TX_OPTIONS: &[Param] = &[
 const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
 
 /// Parses the [`CONFIRMATIONS`] options into a range.
-pub(super) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
+pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
     let min: i64 = options.integer("minconf")?.unwrap_or(0);
     if min < 0 {
         return Err(RpcError::invalid_parameter("Negative minconf"));
@@ -145,7 +146,7 @@ pub(super) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u3
 }
 
 /// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
-pub(super) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
+pub(crate) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
     let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
     match max < 0 {
         true => RangeInclusive::new(1, 0),
@@ -154,7 +155,7 @@ pub(super) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
 }
 
 /// Applies the [`FUNDING`], [`TX_OPTIONS`] and [`CONFIRMATIONS`] options to a spend request.
-pub(super) fn apply_options(
+pub(crate) fn apply_options(
     call: &Call<'_>,
     options: &Arguments<'_>,
     request: &mut SpendRequest,
@@ -204,7 +205,7 @@ pub(super) fn apply_options(
 
 /// Resolves a list of output indexes and addresses to the indexes of the recipients that pay the
 /// fee.
-pub(super) fn fee_payers(
+pub(crate) fn fee_payers(
     call: &Call<'_>,
     recipients: &[(PubkeyHash, Amount)],
     list: &[Value],
@@ -252,7 +253,7 @@ pub(super) fn fee_payers(
 }
 
 /// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
-pub(super) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
+pub(crate) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
     if options.boolean("lock_unspents").unwrap_or(false) {
         let used = tx.inputs.iter().map(|input| input.previous_output);
         open.locked_coins.extend(used);

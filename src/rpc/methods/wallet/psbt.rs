@@ -1,51 +1,23 @@
 //! Wallet methods that fund, update and sign PSBTs (BIP174).
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::sign::{FUND_OPTIONS, SIGHASH_TYPE, check_hash_type, fund};
 use crate::keys::SecretKey;
-use crate::primitives::{Encode, PubkeyHash, Script, Transaction, hash160};
-use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::rpc::payments;
-use crate::rpc::raw_transaction::{
-    CREATE_PARAMS, ISWITNESS, LOCKTIME, OUTPUTS, TX_VERSION, assemble, check_size, decode,
+use crate::primitives::{PubkeyHash, Transaction, hash160};
+use crate::rpc::error::RpcError;
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, TX_VERSION, assemble};
+use crate::rpc::methods::raw_transactions::psbt::{
+    PSBT, fill_previous, finalize_all, processed, psbt_argument,
 };
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{InputState, Psbt, PsbtError};
+use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
+use crate::wallet::Psbt;
+use crate::wallet_service::{OpenWallet, spend};
 
-/// Maximum total size of the previous transactions added to one PSBT. Each input embeds a whole
-/// transaction, so a request could otherwise exhaust memory at a cost of 42 bytes per input.
-const MAX_PREVIOUS: usize = 64 << 20;
+use super::raw::{FUND_OPTIONS, fund};
 
-pub(super) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
-
-pub(super) const CREATEPSBT: Method = Method {
-    name: "createpsbt",
-    params: CREATE_PARAMS,
-    description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
-    result: "\"str\" (string) the base64-encoded PSBT",
-    run: createpsbt,
-};
-
-pub(super) const CONVERTTOPSBT: Method = Method {
-    name: "converttopsbt",
-    params: &[
-        required("hexstring", Kind::Text, "The hex-encoded transaction"),
-        optional(
-            "permitsigdata",
-            Kind::Boolean,
-            "Discard any signatures instead of failing (default: false)",
-        ),
-        ISWITNESS,
-    ],
-    description: "Converts a raw transaction to a PSBT.",
-    result: "\"str\" (string) the base64-encoded PSBT",
-    run: converttopsbt,
-};
-
-pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
+pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
     name: "walletcreatefundedpsbt",
     params: &[
         optional(
@@ -72,7 +44,7 @@ pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
     run: walletcreatefundedpsbt,
 };
 
-pub(super) const WALLETPROCESSPSBT: Method = Method {
+pub(crate) const WALLETPROCESSPSBT: Method = Method {
     name: "walletprocesspsbt",
     params: &[
         PSBT,
@@ -98,88 +70,8 @@ pub(super) const WALLETPROCESSPSBT: Method = Method {
     run: walletprocesspsbt,
 };
 
-pub(super) const COMBINEPSBT: Method = Method {
-    name: "combinepsbt",
-    params: &[required(
-        "txs",
-        Kind::List,
-        "Base64-encoded PSBTs of the same transaction",
-    )],
-    description: "Combines several PSBTs of the same transaction into one.",
-    result: "\"str\" (string) the base64-encoded PSBT",
-    run: combinepsbt,
-};
-
-pub(super) const FINALIZEPSBT: Method = Method {
-    name: "finalizepsbt",
-    params: &[
-        PSBT,
-        optional(
-            "extract",
-            Kind::Boolean,
-            "Return the final transaction if the PSBT is complete (default: true)",
-        ),
-    ],
-    description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
-    result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
-    run: finalizepsbt,
-};
-
-impl From<PsbtError> for RpcError {
-    fn from(error: PsbtError) -> Self {
-        let code = match &error {
-            PsbtError::Different | PsbtError::Twice(_) => code::INVALID_PARAMETER,
-            PsbtError::Malformed(_)
-            | PsbtError::Transaction
-            | PsbtError::Signed
-            | PsbtError::DuplicateKey(_) => code::DESERIALIZATION_ERROR,
-        };
-        Self::new(code, error.to_string())
-    }
-}
-
-/// Parses the `psbt` argument and checks its size.
-pub(super) fn psbt_argument(call: &Call<'_>) -> Result<Psbt, RpcError> {
-    let psbt = Psbt::parse(call.args.required_text("psbt")?)?;
-    check_size(psbt.transaction(), call.context.spec())?;
-    Ok(psbt)
-}
-
-/// Adds each input's previous transaction, if the chain or the mempool has it.
-///
-/// # Errors
-/// The transactions exceed [`MAX_PREVIOUS`], or the call was cancelled.
-pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
-    let mut budget = MAX_PREVIOUS;
-    for input in 0..psbt.transaction().inputs.len() {
-        call.check_cancelled()?;
-        let Some(point) = psbt.point(input) else {
-            continue;
-        };
-        // Avoid `Psbt::state` here: it verifies the signature, which is slow and irrelevant.
-        if psbt.is_final(input) || psbt.coin(input).is_some() {
-            continue;
-        }
-        let unconfirmed = call.context.mempool.get_blocking(point.txid);
-        let previous = match unconfirmed {
-            Some(unconfirmed) => Some((*unconfirmed).clone()),
-            None => db_read(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
-        };
-        if let Some(previous) = previous {
-            let left = budget.checked_sub(previous.encoded_len());
-            budget = left.ok_or_else(|| {
-                RpcError::invalid_parameter(
-                    "the previous transactions of the PSBT's inputs are too large in total",
-                )
-            })?;
-            psbt.put_previous(input, &previous);
-        }
-    }
-    Ok(())
-}
-
 /// Adds the previous transactions and, if `with_keys`, the origins of the wallet's keys.
-pub(super) fn fill(
+pub(crate) fn fill(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     psbt: &mut Psbt,
@@ -206,21 +98,6 @@ pub(super) fn fill(
     Ok(())
 }
 
-fn createpsbt(call: &Call<'_>) -> RpcResult {
-    let tx = assemble(call.args, call.context.spec().address_version)?;
-    Ok(json!(Psbt::of(&tx)?.to_text()))
-}
-
-fn converttopsbt(call: &Call<'_>) -> RpcResult {
-    let mut tx = decode(call.args.required_text("hexstring")?)?;
-    if call.args.boolean("permitsigdata").unwrap_or(false) {
-        for input in &mut tx.inputs {
-            input.script_sig = Script::default();
-        }
-    }
-    Ok(json!(Psbt::of(&tx)?.to_text()))
-}
-
 fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
@@ -245,7 +122,7 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with(call.context, |open| {
         fill(call, open, &mut psbt, with_keys)?;
         if sign && open.wallet.has_private_keys() {
-            payments::check_unlocked(open)?;
+            spend::check_unlocked(open)?;
             sign_all(call, open, &mut psbt)?;
         }
         if finalize {
@@ -255,18 +132,8 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
-/// just signed ones, because clients then expect `hex`.
-pub(super) fn processed(psbt: &Psbt) -> Value {
-    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
-    if let Some(tx) = psbt.extract() {
-        response["hex"] = json!(hex::encode(tx.to_bytes()));
-    }
-    response
-}
-
 /// Builds a finalized PSBT from the unsigned and signed versions of a wallet transaction.
-pub(super) fn complete_psbt(
+pub(crate) fn complete_psbt(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     prepared: &Transaction,
@@ -276,28 +143,6 @@ pub(super) fn complete_psbt(
     fill(call, open, &mut psbt, true)?;
     psbt.finalize_as(signed)?;
     Ok(psbt)
-}
-
-/// The signing state of each input.
-///
-/// # Errors
-/// The call was cancelled.
-pub(super) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
-    let inputs = 0..psbt.transaction().inputs.len();
-    let state = |input| call.check_cancelled().map(|()| psbt.state(input));
-    inputs.map(state).collect()
-}
-
-/// Finalizes every signed input. Returns whether the PSBT is complete.
-///
-/// # Errors
-/// The call was cancelled.
-pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
-    for input in 0..psbt.transaction().inputs.len() {
-        call.check_cancelled()?;
-        psbt.finalize(input);
-    }
-    Ok(psbt.is_complete())
 }
 
 /// Signs every input for which the wallet has the key.
@@ -330,32 +175,5 @@ fn key_from_origin(
     match named.find(|key| hash160(&key.public) == *hash) {
         Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
         None => Ok(None),
-    }
-}
-
-fn combinepsbt(call: &Call<'_>) -> RpcResult {
-    let list = call.args.list("txs").unwrap_or_default();
-    let mut combined: Option<Psbt> = None;
-    for value in list {
-        let text = value
-            .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each PSBT must be a string"))?;
-        let one = Psbt::parse(text)?;
-        match &mut combined {
-            Some(all) => all.combine(&one)?,
-            none => *none = Some(one),
-        }
-    }
-    let none = || RpcError::invalid_parameter("Parameter 'txs' cannot be empty");
-    Ok(json!(combined.ok_or_else(none)?.to_text()))
-}
-
-fn finalizepsbt(call: &Call<'_>) -> RpcResult {
-    let mut psbt = psbt_argument(call)?;
-    let extract = call.args.boolean("extract").unwrap_or(true);
-    let complete = finalize_all(call, &mut psbt)?;
-    match psbt.extract().filter(|_| extract) {
-        Some(tx) => Ok(json!({ "hex": hex::encode(tx.to_bytes()), "complete": complete })),
-        None => Ok(json!({ "psbt": psbt.to_text(), "complete": complete })),
     }
 }

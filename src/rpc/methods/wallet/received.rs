@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::addresses::{address_of, labelled};
-use super::coins::MIN_CONFIRMATIONS;
-use super::options::INCLUDE_WATCHONLY;
 use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::rpc::wallet_service::OpenWallet;
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{Place, WalletTx};
+use crate::wallet_service::OpenWallet;
+
+use super::addresses::{address_of, labelled};
+use super::balances::MIN_CONFIRMATIONS;
+use super::options::INCLUDE_WATCHONLY;
 
 const IMMATURE: Param = optional(
     "include_immature_coinbase",
@@ -21,7 +22,7 @@ const IMMATURE: Param = optional(
     "Include immature coinbase outputs (default: false)",
 );
 
-pub(super) const GETRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
     name: "getreceivedbyaddress",
     params: &[
         required("address", Kind::Text, "A wallet address"),
@@ -33,7 +34,7 @@ pub(super) const GETRECEIVEDBYADDRESS: Method = Method {
     run: getreceivedbyaddress,
 };
 
-pub(super) const GETRECEIVEDBYLABEL: Method = Method {
+pub(crate) const GETRECEIVEDBYLABEL: Method = Method {
     name: "getreceivedbylabel",
     params: &[
         required("label", Kind::Text, "The label"),
@@ -45,7 +46,7 @@ pub(super) const GETRECEIVEDBYLABEL: Method = Method {
     run: getreceivedbylabel,
 };
 
-pub(super) const LISTRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const LISTRECEIVEDBYADDRESS: Method = Method {
     name: "listreceivedbyaddress",
     params: &[
         MIN_CONFIRMATIONS,
@@ -63,7 +64,7 @@ pub(super) const LISTRECEIVEDBYADDRESS: Method = Method {
     run: listreceivedbyaddress,
 };
 
-pub(super) const LISTRECEIVEDBYLABEL: Method = Method {
+pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
     name: "listreceivedbylabel",
     params: &[
         MIN_CONFIRMATIONS,

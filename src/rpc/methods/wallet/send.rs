@@ -2,18 +2,20 @@
 
 use serde_json::{Map, Value, json};
 
-use super::addresses::{address_of, unique};
-use super::fees::{self, CONF_TARGET, FEE_RATE};
-use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 use crate::primitives::{Amount, PubkeyHash};
-use crate::rpc::amount::amount;
-use crate::rpc::arguments::amount_of;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::rpc::json::amount::amount;
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::payments::{self, SpendRequest, TxMetadata};
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{FeeRate, SignedPayment};
+use crate::rpc::schema::arguments::amount_of;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::SignedPayment;
+use crate::wallet_service::spend::{SpendRequest, TxMetadata};
+use crate::wallet_service::{OpenWallet, spend};
+
+use super::addresses::{address_of, unique};
+use super::fees;
+use super::fees::{CONF_TARGET, FEE_RATE};
+use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 
 const REPLACEABLE: Param = optional(
     "replaceable",
@@ -34,7 +36,7 @@ const VERBOSE: Param = optional(
 /// The result description of `sendtoaddress` and `sendmany`.
 const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
 
-pub(super) const SENDFROM: Method = Method {
+pub(crate) const SENDFROM: Method = Method {
     name: "sendfrom",
     params: &[
         required(
@@ -51,7 +53,7 @@ pub(super) const SENDFROM: Method = Method {
     run: sendfrom,
 };
 
-pub(super) const SENDTOADDRESS: Method = Method {
+pub(crate) const SENDTOADDRESS: Method = Method {
     name: "sendtoaddress",
     params: &[
         required("address", Kind::Text, "The recipient address"),
@@ -79,7 +81,7 @@ pub(super) const SENDTOADDRESS: Method = Method {
     run: sendtoaddress,
 };
 
-pub(super) const SENDMANY: Method = Method {
+pub(crate) const SENDMANY: Method = Method {
     name: "sendmany",
     params: &[
         optional("dummy", Kind::Text, "Must be empty"),
@@ -119,7 +121,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
     let paid = call.args.positive_amount("amount")?;
     let rate = fees::requested_rate(call, None)?;
     call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
+        spend::check_unlocked(open)?;
         if !open.wallet.owns(&from) {
             let address = call.context.address(from);
             let message = format!("{address} is not an address of this wallet");
@@ -133,15 +135,15 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
     })
 }
 
-pub(super) fn pay(
+pub(crate) fn pay(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
     request: SpendRequest,
     metadata: TxMetadata,
 ) -> Result<SignedPayment, RpcError> {
-    payments::check_unlocked(open)?;
-    let prepared = payments::prepare(call.context, open, request)?;
-    payments::send(call.context, open, prepared, metadata)
+    spend::check_unlocked(open)?;
+    let prepared = spend::prepare(call.context, open, request)?;
+    spend::send(call.context, open, prepared, metadata)
 }
 
 fn sendtoaddress(call: &Call<'_>) -> RpcResult {
@@ -198,7 +200,7 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
 }
 
 /// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
-pub(super) fn recipients(
+pub(crate) fn recipients(
     call: &Call<'_>,
     value: &Value,
 ) -> Result<Vec<(PubkeyHash, Amount)>, RpcError> {
@@ -259,12 +261,4 @@ fn describe(signed: &SignedPayment) -> Value {
         "fee": amount(signed.fee),
         "change": amount(signed.change.unwrap_or(Amount::ZERO)),
     })
-}
-
-/// The fee rate of paying `fee` for `bytes`, rounded down.
-pub(super) const fn rate_of(fee: Amount, bytes: u64) -> FeeRate {
-    match fee.units().saturating_mul(1000).checked_div(bytes) {
-        Some(rate) => FeeRate::per_kilobyte(rate),
-        None => FeeRate::ZERO,
-    }
 }

@@ -4,15 +4,16 @@ use std::collections::{HashMap, HashSet};
 
 use serde_json::json;
 
-use super::options::INCLUDE_WATCHONLY;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
-use crate::rpc::amount::signed_amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::rpc::payments::previous_coins;
-use crate::rpc::raw_transaction::decode_unfunded;
+use crate::rpc::json::amount::signed_amount;
+use crate::rpc::json::raw_transaction::decode_unfunded;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet_service::spend::previous_coins;
 
-pub(super) const SIMULATERAWTRANSACTION: Method = Method {
+use super::options::INCLUDE_WATCHONLY;
+
+pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
     name: "simulaterawtransaction",
     params: &[
         required(

@@ -6,16 +6,17 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::addresses::{hashes, unique};
-use super::coins::MIN_CONFIRMATIONS;
-use super::options::within;
 use crate::primitives::{Amount, OutPoint, PubkeyHash};
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Call, Kind, Method, RpcResult, optional};
-use crate::rpc::wallet_service::{AddressDisplay, OpenWallet};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
 use crate::wallet::{Descriptor, ListedCoin, Source};
+use crate::wallet_service::{AddressDisplay, OpenWallet};
 
-pub(super) const LISTUNSPENT: Method = Method {
+use super::addresses::{hashes, unique};
+use super::balances::MIN_CONFIRMATIONS;
+use super::options::within;
+
+pub(crate) const LISTUNSPENT: Method = Method {
     name: "listunspent",
     params: &[
         MIN_CONFIRMATIONS,

@@ -1,0 +1,75 @@
+//! Network hash rate estimation from recent blocks.
+
+use serde_json::json;
+
+use crate::chain::ChainReader;
+use crate::rpc::error::RpcError;
+use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+
+/// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
+pub(crate) const HASH_RATE_BLOCKS: u32 = 120;
+/// Bitcoin Core's retarget interval on regtest, used for `nblocks` = -1.
+const PERIOD: u32 = 144;
+
+pub(crate) static METHODS: &[Method] = &[Method {
+    name: "getnetworkhashps",
+    params: &[
+        optional(
+            "nblocks",
+            Kind::Integer,
+            "The number of blocks to average over, or -1 for the blocks since the last multiple of 144",
+        )
+        .with_default("120"),
+        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip").with_default("-1"),
+    ],
+    description: "Returns the estimated network hash rate: the work of the last blocks divided by their time span.",
+    result: "n (numeric) hashes per second",
+    run: getnetworkhashps,
+}];
+
+fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
+    let blocks: i64 = call
+        .args
+        .integer("nblocks")?
+        .unwrap_or(HASH_RATE_BLOCKS.into());
+    let height: i64 = call.args.integer("height")?.unwrap_or(-1);
+    let since_period = blocks == -1;
+    let blocks = u32::try_from(if since_period { 1 } else { blocks }).ok();
+    let blocks = blocks.filter(|blocks| *blocks > 0).ok_or_else(|| {
+        RpcError::invalid_parameter("Invalid nblocks. Must be a positive number or -1.")
+    })?;
+    let reader = call.context.reader();
+    read_at_tip(reader, |tip| {
+        let last = match height {
+            -1 => Some(tip.height),
+            other => u32::try_from(other).ok(),
+        };
+        let last = last.filter(|last| *last <= tip.height).ok_or_else(|| {
+            RpcError::invalid_parameter("Block does not exist at specified height")
+        })?;
+        let blocks = match since_period {
+            true => last % PERIOD + 1,
+            false => blocks,
+        };
+        Ok(json!(hash_rate(reader, last, blocks)))
+    })
+}
+
+/// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.
+pub(crate) fn hash_rate(reader: &ChainReader, height: u32, blocks: u32) -> f64 {
+    let first = height.saturating_sub(blocks);
+    let infos = (first..=height).filter_map(|height| reader.header_info(&reader.hash_at(height)?));
+    let infos: Vec<_> = infos.collect();
+    let (Some(lowest), Some(highest)) = (infos.first(), infos.last()) else {
+        return 0.0;
+    };
+    let times = infos.iter().map(|info| info.header.time);
+    let span = times.clone().max().zip(times.min());
+    let seconds = span.map_or(0, |(latest, earliest)| latest - earliest);
+    let work = highest.chainwork.saturating_sub(lowest.chainwork).to_f64();
+    match seconds {
+        0 => 0.0,
+        seconds => work / f64::from(seconds),
+    }
+}

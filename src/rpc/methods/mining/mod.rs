@@ -1,0 +1,207 @@
+//! Mining methods: templates, block and header submission, and miner status.
+
+pub(crate) mod block_template;
+pub(crate) mod hash_rate;
+
+use serde_json::{Value, json};
+
+use crate::chain::{BlockAccepted, SubmitError, Tip};
+use crate::consensus::required_bits;
+use crate::miner::{MinerHandle, WorkerInfo};
+use crate::primitives::{Block, BlockHeader, Decode};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::difficulty;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+use super::consistent_read::read_at_tip;
+use block_template::getblocktemplate;
+use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getblocktemplate",
+        params: &[optional(
+            "template_request",
+            Kind::Object,
+            "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
+        )],
+        description: "Returns the data needed to build a block (BIP22, BIP23). With a longpollid, waits until the template is outdated. In proposal mode, validates a block except for its proof of work. Quarry: `rules` is not required, and `mintime` and `maxtime` bound the timestamps for which `bits` is valid.",
+        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) the BIP22 reject reason of a proposal",
+        run: getblocktemplate,
+    },
+    Method {
+        name: "getmininginfo",
+        params: &[],
+        description: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
+        result: "{...} (object)",
+        run: getmininginfo,
+    },
+    Method {
+        name: "getminingstatus",
+        params: &[],
+        description: "Quarry: returns the status of the built-in CPU miner.",
+        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null} (object)",
+        run: getminingstatus,
+    },
+    Method {
+        name: "getstratuminfo",
+        params: &[],
+        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
+        result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, ...]} (object)",
+        run: getstratuminfo,
+    },
+    Method {
+        name: "submitblock",
+        params: &[
+            required("hexdata", Kind::Text, "The hex-encoded block"),
+            optional("dummy", Kind::Text, "Ignored; reserved by BIP22"),
+        ],
+        description: "Submits a new block.",
+        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \"duplicate\", \"inconclusive\" or \"high-hash\"",
+        run: submitblock,
+    },
+    Method {
+        name: "submitheader",
+        params: &[required(
+            "hexdata",
+            Kind::Text,
+            "The hex-encoded 80-byte block header",
+        )
+        .with_example("\"00\"")],
+        description: "Submits a block header whose parent is known. The block is then downloaded from peers that have it.",
+        result: "null",
+        run: submitheader,
+    },
+];
+
+fn getmininginfo(call: &Call<'_>) -> RpcResult {
+    let unconfirmed = call
+        .context
+        .mempool
+        .info_blocking()
+        .map_or(0, |info| info.count);
+    read_at_tip(call.context.reader(), |tip| {
+        Ok(mining_info(call, tip, unconfirmed))
+    })
+}
+
+fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
+    let reader = call.context.reader();
+    let parent = reader.parent_context();
+    let now = u32::try_from((call.context.clock)())
+        .unwrap_or(u32::MAX)
+        .max(parent.median_time_past.saturating_add(1));
+    let next = required_bits(reader.spec(), &parent, now).bits;
+    json!({
+        "blocks": tip.height,
+        "bits": tip.header.bits.to_string(),
+        "difficulty": difficulty(tip.header.bits),
+        "target": core_types::target(tip.header.bits),
+        "networkhashps": hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
+        "miner": miner_status(call),
+        "pooledtx": unconfirmed,
+        "chain": reader.spec().name,
+        "next": {
+            "height": tip.height.saturating_add(1),
+            "bits": next.to_string(),
+            "difficulty": difficulty(next),
+            "target": core_types::target(next),
+        },
+        "warnings": [],
+    })
+}
+
+fn getminingstatus(call: &Call<'_>) -> RpcResult {
+    Ok(miner_status(call))
+}
+
+fn miner_status(call: &Call<'_>) -> Value {
+    let status = call.context.miner.as_ref().map(MinerHandle::status);
+    let Some(status) = status else {
+        return json!({
+            "running": false, "threads": 0, "hashrate": 0, "blocks_found": 0, "stale_blocks": 0,
+            "expected_seconds": null, "address": null,
+        });
+    };
+    json!({
+        "running": status.running,
+        "threads": status.threads,
+        "hashrate": status.hash_rate,
+        "blocks_found": status.blocks_found,
+        "stale_blocks": status.stale_blocks,
+        "expected_seconds": status.expected_time.map(|time| time.as_secs_f64()),
+        "address": status.payout.map(|payout| call.context.address(payout)),
+    })
+}
+
+fn getstratuminfo(call: &Call<'_>) -> RpcResult {
+    let Some(stratum) = &call.context.stratum else {
+        return Ok(json!({ "enabled": false, "workers": [] }));
+    };
+    let info = stratum.info();
+    let worker = |worker: &WorkerInfo| {
+        json!({
+            "name": worker.name,
+            "address": call.context.address(worker.payout),
+            "agent": worker.agent,
+            "connections": worker.connections,
+            "difficulty": worker.difficulty,
+            "hashrate": worker.hash_rate,
+            "accepted": worker.accepted,
+            "stale": worker.stale,
+            "rejected": worker.rejected,
+            "blocks_found": worker.blocks_found,
+            "stale_blocks": worker.stale_blocks,
+            "best_share": worker.best_share,
+            "last_share": worker.last_share,
+        })
+    };
+    Ok(json!({
+        "enabled": true,
+        "listening": info.listening,
+        "connections": info.connections,
+        "active_workers": info.active_workers,
+        "hashrate": info.hash_rate,
+        "accepted": info.accepted,
+        "stale": info.stale,
+        "rejected": info.rejected,
+        "blocks_found": info.blocks_found,
+        "stale_blocks": info.stale_blocks,
+        "workers": stratum.workers().iter().map(worker).collect::<Vec<_>>(),
+    }))
+}
+
+/// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
+fn submitblock(call: &Call<'_>) -> RpcResult {
+    let bytes = call.args.required_hex("hexdata", "Block decode failed")?;
+    let block = Block::from_bytes(&bytes).map_err(|error| {
+        RpcError::new(
+            code::DESERIALIZATION_ERROR,
+            format!("Block decode failed ({error})"),
+        )
+    })?;
+    match call.context.chain.submit_block_blocking(block) {
+        Ok(BlockAccepted::NewTip { .. }) => Ok(Value::Null),
+        Ok(BlockAccepted::SideBranch { .. }) => Ok(json!("inconclusive")),
+        Ok(BlockAccepted::AlreadyKnown) => Ok(json!("duplicate")),
+        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
+        Err(error) => Ok(json!(error.reject_reason())),
+    }
+}
+
+fn submitheader(call: &Call<'_>) -> RpcResult {
+    const FAILED: &str = "Block header decode failed";
+    let bytes = call.args.required_hex("hexdata", FAILED)?;
+    let header = BlockHeader::from_bytes(&bytes).map_err(|error| {
+        RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
+    })?;
+    match call.context.chain.submit_headers_blocking(vec![header]) {
+        Ok(_) => Ok(Value::Null),
+        Err(SubmitError::UnknownParent(parent)) => Err(RpcError::new(
+            code::VERIFY_ERROR,
+            format!("Must submit previous header ({parent}) first"),
+        )),
+        Err(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,248 @@
+//! Manual peers, disconnection and bans.
+
+use serde_json::{Value, json};
+
+use crate::network::BanTarget;
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+use super::{network, socket_text};
+
+/// Default duration of a manual ban in seconds, as in Bitcoin Core.
+const BAN_TIME: u64 = 86_400;
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "addnode",
+        params: &[
+            required(
+                "node",
+                Kind::Text,
+                "host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or /ip4/10.0.0.7/udp/7667/quic-v1",
+            )
+            .with_example(r#""10.0.0.7:7667""#),
+            required(
+                "command",
+                Kind::Text,
+                "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
+            )
+            .with_example(r#""add""#),
+            optional(
+                "v2transport",
+                Kind::Boolean,
+                "Ignored: all connections are encrypted",
+            ),
+        ],
+        description: "Adds or removes a manual peer, which is always kept connected, or tries one connection. Added peers last until shutdown; use `--peer` to keep one across restarts.",
+        result: "null",
+        run: addnode,
+    },
+    Method {
+        name: "clearbanned",
+        params: &[],
+        description: "Clears all bans, including those for misbehavior.",
+        result: "null",
+        run: clearbanned,
+    },
+    Method {
+        name: "disconnectnode",
+        params: &[
+            optional(
+                "address",
+                Kind::Text,
+                "The peer's address from getpeerinfo, its IP and port, or its `peerid`",
+            ),
+            optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
+        ],
+        description: "Disconnects the peer given by either address or nodeid. The peer may reconnect, and a manual peer is redialed; use `setban` to keep it away.",
+        result: "null",
+        run: disconnectnode,
+    },
+    Method {
+        name: "getaddednodeinfo",
+        params: &[optional(
+            "node",
+            Kind::Text,
+            "Return only this peer, as passed to addnode (default: all)",
+        )],
+        description: "Returns the manual peers and their connection status.",
+        result: "[{\"addednode\": \"str\", \"connected\": true|false, \"addresses\": [{\"address\": \"str\", \
+\"connected\": \"str\" (inbound or outbound)}, ...]}, ...] (array)",
+        run: getaddednodeinfo,
+    },
+    Method {
+        name: "listbanned",
+        params: &[],
+        description: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
+        result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \"ban_duration\": n, \
+\"time_remaining\": n}, ...] (array)",
+        run: listbanned,
+    },
+    Method {
+        name: "setban",
+        params: &[
+            required(
+                "subnet",
+                Kind::Text,
+                "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) a peer ID",
+            )
+            .with_example(r#""10.0.0.7""#),
+            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban").with_example(r#""add""#),
+            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours").with_default("0"),
+            optional(
+                "absolute",
+                Kind::Boolean,
+                "Interpret bantime as the Unix time at which the ban expires",
+            )
+            .with_default("false"),
+        ],
+        description: "Adds or removes a ban. Bans persist across restarts. A manual peer must be removed with `addnode` before it can be banned.",
+        result: "null",
+        run: setban,
+    },
+];
+
+fn addnode(call: &Call<'_>) -> RpcResult {
+    let node = call.args.required_text("node")?;
+    let network = network(call)?;
+    match call.args.required_text("command")? {
+        "add" => {
+            let added = call.runtime.block_on(network.add_peer(node));
+            if !added.map_err(|error| RpcError::invalid_parameter(error.to_string()))? {
+                let message = "Error: Node already added";
+                return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
+            }
+        }
+        "remove" => {
+            if !call.runtime.block_on(network.remove_peer(node)) {
+                let message = "Error: Node could not be removed. It has not been added previously.";
+                return Err(RpcError::new(code::CLIENT_NODE_NOT_ADDED, message));
+            }
+        }
+        "onetry" => {
+            let tried = call.runtime.block_on(network.try_peer(node));
+            tried.map_err(|error| RpcError::invalid_parameter(error.to_string()))?;
+        }
+        other => return Err(unknown_command(other, "'add', 'remove' or 'onetry'")),
+    }
+    Ok(Value::Null)
+}
+
+fn unknown_command(command: &str, right: &str) -> RpcError {
+    let command: String = command.chars().take(40).collect();
+    RpcError::invalid_parameter(format!("Invalid command '{command}': expected {right}"))
+}
+
+fn disconnectnode(call: &Call<'_>) -> RpcResult {
+    let network = network(call)?;
+    let number: Option<u64> = call.args.integer("nodeid")?;
+    // Bitcoin Core accepts an empty address together with a node ID.
+    let address = call.args.text("address").filter(|text| !text.is_empty());
+    let found = match (address, number) {
+        (Some(address), None) => call.runtime.block_on(network.disconnect(address)),
+        (None, Some(number)) => call.runtime.block_on(network.disconnect_number(number)),
+        (Some(_), Some(_)) | (None, None) => {
+            let message = "Only one of address and nodeid should be provided.";
+            return Err(RpcError::new(code::INVALID_PARAMS, message));
+        }
+    };
+    if !found {
+        let message = "Node not found in connected nodes";
+        return Err(RpcError::new(code::CLIENT_NODE_NOT_CONNECTED, message));
+    }
+    Ok(Value::Null)
+}
+
+fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
+    let mut added = call.runtime.block_on(network(call)?.added_peers());
+    if let Some(node) = call.args.text("node") {
+        added.retain(|peer| peer.address == node);
+        if added.is_empty() {
+            let message = "Error: Node has not been added.";
+            return Err(RpcError::new(code::CLIENT_NODE_NOT_ADDED, message));
+        }
+    }
+    let rendered = added.iter().map(|peer| {
+        let addresses: Vec<Value> = peer
+            .connections
+            .iter()
+            .map(|(address, inbound)| {
+                let direction = if *inbound { "inbound" } else { "outbound" };
+                json!({ "address": socket_text(address), "connected": direction })
+            })
+            .collect();
+        json!({
+            "addednode": peer.address,
+            "connected": !addresses.is_empty(),
+            "addresses": addresses,
+        })
+    });
+    Ok(rendered.collect())
+}
+
+fn listbanned(call: &Call<'_>) -> RpcResult {
+    let bans = call.runtime.block_on(network(call)?.bans());
+    let now = crate::primitives::unix_now();
+    let rendered = bans.iter().map(|ban| {
+        json!({
+            "address": ban.target,
+            "ban_created": ban.created,
+            "banned_until": ban.until,
+            "ban_duration": ban.until.saturating_sub(ban.created),
+            "time_remaining": ban.until.saturating_sub(now),
+        })
+    });
+    Ok(rendered.collect())
+}
+
+fn setban(call: &Call<'_>) -> RpcResult {
+    let network = network(call)?;
+    let invalid = |message: String| RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message);
+    let text = call.args.required_text("subnet")?;
+    let target: BanTarget = text.parse().map_err(|_| invalid(no_ban_target(text)))?;
+    match call.args.required_text("command")? {
+        "add" => {
+            let now = crate::primitives::unix_now();
+            let time: u64 = call.args.integer("bantime")?.unwrap_or(0);
+            let until = match call.args.boolean("absolute") {
+                Some(true) if time < now => {
+                    let message = "Error: Absolute timestamp is in the past";
+                    return Err(RpcError::invalid_parameter(message));
+                }
+                Some(true) => time,
+                _ if time == 0 => now.saturating_add(BAN_TIME),
+                _ => now.saturating_add(time),
+            };
+            let rendered = target.to_string();
+            let bans = call.runtime.block_on(network.bans());
+            if bans.iter().any(|ban| ban.target == rendered) {
+                let message = "Error: IP/Subnet already banned";
+                return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
+            }
+            if !call.runtime.block_on(network.ban(target, until)) {
+                let message = "Cannot ban a manual peer: remove it first (addnode or `quarry peers remove`), then ban it by peer ID";
+                return Err(RpcError::invalid_parameter(message));
+            }
+        }
+        "remove" => {
+            if !call.runtime.block_on(network.unban(target)) {
+                let message = "Error: Unban failed. Requested address/subnet was not previously manually banned.";
+                return Err(invalid(message.into()));
+            }
+        }
+        other => return Err(unknown_command(other, "'add' or 'remove'")),
+    }
+    Ok(Value::Null)
+}
+
+fn no_ban_target(text: &str) -> String {
+    let rendered = truncated(text);
+    format!(
+        "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such as 10.0.0.0/8, or a peer ID"
+    )
+}
+
+fn clearbanned(call: &Call<'_>) -> RpcResult {
+    call.runtime.block_on(network(call)?.clear_bans());
+    Ok(Value::Null)
+}

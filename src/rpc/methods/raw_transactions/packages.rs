@@ -1,0 +1,252 @@
+//! Package methods: `testmempoolaccept` and `submitpackage`.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use serde_json::{Map, Value, json};
+
+use crate::mempool::{Accepted, FeeRate, Offer, PackageAnswer, RejectError};
+use crate::primitives::{Amount, Decode, Encode, OutPoint, Transaction, Txid};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
+
+/// Maximum transactions per package (Bitcoin Core, `MAX_PACKAGE_COUNT`).
+const MAX_COUNT: usize = 25;
+/// Maximum package size in bytes (Bitcoin Core, `MAX_PACKAGE_WEIGHT` / 4).
+const MAX_BYTES: usize = 101_000;
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "submitpackage",
+        params: &[
+            required(
+                "package",
+                Kind::List,
+                "Hex-encoded signed transactions: the unconfirmed parents, followed by their child",
+            ),
+            MAX_FEE_RATE,
+            MAX_BURN_AMOUNT,
+        ],
+        description: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
+        result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \"replaced-transactions\": [\"txid\", ...]} (object)",
+        run: submitpackage,
+    },
+    Method {
+        name: "testmempoolaccept",
+        params: &[
+            required(
+                "rawtxs",
+                Kind::List,
+                "Hex-encoded signed transactions, parents before children",
+            ),
+            optional(
+                "maxfeerate",
+                Kind::Amount,
+                "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
+            )
+            .with_default("0.1"),
+        ],
+        description: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
+        result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
+        run: testmempoolaccept,
+    },
+];
+
+fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
+    let offers = offers(call, "rawtxs")?;
+    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
+    if let Some(error) = package_error(&offers, &txids) {
+        let entry = |txid| json!({ "txid": txid, "wtxid": txid, "package-error": error });
+        return Ok(txids.iter().map(entry).collect());
+    }
+    let responses = call.context.mempool.test_accept_blocking(offers);
+    let mut entries = Vec::new();
+    let mut failed = false;
+    for (txid, response) in txids.iter().zip(responses) {
+        let mut entry = Map::new();
+        entry.insert("txid".into(), json!(txid));
+        entry.insert("wtxid".into(), json!(txid));
+        // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
+        // on it.
+        if !failed {
+            failed = response.is_err();
+            put_acceptance(&mut entry, txid, &response);
+        }
+        entries.push(Value::Object(entry));
+    }
+    Ok(Value::Array(entries))
+}
+
+fn put_acceptance(
+    entry: &mut Map<String, Value>,
+    txid: &Txid,
+    response: &Result<Accepted, RejectError>,
+) {
+    entry.insert("allowed".into(), json!(response.is_ok()));
+    match response {
+        Ok(accepted) => {
+            entry.insert("vsize".into(), json!(accepted.size));
+            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
+            entry.insert("fees".into(), fees(accepted.fee, rate, &[*txid]));
+        }
+        Err(error) => {
+            let reason = error.reject_reason();
+            entry.insert("reject-reason".into(), json!(reason));
+            if !matches!(error, RejectError::MissingInputs { .. }) {
+                let details = format!("{reason}, {error}");
+                entry.insert("reject-details".into(), json!(details));
+            }
+        }
+    }
+}
+
+fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> Value {
+    let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
+    json!({
+        "base": amount(base),
+        "effective-feerate": amount(rate),
+        "effective-includes": together,
+    })
+}
+
+fn submitpackage(call: &Call<'_>) -> RpcResult {
+    call.args.amount(MAX_BURN_AMOUNT.name)?;
+    let offers = offers(call, "package")?;
+    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
+    if !is_child_with_parents(&offers, &txids) {
+        return Err(RpcError::new(
+            code::VERIFY_ERROR,
+            "package topology disallowed. not child-with-parents or parents depend on each other.",
+        ));
+    }
+    if let Some(error) = package_error(&offers, &txids) {
+        let entry = |txid: &Txid| {
+            let entry = json!({ "txid": txid, "error": "package-not-validated" });
+            (txid.to_string(), entry)
+        };
+        let entries: Map<String, Value> = txids.iter().map(entry).collect();
+        return Ok(
+            json!({ "package_msg": error, "tx-results": entries, "replaced-transactions": [] }),
+        );
+    }
+    let outcome = call.context.mempool.submit_package_blocking(offers);
+    let message = if outcome.answers.iter().all(Result::is_ok) {
+        "success"
+    } else {
+        "transaction failed"
+    };
+    let entries = txids.iter().zip(&outcome.answers);
+    let entries: Map<String, Value> = entries
+        .map(|(txid, response)| (txid.to_string(), result(txid, response, &outcome)))
+        .collect();
+    Ok(json!({
+        "package_msg": message,
+        "tx-results": entries,
+        "replaced-transactions": outcome.replaced,
+    }))
+}
+
+fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageAnswer) -> Value {
+    let accepted = match response {
+        Ok(accepted) => accepted,
+        Err(error) => {
+            let error = format!("{}, {error}", error.reject_reason());
+            return json!({ "txid": txid, "error": error });
+        }
+    };
+    let fees = match outcome.rate {
+        Some(rate) if outcome.together.contains(txid) => {
+            fees(accepted.fee, rate, &outcome.together)
+        }
+        Some(_) | None if accepted.newly => {
+            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
+            fees(accepted.fee, rate, &[*txid])
+        }
+        // For a transaction that was already in the mempool, Bitcoin Core reports only the base
+        // fee.
+        Some(_) | None => json!({ "base": amount(accepted.fee) }),
+    };
+    json!({ "txid": txid, "vsize": accepted.size, "fees": fees })
+}
+
+/// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.
+fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
+    let max_fee_rate = max_fee_rate(call)?;
+    let list = call.args.list(name).unwrap_or_default();
+    if list.is_empty() || list.len() > MAX_COUNT {
+        return Err(RpcError::invalid_parameter(format!(
+            "Array must contain between 1 and {MAX_COUNT} transactions."
+        )));
+    }
+    let decode = |value: &Value| {
+        let Some(text) = value.as_str() else {
+            let message = format!("{name}: each transaction must be a hex string");
+            return Err(RpcError::new(code::TYPE_ERROR, message));
+        };
+        let failed = || {
+            let rendered = truncated(text);
+            let message =
+                format!("TX decode failed: {rendered} Make sure the tx has at least one input.");
+            RpcError::new(code::DESERIALIZATION_ERROR, message)
+        };
+        let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
+        let tx = Transaction::from_bytes(&bytes).map_err(|_| failed())?;
+        Ok(Offer {
+            tx: Arc::new(tx),
+            max_fee_rate,
+        })
+    };
+    list.iter().map(decode).collect()
+}
+
+/// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject reason.
+fn package_error(offers: &[Offer], txids: &[Txid]) -> Option<&'static str> {
+    if offers.len() < 2 {
+        return None;
+    }
+    let bytes: usize = offers.iter().map(|offer| offer.tx.encoded_len()).sum();
+    if bytes > MAX_BYTES {
+        return Some("package-too-large");
+    }
+    if txids.iter().collect::<HashSet<_>>().len() < txids.len() {
+        return Some("package-contains-duplicates");
+    }
+    let mut later: HashSet<&Txid> = txids.iter().collect();
+    let mut spent: HashSet<OutPoint> = HashSet::new();
+    for (offer, txid) in offers.iter().zip(txids) {
+        let inputs = offer.tx.inputs.iter().map(|input| input.previous_output);
+        if inputs
+            .clone()
+            .any(|outpoint| later.contains(&outpoint.txid))
+        {
+            return Some("package-not-sorted");
+        }
+        later.remove(txid);
+        for outpoint in inputs {
+            if !spent.insert(outpoint) {
+                return Some("conflict-in-package");
+            }
+        }
+    }
+    None
+}
+
+/// Whether the last transaction spends from all the others, and no parent spends from another.
+fn is_child_with_parents(offers: &[Offer], txids: &[Txid]) -> bool {
+    let Some(((child, parents), (_, parent_ids))) = offers.split_last().zip(txids.split_last())
+    else {
+        return false;
+    };
+    let sources = |offer: &Offer| -> HashSet<Txid> {
+        let inputs = offer.tx.inputs.iter();
+        inputs.map(|input| input.previous_output.txid).collect()
+    };
+    let of_child = sources(child);
+    parent_ids.iter().all(|txid| of_child.contains(txid))
+        && parents
+            .iter()
+            .all(|parent| sources(parent).iter().all(|txid| !txids.contains(txid)))
+}

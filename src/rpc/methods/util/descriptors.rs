@@ -1,0 +1,82 @@
+//! Descriptor methods that need no wallet.
+
+use serde_json::{Value, json};
+
+use crate::rpc::error::RpcError;
+use crate::rpc::json::scan_objects::{check_length, range_of};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet::Descriptor;
+
+pub(crate) const GETDESCRIPTORINFO: Method = Method {
+    name: "getdescriptorinfo",
+    params: &[required("descriptor", Kind::Text, "The descriptor")],
+    description: "Analyzes a descriptor and returns its public form and checksum.",
+    result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \"hasprivatekeys\": true|false} (object)",
+    run: getdescriptorinfo,
+};
+
+pub(crate) const DERIVEADDRESSES: Method = Method {
+    name: "deriveaddresses",
+    params: &[
+        required("descriptor", Kind::Text, "The descriptor, with checksum"),
+        optional(
+            "range",
+            Kind::IntegerOrList,
+            "For a ranged descriptor, the range to derive: end or [begin, end]",
+        ),
+    ],
+    description: "Derives the addresses of a descriptor.",
+    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a multipath descriptor",
+    run: deriveaddresses,
+};
+
+fn getdescriptorinfo(call: &Call<'_>) -> RpcResult {
+    let text = call.args.required_text("descriptor")?;
+    let spec = call.context.spec();
+    let descriptors = Descriptor::parse_all(text, spec)?;
+    let texts: Vec<String> = descriptors.iter().map(|one| one.to_text(spec)).collect();
+    let mut info = json!({
+        "descriptor": texts.first(),
+        "checksum": Descriptor::checksum_of(text)?,
+        "isrange": descriptors.iter().any(Descriptor::is_ranged),
+        "issolvable": descriptors.iter().any(Descriptor::is_solvable),
+        "hasprivatekeys": descriptors.iter().any(Descriptor::has_secret),
+    });
+    if texts.len() > 1 {
+        info["multipath_expansion"] = json!(texts);
+    }
+    Ok(info)
+}
+
+fn deriveaddresses(call: &Call<'_>) -> RpcResult {
+    let text = call.args.required_text("descriptor")?;
+    let descriptors = Descriptor::parse_checked(text, call.context.spec())?;
+    let range = call.args.any("range");
+    let is_ranged = descriptors.iter().any(Descriptor::is_ranged);
+    let (first, end) = match (range, is_ranged) {
+        (Some(_), false) => {
+            return Err(RpcError::invalid_parameter(
+                "Range should not be specified for an un-ranged descriptor",
+            ));
+        }
+        (None, true) => {
+            return Err(RpcError::invalid_parameter(
+                "Range must be specified for a ranged descriptor",
+            ));
+        }
+        (Some(range), true) => range_of(range)?,
+        (None, false) => (0, 1),
+    };
+    check_length(&descriptors, first, end)?;
+    let show = |descriptor: &Descriptor| -> Value {
+        let hashes = descriptor.hashes(first, end);
+        hashes
+            .into_iter()
+            .map(|hash| json!(call.context.address(hash)))
+            .collect()
+    };
+    match &descriptors[..] {
+        [one] => Ok(show(one)),
+        several => Ok(several.iter().map(show).collect()),
+    }
+}

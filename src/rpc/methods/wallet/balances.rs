@@ -1,0 +1,161 @@
+//! Balances and coin locking.
+
+use serde_json::json;
+
+use crate::primitives::OutPoint;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+use super::descriptors::outpoints;
+use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
+
+pub(crate) const MIN_CONFIRMATIONS: Param = optional(
+    "minconf",
+    Kind::Integer,
+    "Only include amounts with at least this many confirmations (default: 1)",
+);
+pub(crate) const GETBALANCE: Method = Method {
+    name: "getbalance",
+    params: &[
+        optional("dummy", Kind::Text, "Must be \"*\" or omitted"),
+        optional(
+            "minconf",
+            Kind::Integer,
+            "Only include coins with at least this many confirmations (default: 0)",
+        ),
+        INCLUDE_WATCHONLY,
+        AVOID_REUSE,
+    ],
+    description: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
+    result: "n (numeric) the amount in coins",
+    run: getbalance,
+};
+
+pub(crate) const GETBALANCES: Method = Method {
+    name: "getbalances",
+    params: &[],
+    description: "Returns the wallet's trusted, untrusted pending and immature balances.",
+    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
+    run: getbalances,
+};
+
+pub(crate) const LOCKUNSPENT: Method = Method {
+    name: "lockunspent",
+    params: &[
+        required(
+            "unlock",
+            Kind::Boolean,
+            "true to unlock the outputs, false to lock them",
+        ),
+        optional(
+            "transactions",
+            Kind::List,
+            "The outputs, each as {\"txid\": \"hex\", \"vout\": n} (default when unlocking: all)",
+        ),
+        optional(
+            "persistent",
+            Kind::Boolean,
+            "Store the lock in the wallet file so that it survives a restart. Unlocking always removes a stored lock",
+        )
+        .with_default("false"),
+    ],
+    description: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic coin selection.",
+    result: "true (boolean)",
+    run: lockunspent,
+};
+
+pub(crate) const LISTLOCKUNSPENT: Method = Method {
+    name: "listlockunspent",
+    params: &[],
+    description: "Lists the outputs locked with lockunspent.",
+    result: "[{\"txid\": \"hex\", \"vout\": n}, ...] (array)",
+    run: listlockunspent,
+};
+
+fn getbalance(call: &Call<'_>) -> RpcResult {
+    if call.args.text("dummy").is_some_and(|dummy| dummy != "*") {
+        return Err(RpcError::new(
+            code::METHOD_DEPRECATED,
+            "dummy first argument must be excluded or set to \"*\".",
+        ));
+    }
+    check_avoid_reuse(call)?;
+    let minimum: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    call.wallet()?.with(call.context, |open| {
+        if minimum <= 0 {
+            return Ok(amount(open.tx_store.balances().trusted));
+        }
+        let minimum = u32::try_from(minimum).unwrap_or(u32::MAX);
+        Ok(amount(open.tx_store.spendable(minimum)))
+    })
+}
+
+fn getbalances(call: &Call<'_>) -> RpcResult {
+    call.wallet()?.with(call.context, |open| {
+        let sums = open.tx_store.balances();
+        let (hash, height) = open.tx_store.tip();
+        Ok(json!({
+            "mine": {
+                "trusted": amount(sums.trusted),
+                "untrusted_pending": amount(sums.pending),
+                "immature": amount(sums.immature),
+            },
+            "lastprocessedblock": { "hash": hash, "height": height },
+        }))
+    })
+}
+
+fn lockunspent(call: &Call<'_>) -> RpcResult {
+    let unlock = call.args.boolean("unlock").unwrap_or(false);
+    let points = call.args.list("transactions").map(outpoints).transpose()?;
+    let persistent = call.args.boolean("persistent").unwrap_or(false);
+    let chain = call.context.spec().chain_id();
+    call.wallet()?.with(call.context, |open| {
+        let Some(points) = points else {
+            if unlock {
+                open.wallet.let_go(&chain, None)?;
+                open.locked_coins.clear();
+            }
+            return Ok(json!(true));
+        };
+        let wrong = RpcError::invalid_parameter;
+        for point in &points {
+            if open.tx_store.place(&point.txid).is_none() {
+                return Err(wrong("Invalid parameter, unknown transaction"));
+            }
+            if open.tx_store.output(point).is_none() {
+                return Err(wrong("Invalid parameter, vout index out of bounds"));
+            }
+            if open.tx_store.coin(point).is_none() {
+                return Err(wrong("Invalid parameter, expected unspent output"));
+            }
+            match (unlock, open.locked_coins.contains(point)) {
+                (true, false) => return Err(wrong("Invalid parameter, expected locked output")),
+                (false, true) if !persistent => {
+                    return Err(wrong("Invalid parameter, output already locked"));
+                }
+                (true, true) | (false, true | false) => {}
+            }
+        }
+        match (unlock, persistent) {
+            (true, _) => open.wallet.let_go(&chain, Some(&points))?,
+            (false, true) => open.wallet.keep_back(chain, &points)?,
+            (false, false) => {}
+        }
+        for point in points {
+            match unlock {
+                true => open.locked_coins.remove(&point),
+                false => open.locked_coins.insert(point),
+            };
+        }
+        Ok(json!(true))
+    })
+}
+
+fn listlockunspent(call: &Call<'_>) -> RpcResult {
+    call.wallet()?.with(call.context, |open| {
+        let show = |point: &OutPoint| json!({ "txid": point.txid, "vout": point.vout });
+        Ok(open.locked_coins.iter().map(show).collect())
+    })
+}

@@ -1,0 +1,214 @@
+//! The definition of an RPC method, and the per-call state passed to its handler.
+
+use std::cell::Cell;
+use std::fmt::Write;
+use std::future::{Future, pending};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::runtime::Handle;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::http::Place;
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::wallet_service::LoadedWallet;
+
+use super::arguments::Arguments;
+
+// Re-exported for the method tables.
+pub(crate) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required};
+
+/// The result of an RPC handler.
+pub(crate) type RpcResult = Result<Value, RpcError>;
+
+/// One call as seen by its handler. Handlers run on blocking threads.
+pub(crate) struct Call<'a> {
+    pub(crate) context: &'a Arc<RpcContext>,
+    /// The arguments, already checked against the declared parameters.
+    pub(crate) args: &'a Arguments<'a>,
+    /// Cancelled when the client disconnects or the node shuts down.
+    pub(crate) cancelled: &'a CancellationToken,
+    /// Runtime for calling async services from the blocking thread.
+    pub(crate) runtime: &'a Handle,
+    /// The wallet name from the request path (`/wallet/NAME`).
+    pub(crate) wallet: Option<&'a str>,
+    /// The request's concurrency permit, released temporarily by [`Call::wait`].
+    pub(crate) permit: &'a Place,
+    /// Pre-serialized result, set by [`Call::raw_result`].
+    pub(crate) raw_json: Cell<Option<String>>,
+}
+
+impl Call<'_> {
+    /// Returns already serialized JSON as the result. For a list of 100,000 objects, building a
+    /// `Value` tree would take ten times as long and a gigabyte of memory.
+    ///
+    /// # Errors
+    /// Never fails.
+    pub(crate) fn raw_result(&self, json: String) -> RpcResult {
+        self.raw_json.set(Some(json));
+        Ok(Value::Null)
+    }
+
+    /// Checks for cancellation. Long-running handlers call this periodically.
+    ///
+    /// # Errors
+    /// -1 if the client disconnected or the node is shutting down.
+    pub(crate) fn check_cancelled(&self) -> Result<(), RpcError> {
+        match self.cancelled.is_cancelled() {
+            true => Err(RpcError::new(code::MISC_ERROR, "Shutting down")),
+            false => Ok(()),
+        }
+    }
+
+    /// The wallet that the request selects.
+    ///
+    /// # Errors
+    /// The wallet is not loaded, or several are loaded and the request names none.
+    pub(crate) fn wallet(&self) -> Result<LoadedWallet, RpcError> {
+        self.context.wallet.select(self.wallet)
+    }
+
+    /// Waits for `event`, releasing the request's permit so that other requests can run. Returns
+    /// `None` on timeout, client disconnect or shutdown.
+    pub(crate) fn wait<T>(
+        &self,
+        limit: Option<Duration>,
+        event: impl Future<Output = T>,
+    ) -> Option<T> {
+        let over = async {
+            match limit {
+                Some(limit) => sleep(limit).await,
+                None => pending().await,
+            }
+        };
+        self.permit.lend(|| {
+            self.runtime.block_on(async {
+                tokio::select! {
+                    () = self.cancelled.cancelled() => None,
+                    () = over => None,
+                    found = event => Some(found),
+                }
+            })
+        })
+    }
+}
+
+/// Joins serialized array elements or object members with commas, one at a time; see
+/// [`Call::raw_result`].
+pub(crate) fn join_with_commas(parts: impl IntoIterator<Item = String>) -> String {
+    let mut text = String::new();
+    for part in parts {
+        if !text.is_empty() {
+            text.push(',');
+        }
+        text.push_str(&part);
+    }
+    text
+}
+
+/// Surrounds `text` with `before` and `after` in place. Copying a large response would double its
+/// memory use.
+pub(crate) fn wrap_in_place(before: &str, mut text: String, after: &str) -> String {
+    text.insert_str(0, before);
+    text + after
+}
+
+/// An entry of the method table. Dispatch, `help`, the OpenRPC document and `docs/rpc.md` are all
+/// generated from it.
+pub(crate) struct Method {
+    pub(crate) name: &'static str,
+    /// Parameters in positional order.
+    pub(crate) params: &'static [Param],
+    /// Help text. It starts with "Quarry:" if Bitcoin Core has no such method.
+    pub(crate) description: &'static str,
+    /// Result description in the notation of [`result`](super::result).
+    pub(crate) result: &'static str,
+    /// The handler.
+    pub(crate) run: fn(&Call<'_>) -> RpcResult,
+}
+
+impl Method {
+    /// Finds a parameter or option by name or alias.
+    pub(crate) fn named(&self, name: &str) -> Option<&'static Param> {
+        let options = self.params.iter().flat_map(Param::all_options);
+        let mut all = self.params.iter().chain(options);
+        all.find(|param| param.is_named(name))
+    }
+
+    /// The usage line, such as `getblock "blockhash" ( verbosity )`.
+    pub(crate) fn usage(&self) -> String {
+        let mut line = self.name.to_owned();
+        for param in self.params {
+            let quote = if param.kind == Kind::Text { "\"" } else { "" };
+            let rendered = format!("{quote}{}{quote}", param.name);
+            line += &if param.required {
+                format!(" {rendered}")
+            } else {
+                format!(" ( {rendered} )")
+            };
+        }
+        line
+    }
+
+    /// Example JSON values for the required parameters.
+    pub(crate) fn sample_params(&self) -> Vec<&'static str> {
+        let needed = self.params.iter().filter(|param| param.required);
+        needed.map(Param::sample).collect()
+    }
+
+    /// Example shell commands: one for `quarry rpc` and one for `curl`.
+    pub(crate) fn examples(&self) -> [String; 2] {
+        let params = self.sample_params();
+        let plain = |text: &&str| match text.trim_matches('"') {
+            bare if bare
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'.') =>
+            {
+                bare.to_owned()
+            }
+            bare => format!("'{bare}'"),
+        };
+        let words: Vec<String> = params.iter().map(plain).collect();
+        let command = format!("quarry rpc {} {}", self.name, words.join(" "));
+        let body = format!(
+            r#"{{"jsonrpc": "2.0", "id": 1, "method": "{}", "params": [{}]}}"#,
+            self.name,
+            params.join(", ")
+        );
+        let post = format!(
+            "curl --user __cookie__ --data-binary '{body}' -H 'content-type: application/json' http://127.0.0.1:7668/"
+        );
+        [command.trim_end().to_owned(), post]
+    }
+
+    /// The full text of `help METHOD`.
+    pub(crate) fn help(&self) -> String {
+        let mut text = format!("{}\n\n{}\n", self.usage(), self.description);
+        if !self.params.is_empty() {
+            text += "\nArguments:\n";
+        }
+        for (number, param) in (1..).zip(self.params) {
+            // Writing to a string cannot fail.
+            let _ = writeln!(
+                text,
+                "{number}. {} {} {}",
+                param.name,
+                param.type_summary(),
+                param.description
+            );
+            for option in param.all_options() {
+                let (name, type_summary, description) =
+                    (option.name, option.type_summary(), option.description);
+                let _ = writeln!(text, "   \"{name}\" {type_summary} {description}");
+            }
+        }
+        let _ = writeln!(text, "\nResult:\n{}\n\nExamples:", self.result);
+        for example in self.examples() {
+            let _ = writeln!(text, "> {example}");
+        }
+        text
+    }
+}

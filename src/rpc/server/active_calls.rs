@@ -1,0 +1,56 @@
+//! Registry of in-flight RPC calls, for `getrpcinfo`. The server's request and connection limits
+//! bound its size.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+#[derive(Debug, Default)]
+struct Calls {
+    next: u64,
+    running: BTreeMap<u64, (&'static str, Instant)>,
+}
+
+/// The RPC calls in flight. Clones share the same registry.
+#[derive(Debug, Clone, Default)]
+pub struct ActiveCalls(Arc<Mutex<Calls>>);
+
+/// Guard that keeps a call registered until it is dropped.
+pub(crate) struct ActiveCall {
+    calls: ActiveCalls,
+    number: u64,
+}
+
+impl ActiveCalls {
+    /// Registers the start of a call.
+    pub(crate) fn enter(&self, method: &'static str) -> ActiveCall {
+        let mut calls = self.calls();
+        let number = calls.next;
+        calls.next += 1;
+        calls.running.insert(number, (method, Instant::now()));
+        ActiveCall {
+            calls: self.clone(),
+            number,
+        }
+    }
+
+    /// The method name and elapsed time of each call, oldest first.
+    pub(crate) fn list(&self) -> Vec<(&'static str, Duration)> {
+        let calls = self.calls();
+        let running = calls.running.values();
+        running
+            .map(|(method, begun)| (*method, begun.elapsed()))
+            .collect()
+    }
+
+    /// Poisoning is ignored because no code under the lock can panic.
+    fn calls(&self) -> MutexGuard<'_, Calls> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for ActiveCall {
+    fn drop(&mut self) {
+        self.calls.calls().running.remove(&self.number);
+    }
+}

@@ -1,0 +1,474 @@
+//! JSON-RPC 1.0 and 2.0 framing: requests, batches, notifications and HTTP status codes.
+//!
+//! As in Bitcoin Core, a request without `"jsonrpc": "2.0"` is version 1: its errors map to HTTP
+//! error statuses, and its response always has both `result` and `error`. An empty batch returns an
+//! empty array.
+
+use std::cell::Cell;
+use std::fmt;
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use serde::de::{Deserialize, Deserializer, IgnoredAny, SeqAccess, Visitor};
+use serde_json::{Map, Value, json};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use crate::http::Place;
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::methods;
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::core_methods;
+use crate::rpc::schema::method::{Call, Method, RpcResult, wrap_in_place};
+
+use super::duplicate_keys::reject_duplicate_keys;
+use super::response_budget;
+use super::response_budget::{Reservation, ResponseBudget};
+
+/// Maximum requests per batch, the number that mempool.space's electrs sends
+/// (`handle_request_batch`). A batch runs sequentially on one thread.
+pub(crate) const MAX_BATCH: usize = 50_000;
+/// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
+/// while it runs.
+const MAX_GROUP_SIZE: usize = 1000;
+
+/// The HTTP response. Notifications have no body.
+#[derive(Debug)]
+pub(crate) struct Reply {
+    pub(crate) status: StatusCode,
+    pub(crate) body: Option<String>,
+    /// The response budget reserved by a batch.
+    pub(crate) reservation: Option<Reservation>,
+}
+
+impl Reply {
+    /// The response body, which holds the reservation until it has been sent.
+    pub(crate) fn into_bytes(self) -> Option<Bytes> {
+        let reservation = self.reservation;
+        self.body
+            .map(|text| response_budget::body(text, reservation))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Version {
+    One,
+    Two,
+}
+
+/// A parsed JSON-RPC request.
+struct Request {
+    version: Version,
+    /// `None` for a notification, which gets no response.
+    id: Option<Value>,
+    /// The method name and parameters, or the reason the request is invalid.
+    call: Result<(String, Value), RpcError>,
+}
+
+/// State shared by all JSON-RPC requests in one HTTP request.
+pub(crate) struct RequestScope<'a> {
+    pub(crate) context: &'a Arc<RpcContext>,
+    /// The wallet name from the URL path.
+    pub(crate) wallet: Option<&'a str>,
+    /// Cancelled when the client disconnects or the node shuts down.
+    pub(crate) cancelled: &'a CancellationToken,
+    pub(crate) runtime: &'a Handle,
+    /// The HTTP request's concurrency permit.
+    pub(crate) permit: &'a Place,
+    pub(crate) budget: &'a Arc<ResponseBudget>,
+}
+
+/// The result of a successful call.
+#[derive(Clone)]
+enum Output {
+    Value(Value),
+    /// Pre-serialized JSON.
+    Text(String),
+}
+
+/// A request's protocol version, id and outcome.
+type Completed = (Version, Option<Value>, Result<Output, RpcError>);
+
+impl RequestScope<'_> {
+    fn call<'a>(&'a self, args: &'a Arguments<'a>) -> Call<'a> {
+        Call {
+            context: self.context,
+            args,
+            cancelled: self.cancelled,
+            runtime: self.runtime,
+            wallet: self.wallet,
+            permit: self.permit,
+            raw_json: Cell::new(None),
+        }
+    }
+}
+
+/// Executes the requests in an HTTP body. Blocking. If any JSON object in the body has a duplicate
+/// key, none of the requests is executed.
+pub(crate) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
+    let unique = reject_duplicate_keys(body);
+    let run = |mut requests: Vec<Request>| {
+        if let Err(error) = &unique {
+            for request in &mut requests {
+                request.call = Err(error.clone());
+            }
+        }
+        execute(scope, requests)
+    };
+    let first = body.iter().find(|byte| !byte.is_ascii_whitespace());
+    let completed = match first {
+        Some(b'[') => serde_json::from_slice(body)
+            .map(|requests| batch(requests, Reservation::new(scope.budget), run)),
+        Some(_) | None => serde_json::from_slice(body).map(|request| single(request, run)),
+    };
+    completed.unwrap_or_else(|error| parse_error(&error))
+}
+
+/// A received batch. Elements beyond [`MAX_BATCH`] are counted but not stored, because a body of
+/// tiny elements would expand to many times its size in memory.
+struct Batch {
+    requests: Vec<Value>,
+    count: usize,
+}
+
+impl<'de> Deserialize<'de> for Batch {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(BatchVisitor)
+    }
+}
+
+struct BatchVisitor;
+
+impl<'de> Visitor<'de> for BatchVisitor {
+    type Value = Batch;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array of requests")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Batch, A::Error> {
+        let mut requests = Vec::new();
+        while requests.len() < MAX_BATCH {
+            match list.next_element()? {
+                Some(request) => requests.push(request),
+                None => break,
+            }
+        }
+        let mut count = requests.len();
+        while list.next_element::<IgnoredAny>()?.is_some() {
+            count += 1;
+        }
+        Ok(Batch { requests, count })
+    }
+}
+
+fn parse_error(error: &serde_json::Error) -> Reply {
+    let error = RpcError::new(code::PARSE_ERROR, format!("Parse error: {error}"));
+    reply(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        version_one(&Value::Null, Err(error)),
+    )
+}
+
+fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Completed>) -> Reply {
+    let completed = run(vec![parse_request(request)]).pop();
+    let Some((version, id, result)) = completed else {
+        return no_content();
+    };
+    let status = match (version, &result) {
+        (Version::One, Err(error)) => version_one_status(error),
+        (Version::One, Ok(_)) | (Version::Two, _) => StatusCode::OK,
+    };
+    match respond(version, id, result) {
+        Some(response) => reply(status, response),
+        None => no_content(),
+    }
+}
+
+/// Executes a batch in order. Once the response budget is exceeded, the remaining requests fail
+/// without being executed.
+fn batch(
+    batch: Batch,
+    mut reservation: Reservation,
+    run: impl Fn(Vec<Request>) -> Vec<Completed>,
+) -> Reply {
+    let Batch { requests, count } = batch;
+    if count == 0 {
+        return reply(StatusCode::OK, "[]".to_owned());
+    }
+    if count > MAX_BATCH {
+        let message = format!("Batch too large: {count} requests, maximum is {MAX_BATCH}");
+        let error = RpcError::new(code::INVALID_REQUEST, message);
+        return reply(
+            StatusCode::BAD_REQUEST,
+            version_one(&Value::Null, Err(error)),
+        );
+    }
+    let mut requests = requests.into_iter().map(parse_request).peekable();
+    let mut responses = String::new();
+    while let Some(mut request) = requests.next() {
+        if let Some(limit_error) = reservation.limit_error() {
+            request.call = Err(RpcError::new(code::MISC_ERROR, limit_error));
+        }
+        let mut group = vec![request];
+        while group.len() < MAX_GROUP_SIZE
+            && let Some(next) = requests.next_if(|next| can_group(&group[0], next))
+        {
+            group.push(next);
+        }
+        for (version, id, result) in run(group) {
+            if let Some(response) = respond(version, id, result) {
+                responses.push(if responses.is_empty() { '[' } else { ',' });
+                responses.push_str(&response);
+            }
+        }
+        reservation.grow_to(responses.len());
+    }
+    if responses.is_empty() {
+        return no_content();
+    }
+    responses.push(']');
+    Reply {
+        reservation: Some(reservation),
+        ..reply(StatusCode::OK, responses)
+    }
+}
+
+fn parse_request(request: Value) -> Request {
+    let invalid = |version, id, message: &str| Request {
+        version,
+        id,
+        call: Err(RpcError::new(code::INVALID_REQUEST, message)),
+    };
+    let Value::Object(mut fields) = request else {
+        return invalid(Version::One, Some(Value::Null), "Invalid Request object");
+    };
+    let version = match fields.get("jsonrpc") {
+        None | Some(Value::Null) => Version::One,
+        Some(Value::String(text)) if text == "2.0" => Version::Two,
+        Some(Value::String(text)) if text == "1.0" || text == "1.1" => Version::One,
+        Some(other) => {
+            let message = match other.is_string() {
+                true => "JSON-RPC version not supported",
+                false => "jsonrpc field must be a string",
+            };
+            return invalid(Version::One, Some(id_of(&mut fields)), message);
+        }
+    };
+    let is_notification = version == Version::Two && !fields.contains_key("id");
+    let id = (!is_notification).then(|| id_of(&mut fields));
+    let method = match fields.remove("method") {
+        None | Some(Value::Null) => return invalid(version, id, "Missing method"),
+        Some(Value::String(method)) => method,
+        Some(_) => return invalid(version, id, "Method must be a string"),
+    };
+    let params = fields.remove("params").unwrap_or_default();
+    Request {
+        version,
+        id,
+        call: Ok((method, params)),
+    }
+}
+
+fn id_of(fields: &mut Map<String, Value>) -> Value {
+    fields.remove("id").unwrap_or_default()
+}
+
+/// Whether two consecutive requests can go to the same batch handler.
+fn can_group(first: &Request, next: &Request) -> bool {
+    match (&first.call, &next.call) {
+        (Ok((first, _)), Ok((next, _))) => first == next && methods::batch_handler(first).is_some(),
+        (Ok(_) | Err(_), Ok(_) | Err(_)) => false,
+    }
+}
+
+/// Executes one request, or a group of requests for the same method.
+fn execute(scope: &RequestScope<'_>, requests: Vec<Request>) -> Vec<Completed> {
+    let mut heads = Vec::with_capacity(requests.len());
+    let mut bound = Vec::with_capacity(requests.len());
+    for Request { version, id, call } in requests {
+        heads.push((version, id));
+        bound.push(call.and_then(|(method, params)| bind(scope, &method, params)));
+    }
+    let method = bound.iter().flatten().map(|(method, _)| *method).next();
+    let calls = bound.iter().flatten().map(|(_, args)| scope.call(args));
+    let calls: Vec<Call<'_>> = calls.collect();
+    let responses = method.map_or_else(Vec::new, |method| run(scope, method, &calls));
+    let texts = calls.iter().map(|call| call.raw_json.take());
+    let outputs = responses.into_iter().zip(texts).map(|(response, text)| {
+        response.map(|value| match text {
+            Some(text) => Output::Text(text),
+            None => Output::Value(value),
+        })
+    });
+    let mut outputs = outputs.collect::<Vec<_>>().into_iter();
+    let responses = bound.iter().map(|bound| match bound {
+        Ok(_) => outputs.next().unwrap_or_else(|| Err(not_run())),
+        Err(error) => Err(error.clone()),
+    });
+    let heads = heads.into_iter().zip(responses);
+    heads
+        .map(|((version, id), response)| (version, id, response))
+        .collect()
+}
+
+fn bind(
+    scope: &RequestScope<'_>,
+    method: &str,
+    params: Value,
+) -> Result<(&'static Method, Arguments<'static>), RpcError> {
+    // Stop between batch requests if the client disconnected or the node is shutting down.
+    if scope.cancelled.is_cancelled() {
+        return Err(not_run());
+    }
+    let method = methods::find(method).ok_or_else(|| unknown(method))?;
+    let args = Arguments::bind(method.params, params, || method.help())?;
+    Ok((method, args))
+}
+
+/// Runs calls of one method, through its batch handler if it has one.
+fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<RpcResult> {
+    let _active = scope.context.active.enter(method.name);
+    match methods::batch_handler(method.name) {
+        Some(batch_handler) => batch_handler(calls),
+        None => calls.iter().map(|call| (method.run)(call)).collect(),
+    }
+}
+
+fn not_run() -> RpcError {
+    RpcError::new(
+        code::MISC_ERROR,
+        "request not executed: the node is shutting down",
+    )
+}
+
+fn unknown(method: &str) -> RpcError {
+    let name = truncated(method);
+    let message = match core_methods::reason(method) {
+        Some(reason) => format!("Method not found: '{name}' is not supported: {reason}"),
+        None => format!("Method not found: '{name}'; use `help` to list the available methods"),
+    };
+    RpcError::new(code::METHOD_NOT_FOUND, message)
+}
+
+fn respond(
+    version: Version,
+    id: Option<Value>,
+    result: Result<Output, RpcError>,
+) -> Option<String> {
+    let id = id?;
+    Some(match (version, result) {
+        (Version::One, result) => version_one(&id, result),
+        (Version::Two, Ok(output)) => {
+            let end = format!(r#","id":{id}}}"#);
+            wrap_in_place(r#"{"jsonrpc":"2.0","result":"#, output.into_text(), &end)
+        }
+        (Version::Two, Err(error)) => {
+            json!({ "jsonrpc": "2.0", "error": error.to_json(), "id": id }).to_string()
+        }
+    })
+}
+
+impl Output {
+    fn into_text(self) -> String {
+        match self {
+            Self::Value(value) => value.to_string(),
+            Self::Text(text) => text,
+        }
+    }
+}
+
+fn version_one(id: &Value, result: Result<Output, RpcError>) -> String {
+    let (result, error) = match result {
+        Ok(result) => (result.into_text(), Value::Null),
+        Err(error) => ("null".to_owned(), error.to_json()),
+    };
+    let end = format!(r#","error":{error},"id":{id}}}"#);
+    wrap_in_place(r#"{"result":"#, result, &end)
+}
+
+/// The HTTP status of a version 1 error (Bitcoin Core, `JSONErrorReply`).
+fn version_one_status(error: &RpcError) -> StatusCode {
+    match error.code {
+        code::INVALID_REQUEST => StatusCode::BAD_REQUEST,
+        code::METHOD_NOT_FOUND => StatusCode::NOT_FOUND,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+fn no_content() -> Reply {
+    Reply {
+        status: StatusCode::NO_CONTENT,
+        body: None,
+        reservation: None,
+    }
+}
+
+fn reply(status: StatusCode, mut text: String) -> Reply {
+    text.push('\n');
+    Reply {
+        status,
+        body: Some(text),
+        reservation: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends a batch of five requests with responses of about 70 bytes each, and returns which were
+    /// executed.
+    fn run_batch(budget: &Arc<ResponseBudget>) -> (Vec<bool>, Bytes) {
+        let requests = vec![json!({ "method": "x", "id": 1 }); 5];
+        let count = requests.len();
+        let run = |requests: Vec<Request>| {
+            let completed = requests.into_iter().map(|Request { version, id, call }| {
+                let output = call.map(|_| Output::Value(json!("x".repeat(40))));
+                (version, id, output)
+            });
+            completed.collect()
+        };
+        let reply = batch(Batch { requests, count }, Reservation::new(budget), run);
+        let body = reply.into_bytes().expect("response");
+        let responses: Vec<Value> = serde_json::from_slice(&body).expect("array");
+        let is_run = |response: &Value| response["error"].is_null();
+        (responses.iter().map(is_run).collect(), body)
+    }
+
+    /// A client that requests every block in one batch must not exhaust memory.
+    #[test]
+    fn r05_batch_stops_at_its_response_size_limit() {
+        let budget = Arc::new(ResponseBudget {
+            per_batch: 100,
+            ..ResponseBudget::default()
+        });
+        assert_eq!(run_batch(&budget).0, [true, true, false, false, false]);
+    }
+
+    /// Without a server-wide limit, fourteen slow readers could pin 4 GB.
+    #[test]
+    fn r05_unsent_responses_count_against_the_shared_budget() {
+        let budget = Arc::new(ResponseBudget {
+            total: 300,
+            guaranteed: 100,
+            ..ResponseBudget::default()
+        });
+        let (run, first) = run_batch(&budget);
+        assert_eq!(run, [true; 5]);
+        let (run, second) = run_batch(&budget);
+        assert_eq!(
+            run,
+            [true, true, false, false, false],
+            "limited to the guaranteed size"
+        );
+        drop((first, second));
+        assert_eq!(
+            run_batch(&budget).0,
+            [true; 5],
+            "sent responses release their budget"
+        );
+    }
+}

@@ -1,0 +1,11 @@
+//! Tests of the wallet, PSBT and descriptor methods.
+
+mod basics;
+mod descriptors;
+mod history;
+mod joinpsbts;
+mod keys;
+mod options;
+mod simulate;
+mod spending;
+mod sync;

@@ -1,0 +1,431 @@
+//! A loaded wallet: its unlock timer, sync state and locked coins.
+//!
+//! A mutex serializes spends. Each transaction is in the mempool and the transaction store before
+//! the next coin selection starts, so two spends never pick the same coin. The mutex is only taken
+//! on blocking threads.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::runtime::Handle;
+use tokio::task::{AbortHandle, spawn_blocking};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::primitives::{OutPoint, PubkeyHash, unix_now};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::RpcError;
+use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
+
+use super::address_cache::{AddressCache, AddressDisplay};
+use super::foreign_inputs::detect_foreign_conflicts;
+use super::not_loaded;
+use super::rebroadcast::rebroadcast;
+use super::sync::SyncState;
+
+/// A handle to a loaded wallet. Clones share the same wallet.
+#[derive(Debug, Clone)]
+pub(crate) struct LoadedWallet {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    name: String,
+    path: PathBuf,
+    state: Mutex<State>,
+    /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
+    cache: Mutex<AddressCache>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    wallet: Option<Wallet>,
+    /// When the wallet relocks: a monotonic deadline, and the same as Unix time for display.
+    locks_at: Option<(Instant, u64)>,
+    /// The task that relocks the wallet even if it is idle.
+    timer: Option<AbortHandle>,
+    sync_state: Option<SyncState>,
+    locked_coins: BTreeSet<OutPoint>,
+    /// Whether the persistent coin locks have been loaded into `locked_coins`.
+    coin_locks_loaded: bool,
+    /// Set on unload, so that remaining handles fail.
+    is_unloaded: bool,
+}
+
+/// Exclusive access to a wallet and its synced transaction store.
+pub(crate) struct OpenWallet<'a> {
+    pub(crate) wallet: &'a mut Wallet,
+    pub(crate) tx_store: &'a mut Book,
+    /// Coins excluded from automatic selection (`lockunspent`).
+    pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
+    /// Unix time at which the wallet relocks; 0 if it is locked.
+    pub(crate) unlocked_until: u64,
+    /// The BIP44 coin type of the node's network.
+    coin_type: u32,
+}
+
+impl OpenWallet<'_> {
+    /// Looks up one of the wallet's addresses on this network.
+    pub(crate) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
+        self.wallet.address(self.coin_type, hash)
+    }
+}
+
+impl LoadedWallet {
+    pub(crate) fn new(name: String, path: PathBuf) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                name,
+                path,
+                state: Mutex::default(),
+                cache: Mutex::default(),
+            }),
+        }
+    }
+
+    pub(crate) fn with_wallet(name: String, path: PathBuf, wallet: Wallet) -> Self {
+        let loaded = Self::new(name, path);
+        let mut wallet = wallet;
+        // A newly created encrypted wallet is still unlocked, but must be loaded locked.
+        let _ = wallet.lock();
+        loaded.state().wallet = Some(wallet);
+        loaded
+    }
+
+    /// The wallet name; empty for the default wallet.
+    pub(crate) fn name(&self) -> &str {
+        &self.inner.name
+    }
+
+    /// The path of the wallet file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.inner.path
+    }
+
+    /// Whether the wallet file exists or has been opened before.
+    pub(crate) fn exists(&self) -> bool {
+        self.inner.path.exists() || self.state().wallet.is_some()
+    }
+
+    /// Runs `work` with exclusive access to the wallet, refreshed from disk but not synced with the
+    /// chain. Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened.
+    pub(crate) fn keys<T>(
+        &self,
+        work: impl FnOnce(&mut Wallet) -> Result<T, RpcError>,
+    ) -> Result<T, RpcError> {
+        let mut state = self.state();
+        state.lock_if_due();
+        work(state.open(&self.inner.path)?)
+    }
+
+    /// Syncs the wallet with the chain and mempool, then runs `work` with exclusive access.
+    /// Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened or synced.
+    pub(crate) fn with<T>(
+        &self,
+        context: &RpcContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
+    ) -> Result<T, RpcError> {
+        self.state().with(&self.inner.path, context, work)
+    }
+
+    /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Does nothing if
+    /// the wallet has no file or has been unloaded. Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened or synced.
+    pub(crate) fn sync(
+        &self,
+        context: &RpcContext,
+        should_rebroadcast: bool,
+    ) -> Result<(), RpcError> {
+        let mut state = self.state();
+        if state.is_unloaded || !self.inner.path.exists() {
+            return Ok(());
+        }
+        state.with(&self.inner.path, context, |open| {
+            if should_rebroadcast {
+                detect_foreign_conflicts(context, open.wallet, open.tx_store);
+                rebroadcast(context, open.wallet, open.tx_store);
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
+    /// `key_changes` is the wallet's counter from when the hashes were collected.
+    pub(crate) fn address_displays(
+        &self,
+        key_changes: u64,
+        hashes: &[PubkeyHash],
+        make: impl Fn(usize) -> AddressDisplay,
+    ) -> Vec<Arc<AddressDisplay>> {
+        let known = self.address_cache().find(key_changes, hashes.iter());
+        let all = hashes.iter().enumerate().zip(&known);
+        let missing = all.filter(|(_, known)| known.is_none());
+        let made: Vec<(PubkeyHash, AddressDisplay)> = missing
+            .map(|((position, hash), _)| (*hash, make(position)))
+            .collect();
+        let mut made = match made.is_empty() {
+            true => Vec::new(),
+            false => self.address_cache().put(key_changes, made),
+        }
+        .into_iter();
+        let each = known.into_iter().map(|known| known.or_else(|| made.next()));
+        each.map(|cache| cache.expect("every cache miss was filled, in order"))
+            .collect()
+    }
+
+    fn address_cache(&self) -> MutexGuard<'_, AddressCache> {
+        // Poisoning is ignored, as a partly filled cache is still valid.
+        let lock = self.inner.cache.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Discards the transaction store, forcing a full rescan on the next use.
+    pub(crate) fn rescan(&self) {
+        self.state().sync_state = None;
+    }
+
+    /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
+    /// derivation. A task on `runtime` relocks the wallet, unless `stop` is cancelled first.
+    ///
+    /// # Errors
+    /// The passphrase is wrong, or the wallet is unencrypted or cannot be opened.
+    pub(crate) fn unlock(
+        &self,
+        passphrase: &str,
+        duration: Duration,
+        stop: CancellationToken,
+        runtime: &Handle,
+    ) -> Result<(), RpcError> {
+        let mut state = self.state();
+        state.open(&self.inner.path)?.unlock(passphrase)?;
+        let until = unix_now().saturating_add(duration.as_secs());
+        let due = Instant::now().checked_add(duration);
+        state.locks_at = due.map(|due| (due, until));
+        let wallet = self.clone();
+        let timer = runtime.spawn(async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = sleep(duration) => {
+                    // Relocking waits for any spend in progress, so it needs a blocking thread.
+                    // There is no caller to report a failure to.
+                    let _ = spawn_blocking(move || wallet.state().lock_if_due()).await;
+                }
+            }
+        });
+        state.set_timer(Some(timer.abort_handle()));
+        Ok(())
+    }
+
+    /// Locks the wallet immediately.
+    ///
+    /// # Errors
+    /// The wallet is unencrypted or cannot be opened.
+    pub(crate) fn lock(&self) -> Result<(), RpcError> {
+        let mut state = self.state();
+        state.locks_at = None;
+        state.set_timer(None);
+        Ok(state.open(&self.inner.path)?.lock()?)
+    }
+
+    /// Drops the wallet, its keys and its transaction store.
+    pub(crate) fn unload(&self) {
+        let mut state = self.state();
+        state.set_timer(None);
+        *state = State {
+            is_unloaded: true,
+            ..State::default()
+        };
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Recover from a panic: the wallet writes its file before updating memory, and the possibly
+        // inconsistent transaction store is discarded and rebuilt.
+        self.inner.state.lock().unwrap_or_else(|poisoned| {
+            let mut state = PoisonError::into_inner(poisoned);
+            state.sync_state = None;
+            self.inner.state.clear_poison();
+            state
+        })
+    }
+}
+
+fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Wallet, WalletError> {
+    match wallet {
+        Some(wallet) => {
+            wallet.refresh()?;
+            Ok(wallet)
+        }
+        none => Ok(none.insert(Wallet::open(path)?)),
+    }
+}
+
+/// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
+/// listed and persisted forever.
+fn unlock_spent_coins(
+    locked_coins: &mut BTreeSet<OutPoint>,
+    tx_store: &Book,
+    wallet: &mut Wallet,
+    context: &RpcContext,
+) {
+    let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
+    let spent: Vec<OutPoint> = spent.copied().collect();
+    if spent.is_empty() {
+        return;
+    }
+    locked_coins.retain(|point| !tx_store.is_spent(point));
+    let chain = context.spec().chain_id();
+    if let Err(error) = wallet.let_go(&chain, Some(&spent)) {
+        // The cleanup is repeated after the next restart.
+        tracing::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
+    }
+}
+
+impl State {
+    fn with<T>(
+        &mut self,
+        path: &Path,
+        context: &RpcContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
+    ) -> Result<T, RpcError> {
+        self.check_loaded()?;
+        self.lock_if_due();
+        let State {
+            wallet,
+            locks_at,
+            sync_state,
+            locked_coins,
+            coin_locks_loaded,
+            ..
+        } = self;
+        let wallet = open(wallet, path)?;
+        if !std::mem::replace(coin_locks_loaded, true) {
+            locked_coins.extend(wallet.kept_back(&context.spec().chain_id()));
+        }
+        let sync_state = SyncState::up_to_date(sync_state, context, wallet)?;
+        unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);
+        let unlocked_until = match wallet.is_locked() {
+            true => 0,
+            false => locks_at.map_or(0, |(_, time)| time),
+        };
+        work(&mut OpenWallet {
+            wallet,
+            tx_store: &mut sync_state.tx_store,
+            locked_coins,
+            unlocked_until,
+            coin_type: context.spec().coin_type,
+        })
+    }
+
+    fn open(&mut self, path: &Path) -> Result<&mut Wallet, RpcError> {
+        self.check_loaded()?;
+        Ok(open(&mut self.wallet, path)?)
+    }
+
+    /// A call that began before the unload must not reopen the file. If the wallet has been loaded
+    /// again, the two instances could spend the same coins.
+    fn check_loaded(&self) -> Result<(), RpcError> {
+        match self.is_unloaded {
+            true => Err(not_loaded()),
+            false => Ok(()),
+        }
+    }
+
+    fn set_timer(&mut self, timer: Option<AbortHandle>) {
+        if let Some(old) = std::mem::replace(&mut self.timer, timer) {
+            old.abort();
+        }
+    }
+
+    fn lock_if_due(&mut self) {
+        if self.locks_at.is_some_and(|(due, _)| due <= Instant::now()) {
+            self.locks_at = None;
+            if let Some(wallet) = &mut self.wallet {
+                // This fails only for an unencrypted wallet, which has nothing to lock.
+                let _ = wallet.lock();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wallet::KdfParams;
+
+    #[test]
+    fn stale_handle_cannot_use_an_unloaded_wallet() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let late = service.clone();
+        late.keys(|_| Ok(())).expect("loaded wallet");
+        service.unload();
+        assert!(late.keys(|_| Ok(())).is_err() && late.lock().is_err());
+    }
+
+    #[test]
+    fn repeated_unlocks_keep_a_single_relock_timer() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
+        Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let alive = || runtime.metrics().num_alive_tasks();
+        let settles_at = |count| {
+            let start = Instant::now();
+            while alive() != count {
+                assert!(start.elapsed() < Duration::from_secs(20), "{}", alive());
+                std::thread::yield_now();
+            }
+        };
+        let stop = CancellationToken::new();
+        for seconds in [1_000, 10, 100_000_000] {
+            let duration = Duration::from_secs(seconds);
+            service
+                .unlock("open sesame", duration, stop.clone(), runtime.handle())
+                .expect("the right passphrase");
+            settles_at(1);
+        }
+        service.lock().expect("encrypted wallet");
+        settles_at(0);
+    }
+
+    /// S2: after a call panics while holding the wallet lock, the next call sees the state on disk.
+    #[test]
+    fn s02_panic_under_the_wallet_lock_fails_only_that_call() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let addresses = |service: &LoadedWallet| {
+            let listed = service.keys(|wallet| Ok(wallet.addresses(0).len()));
+            listed.expect("wallet is usable")
+        };
+        let before = addresses(&service);
+        let call = std::panic::AssertUnwindSafe(|| {
+            service.keys::<()>(|wallet| {
+                wallet.new_address(0).expect("the file is written");
+                panic!("deliberate panic under the wallet lock");
+            })
+        });
+        assert!(std::panic::catch_unwind(call).is_err());
+        assert_eq!(
+            addresses(&service),
+            before + 1,
+            "the written address persists"
+        );
+    }
+}

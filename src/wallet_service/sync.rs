@@ -1,0 +1,522 @@
+//! Wallet sync: builds a wallet's transaction store by rescanning, then keeps it current from chain
+//! and mempool events.
+//!
+//! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
+//! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
+//! would not be rebroadcast until the next use.
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent};
+use crate::primitives::{PubkeyHash, Transaction, Txid};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
+
+use super::foreign_inputs::detect_foreign_conflicts;
+use super::rebroadcast::{rebroadcast, record_outgoing};
+use super::rescan;
+
+/// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
+/// were discovered, and each one leaves less to scan.
+const MAX_SYNC_ATTEMPTS: u32 = 100;
+
+/// A wallet's transaction store and the state needed to keep it in sync.
+pub(crate) struct SyncState {
+    pub(crate) tx_store: Book,
+    events: EventReader,
+    /// Events buffered until the next `TipChanged`, so that each tip change is applied atomically.
+    buffered_events: Vec<Arc<Event>>,
+    /// Whether a rescan ran since events were last processed. If so, the store's tip may be below
+    /// the blocks that created the inputs of its mempool transactions.
+    was_rescanned: bool,
+    /// The wallet's revealed address counts when `lookahead` was computed.
+    extent: Extent,
+    /// Addresses that are watched but not yet revealed.
+    lookahead: HashSet<PubkeyHash>,
+    /// Transactions that spend the wallet's coins but may be missing from its journal, because they
+    /// were broadcast as raw transactions or by another copy of the wallet.
+    found: Vec<(Txid, Arc<Transaction>)>,
+}
+
+impl fmt::Debug for SyncState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Following")
+            .field("tip", &self.tx_store.tip())
+            .field("transactions", &self.tx_store.transaction_count())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Outcome of processing the pending events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    UpToDate,
+    /// Events were missed, so blocks must be rescanned.
+    MissedEvents,
+}
+
+impl SyncState {
+    /// Brings the sync state up to date, creating it with a full rescan if it is `None`.
+    ///
+    /// # Errors
+    /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
+    pub(crate) fn sync_to_tip<'a>(
+        sync_state: &'a mut Option<Self>,
+        context: &RpcContext,
+        wallet: &mut Wallet,
+    ) -> Result<&'a mut Self, RpcError> {
+        let coin_type = context.spec().coin_type;
+        for _ in 0..MAX_SYNC_ATTEMPTS {
+            let paid = RefCell::new(BTreeSet::new());
+            let mut current = match sync_state.take() {
+                Some(current) => current,
+                None => match Self::full_rescan(context, wallet, &paid)? {
+                    Some(made) => made,
+                    None => continue,
+                },
+            };
+            if !current.extend_lookahead(context, wallet)? {
+                continue;
+            }
+            let missed_events =
+                current.process_events(context, wallet, &paid) == Progress::MissedEvents;
+            if missed_events && !current.catch_up(context, wallet, &paid)? {
+                continue;
+            }
+            let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
+            let has_more = !paid.is_empty() && wallet.take_up(coin_type, &paid)?;
+            if has_more || missed_events {
+                // The new lookahead addresses may already have a history.
+                let is_complete = current.extend_lookahead(context, wallet)?;
+                *sync_state = is_complete.then_some(current);
+                continue;
+            }
+            current.record_external_spends(context, wallet);
+            return Ok(sync_state.insert(current));
+        }
+        let message = "Wallet is currently rescanning. Abort existing rescan or wait.";
+        Err(RpcError::new(code::WALLET_ERROR, message))
+    }
+
+    /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
+    /// discovered addresses.
+    fn full_rescan(
+        context: &RpcContext,
+        wallet: &mut Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) -> Result<Option<Self>, RpcError> {
+        let spec = context.spec();
+        let coin_type = spec.coin_type;
+        let lookahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
+        let mut failure = None;
+        let mut is_used = |hash: &PubkeyHash| match context.is_used(hash) {
+            Ok(used) => used,
+            Err(error) => {
+                failure.get_or_insert(error);
+                false
+            }
+        };
+        let more = BTreeSet::from_iter(wallet.undiscovered(coin_type, &mut is_used)?);
+        let has_more = !more.is_empty();
+        if has_more {
+            wallet.discover(coin_type, |hash| more.contains(hash))?;
+        }
+        // Discover imported ranges up front: each rescan finds only one gap limit of addresses, and
+        // there may be thousands.
+        wallet.discover_imported(coin_type, &mut is_used)?;
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        if has_more {
+            return Ok(None);
+        }
+        let mut made = Self {
+            tx_store: Book::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
+            events: context.chain.subscribe(),
+            buffered_events: Vec::new(),
+            was_rescanned: false,
+            extent: wallet.extent(coin_type),
+            lookahead,
+            found: Vec::new(),
+        };
+        let is_complete = made.rescan_from(0, context, wallet, paid)?;
+        Ok(is_complete.then_some(made))
+    }
+
+    /// Rewinds the store to the active chain and rescans from there. Returns `false` if a full
+    /// rescan is needed.
+    fn catch_up(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) -> Result<bool, RpcError> {
+        let reader = context.reader();
+        loop {
+            let (hash, height) = self.tx_store.tip();
+            if reader.hash_at(height) == Some(hash) {
+                return self.rescan_from(height.saturating_add(1), context, wallet, paid);
+            }
+            let Some(block) = db_read(reader.block(&hash))? else {
+                return Ok(false);
+            };
+            self.tx_store.disconnect(&hash, height, &block);
+        }
+    }
+
+    /// Rescans from `height`, loads the mempool, and resubscribes to events. Returns `false` if a
+    /// reorg went below the starting block.
+    fn rescan_from(
+        &mut self,
+        height: u32,
+        context: &RpcContext,
+        wallet: &Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) -> Result<bool, RpcError> {
+        // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
+        self.events = context.chain.subscribe();
+        self.buffered_events.clear();
+        let coin_type = context.spec().coin_type;
+        let watched = wallet
+            .watched(coin_type)
+            .chain(self.lookahead.iter().copied());
+        let after = self.tx_store.tip();
+        let Some(relevant) = rescan::find_relevant(context, watched, height, after)? else {
+            return Ok(false);
+        };
+        let lookahead = &self.lookahead;
+        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
+        if !rescan::connect_relevant(context, relevant, &mut self.tx_store, &owns)? {
+            return Ok(false);
+        }
+        self.was_rescanned = true;
+        // Load the mempool first, as the wallet's own transactions may depend on it.
+        self.load_mempool(context, wallet, paid);
+        self.load_outgoing(context, wallet);
+        Ok(true)
+    }
+
+    /// Loads the wallet's outgoing transactions and rebroadcasts those that are neither confirmed
+    /// nor in the mempool.
+    fn load_outgoing(&mut self, context: &RpcContext, wallet: &Wallet) {
+        let coin_type = context.spec().coin_type;
+        let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
+        for sent in wallet.outgoing(&context.spec().chain_id()) {
+            let (txid, time) = (sent.txid, sent.time);
+            self.tx_store
+                .sent(&sent.tx, txid, time, sent.abandoned, &owns);
+        }
+        detect_foreign_conflicts(context, wallet, &mut self.tx_store);
+        rebroadcast(context, wallet, &self.tx_store);
+    }
+
+    /// Records externally broadcast spends in the journal, so that their inputs stay reserved if
+    /// they leave the mempool.
+    fn record_external_spends(&mut self, context: &RpcContext, wallet: &mut Wallet) {
+        let chain = context.spec().chain_id();
+        let coin_type = context.spec().coin_type;
+        let mut seen = HashSet::new();
+        self.found.retain(|(txid, _)| {
+            seen.insert(*txid) && wallet.outgoing_payment(&chain, txid).is_none()
+        });
+        if self.found.is_empty() {
+            return;
+        }
+        let now = context.now();
+        let found = self.found.iter();
+        let found: Vec<Outgoing> = found
+            .map(|(_, tx)| Outgoing::new((**tx).clone(), now))
+            .collect();
+        if let Err(error) = record_outgoing(context, wallet, &self.tx_store, &found) {
+            tracing::warn!(%error, "cannot record transactions that spend wallet coins; will retry at the next sync");
+            return;
+        }
+        self.found.clear();
+        let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
+        for sent in &found {
+            self.tx_store.sent(&sent.tx, sent.txid, now, false, &owns);
+        }
+    }
+
+    /// Queues a transaction for recording if it spends wallet coins but was not sent by this
+    /// wallet.
+    fn queue_external_spend(&mut self, txid: &Txid, tx: &Arc<Transaction>) {
+        let known = self.tx_store.transaction(txid);
+        if known.is_some_and(|known| !known.is_own && !known.debits.is_empty()) {
+            self.found.push((*txid, Arc::clone(tx)));
+        }
+    }
+
+    /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
+    fn load_mempool(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) {
+        let coin_type = context.spec().coin_type;
+        self.tx_store.forget_waiting();
+        for (txid, tx, time) in context.mempool.transactions_blocking() {
+            let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.lookahead, paid, hash);
+            self.tx_store.seen(&tx, txid, time, &owns);
+            self.queue_external_spend(&txid, &tx);
+        }
+    }
+
+    /// Extends the lookahead after addresses were revealed or imported. Returns `false` if a new
+    /// address may have history that the store lacks, which requires a full rescan.
+    fn extend_lookahead(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+    ) -> Result<bool, RpcError> {
+        let coin_type = context.spec().coin_type;
+        let extent = wallet.extent(coin_type);
+        if extent == self.extent {
+            return Ok(true);
+        }
+        let Some(imported) = wallet.imported_since(coin_type, &self.extent) else {
+            return Ok(false);
+        };
+        // Every newly revealed address must have been in the lookahead. The lookahead is empty if
+        // the wallet had no account for this network, and a restored phrase may have old history
+        // there.
+        let (reach, lookahead) = match self.lookahead.is_empty() {
+            true => (0, wallet.ahead(coin_type)),
+            false => (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent)),
+        };
+        let was_seen =
+            |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
+        if !was_seen(extent.external, self.extent.external)
+            || !was_seen(extent.change, self.extent.change)
+        {
+            return Ok(false);
+        }
+        for hash in lookahead.iter().chain(&imported) {
+            if context.is_used(hash)? {
+                return Ok(false);
+            }
+        }
+        self.lookahead
+            .retain(|hash| !wallet.watches(coin_type, hash));
+        self.lookahead.extend(lookahead);
+        self.extent = extent;
+        Ok(true)
+    }
+
+    /// Applies all pending chain and mempool events.
+    fn process_events(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) -> Progress {
+        let (mut reorganised, mut in_sync) = (false, true);
+        let before = self.tx_store.tip();
+        while let Some(event) = self.events.try_next() {
+            let Ok((_, event)) = event else {
+                return Progress::MissedEvents;
+            };
+            let new_tip = match &*event {
+                Event::Chain(ChainEvent::TipChanged { hash, height }) => Some((*hash, *height)),
+                Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => None,
+            };
+            let begins_change = matches!(
+                &*event,
+                Event::Chain(ChainEvent::Connected { .. } | ChainEvent::Disconnected { .. })
+            );
+            if !begins_change && self.buffered_events.is_empty() {
+                self.apply(context, wallet, &event, paid);
+                continue;
+            }
+            self.buffered_events.push(event);
+            if let Some(new_tip) = new_tip {
+                for event in std::mem::take(&mut self.buffered_events) {
+                    reorganised |= self.apply(context, wallet, &event, paid);
+                }
+                // A rescan that ran before these events were published leaves the store ahead of
+                // them.
+                let tip = self.tx_store.tip();
+                let is_ahead = tip.1 >= new_tip.1 && context.reader().hash_at(tip.1) == Some(tip.0);
+                // After a rescan during a reorg, the store may only match a later tip change.
+                in_sync = tip == new_tip || is_ahead;
+                reorganised |= !in_sync;
+            }
+        }
+        if !in_sync {
+            return Progress::MissedEvents;
+        }
+        let was_behind = std::mem::take(&mut self.was_rescanned) && self.tx_store.tip() != before;
+        if reorganised || was_behind {
+            // The mempool processes the tip change before it responds to this query.
+            self.load_mempool(context, wallet, paid);
+        }
+        Progress::UpToDate
+    }
+
+    /// Applies one event. Returns `true` if it disconnected a block.
+    fn apply(
+        &mut self,
+        context: &RpcContext,
+        wallet: &Wallet,
+        event: &Event,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) -> bool {
+        let coin_type = context.spec().coin_type;
+        let lookahead = &self.lookahead;
+        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
+        match event {
+            Event::Chain(ChainEvent::Connected {
+                hash,
+                height,
+                block,
+            }) => {
+                // A block that does not extend the store's tip was already covered by the rescan.
+                if block.header.prev_block == self.tx_store.tip().0 {
+                    self.tx_store.connect(*hash, *height, block, &owns);
+                }
+                false
+            }
+            Event::Chain(ChainEvent::Disconnected {
+                hash,
+                height,
+                block,
+            }) => {
+                let is_tip = *hash == self.tx_store.tip().0;
+                if is_tip {
+                    self.tx_store.disconnect(hash, *height, block);
+                }
+                is_tip
+            }
+            Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
+                self.tx_store.seen(tx, *txid, context.now(), &owns);
+                self.queue_external_spend(txid, tx);
+                false
+            }
+            Event::Mempool(MempoolEvent::Removed { txid, .. }) => {
+                self.tx_store.left(txid);
+                false
+            }
+            Event::Chain(
+                ChainEvent::Reorg { .. }
+                | ChainEvent::TipChanged { .. }
+                | ChainEvent::HeadersAdvanced { .. }
+                | ChainEvent::Rejected { .. },
+            )
+            | Event::Peer(_) => false,
+        }
+    }
+}
+
+/// Whether `hash` is a wallet or lookahead address. Unrevealed addresses are added to `paid`.
+fn owns(
+    wallet: &Wallet,
+    coin_type: u32,
+    lookahead: &HashSet<PubkeyHash>,
+    paid: &RefCell<BTreeSet<PubkeyHash>>,
+    hash: &PubkeyHash,
+) -> bool {
+    let is_own = wallet.watches(coin_type, hash);
+    let is_ahead = !is_own && lookahead.contains(hash);
+    if is_ahead || (is_own && wallet.is_unissued(coin_type, hash)) {
+        paid.borrow_mut().insert(*hash);
+    }
+    is_own || is_ahead
+}
+
+/// Minimum interval between sync passes, so that events are processed in batches.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
+/// mempool.
+const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Follows the chain and the mempool with every loaded wallet until `cancel`.
+///
+/// # Errors
+/// A panic.
+pub async fn sync_wallets(
+    context: Arc<RpcContext>,
+    cancel: CancellationToken,
+) -> Result<(), JoinError> {
+    let mut last_sent = Instant::now();
+    loop {
+        // Subscribe before syncing, so that an event during the pass triggers the next one.
+        let mut events = context.chain.subscribe();
+        let should_rebroadcast = last_sent.elapsed() >= REBROADCAST_INTERVAL;
+        if should_rebroadcast {
+            last_sent = Instant::now();
+        }
+        let inner = Arc::clone(&context);
+        spawn_blocking(move || inner.wallet.sync(&inner, should_rebroadcast)).await?;
+        let something_happens = async {
+            sleep(PAUSE).await;
+            tokio::select! {
+                _ = events.next() => {}
+                () = sleep(REBROADCAST_INTERVAL.saturating_sub(last_sent.elapsed())) => {}
+            }
+        };
+        tokio::select! {
+            () = cancel.cancelled() => return Ok(()),
+            () = something_happens => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::rpc::tests::Node;
+
+    /// Opens the node's wallet and runs a full rescan.
+    fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
+        let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
+        let made = SyncState::full_rescan(&node.context, &mut wallet, &RefCell::default());
+        let made = made.expect("database read");
+        (wallet, made.expect("no concurrent reorg"))
+    }
+
+    /// The chain can advance between the rescan and the mempool query. A coin confirmed in that
+    /// window must still be seen as spent by its mempool transaction.
+    #[test]
+    fn w06_mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
+        let node = Node::new();
+        let address = node.call("getnewaddress", json!([]));
+        let (wallet, mut sync_state) = freshly_rescanned(&node);
+        node.call("generatetoaddress", json!([101, address]));
+        let txid = node.call("sendtoaddress", json!([address, 1]));
+        let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
+        let paid = RefCell::default();
+        sync_state.load_mempool(&node.context, &wallet, &paid);
+        let state = sync_state.process_events(&node.context, &wallet, &paid);
+        assert_eq!(state, Progress::UpToDate);
+        let known = sync_state
+            .tx_store
+            .transaction(&txid)
+            .expect("transaction in the mempool");
+        assert_eq!(known.debits.len(), 1);
+    }
+
+    #[test]
+    fn w06_store_rescanned_to_a_fork_point_resumes_from_events() {
+        let node = Node::new();
+        let blocks = node.chain.extend(2);
+        let (wallet, mut sync_state) = freshly_rescanned(&node);
+        sync_state.tx_store.set_tip(blocks[0].hash(), 1);
+        node.chain.extend(1);
+        node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
+        let state = sync_state.process_events(&node.context, &wallet, &RefCell::default());
+        assert_eq!(state, Progress::UpToDate);
+        assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
+    }
+}
