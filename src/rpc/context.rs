@@ -1,9 +1,11 @@
 //! The node services that RPC methods use.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Instant;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
@@ -13,9 +15,8 @@ use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkHandle;
 use crate::primitives::PubkeyHash;
-use crate::wallet_service::WalletService;
+use crate::wallet_service::{WalletContext, WalletService};
 
-use super::error::{RpcError, db_read};
 use super::server::active_calls::ActiveCalls;
 
 /// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
@@ -88,15 +89,32 @@ impl RpcContext {
         self.chain.reader().spec()
     }
 
-    /// Whether an address was ever paid, in the chain or by what waits. Blocks. The mempool is asked first: what is mined in
-    /// between is not missed.
-    pub(crate) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, RpcError> {
-        let unconfirmed = self.mempool.address_delta_blocking(*hash);
-        Ok(!unconfirmed.txids.is_empty() || db_read(self.reader().has_history(hash))?)
+    /// The subset of the services that wallets use.
+    pub(crate) fn wallet_context(&self) -> WalletContext {
+        WalletContext {
+            chain: self.chain.clone(),
+            mempool: self.mempool.clone(),
+            clock: self.clock.clone(),
+            stop: self.stop.clone(),
+        }
     }
 
     /// Encodes a public key hash as an address of this network.
     pub(crate) fn address(&self, hash: PubkeyHash) -> String {
         Address::new(hash, self.spec().address_version).to_string()
     }
+}
+
+/// Keeps the node's loaded wallets in sync with the chain and the mempool until `cancel` fires.
+///
+/// # Errors
+/// A sync pass panicked.
+pub async fn sync_wallets(
+    context: Arc<RpcContext>,
+    cancel: CancellationToken,
+) -> Result<(), JoinError> {
+    context
+        .wallet
+        .run_sync(context.wallet_context(), cancel)
+        .await
 }

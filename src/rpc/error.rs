@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::chain::SubmitError;
 use crate::keys::AddressError;
 use crate::wallet::{DescriptorError, LedgerError, PaymentError, PsbtError, WalletError};
+use crate::wallet_service::{self, BumpError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.
 macro_rules! codes {
@@ -262,6 +263,55 @@ impl From<PsbtError> for RpcError {
             | PsbtError::Transaction
             | PsbtError::Signed
             | PsbtError::DuplicateKey(_) => code::DESERIALIZATION_ERROR,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<wallet_service::Error> for RpcError {
+    fn from(error: wallet_service::Error) -> Self {
+        use wallet_service::Error;
+        let message = error.to_string();
+        let code = match error {
+            Error::Wallet(error) => return error.into(),
+            Error::Payment(error) => return error.into(),
+            Error::Bump(error) => return error.into(),
+            Error::StuckTransaction { source, .. } => {
+                let cause = Self::from(*source);
+                return Self::new(cause.code, format!("{}; {message}", cause.message));
+            }
+            Error::Database(_) | Error::AmountOverflow => code::DATABASE_ERROR,
+            Error::NotLoaded | Error::NoneLoaded | Error::FileNotFound(_) => code::WALLET_NOT_FOUND,
+            Error::NotSpecified => code::WALLET_NOT_SPECIFIED,
+            Error::AlreadyLoaded(_) => code::WALLET_ALREADY_LOADED,
+            Error::InvalidName(_) | Error::NotSpendable(_) | Error::InvalidCoinLock(_) => {
+                code::INVALID_PARAMETER
+            }
+            Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
+            Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,
+            Error::StartupListUnreadable(_)
+            | Error::StartupListUpdate(_)
+            | Error::Rescanning
+            | Error::ShuttingDown
+            | Error::PrivateKeysDisabled
+            | Error::Rejected(_) => code::WALLET_ERROR,
+        };
+        Self::new(code, message)
+    }
+}
+
+impl From<BumpError> for RpcError {
+    fn from(error: BumpError) -> Self {
+        let code = match error {
+            BumpError::NotPending
+            | BumpError::NotInMempool
+            | BumpError::ForeignInputs
+            | BumpError::NoWalletOutput => code::WALLET_ERROR,
+            BumpError::MempoolDescendants
+            | BumpError::WalletDescendants
+            | BumpError::ChangeIndex
+            | BumpError::RateTooLow { .. } => code::INVALID_PARAMETER,
+            BumpError::ParentNotInMempool => code::INVALID_ADDRESS_OR_KEY,
         };
         Self::new(code, error.to_string())
     }

@@ -16,6 +16,7 @@
 //! | `error` | error codes, and the mapping from other modules' errors |
 
 mod client;
+mod compat;
 mod context;
 mod error;
 mod json;
@@ -24,13 +25,14 @@ mod schema;
 mod server;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
-pub use crate::wallet_service::{WalletService, check_startup_wallets, sync_wallets};
 pub use client::cli_params::{named_params, positional_params};
 pub use client::node_file::{NODE_FILE, NodeFile};
 pub use client::{Client, ClientError};
-pub use context::{LongPolls, RpcContext};
+#[allow(deprecated)]
+pub use compat::*;
+pub use context::{LongPolls, RpcContext, sync_wallets};
 pub use error::{RpcError, code};
 pub use schema::openrpc::openrpc;
 pub use schema::reference::reference;

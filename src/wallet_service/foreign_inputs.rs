@@ -2,15 +2,19 @@
 //! input without touching any wallet address, so normal sync would miss the conflict.
 
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, db_read};
 use crate::wallet::{Book, Place, Wallet};
 
+use super::context::WalletContext;
+use super::error::{Error, db_read};
 use super::rescan::check_shutdown;
 
 /// Marks outgoing transactions that are neither confirmed nor in the mempool as conflicted if a
 /// block spent one of their foreign inputs. This frees their wallet inputs.
-pub(crate) fn detect_foreign_conflicts(context: &RpcContext, wallet: &Wallet, tx_store: &mut Book) {
+pub(crate) fn detect_foreign_conflicts(
+    context: &WalletContext,
+    wallet: &Wallet,
+    tx_store: &mut Book,
+) {
     let (reader, chain) = (context.reader(), context.spec().chain_id());
     for sent in wallet.outgoing(&chain) {
         for input in &sent.tx.inputs {
@@ -39,10 +43,10 @@ pub(crate) fn detect_foreign_conflicts(context: &RpcContext, wallet: &Wallet, tx
 /// The hash and height of the active-chain block in which a transaction other than `wallet_txid`
 /// spends `point`.
 fn conflicting_block(
-    context: &RpcContext,
+    context: &WalletContext,
     point: OutPoint,
     wallet_txid: Txid,
-) -> Result<Option<(BlockHash, u32)>, RpcError> {
+) -> Result<Option<(BlockHash, u32)>, Error> {
     let reader = context.reader();
     if db_read(reader.coins(&[point]))?.iter().any(Option::is_some) {
         return Ok(None);

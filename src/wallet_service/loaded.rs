@@ -14,14 +14,13 @@ use tokio::task::{AbortHandle, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::primitives::{OutPoint, PubkeyHash, unix_now};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::RpcError;
+use crate::primitives::{ChainId, OutPoint, PubkeyHash, unix_now};
 use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
+use super::context::WalletContext;
+use super::error::Error;
 use super::foreign_inputs::detect_foreign_conflicts;
-use super::not_loaded;
 use super::rebroadcast::rebroadcast;
 use super::sync::SyncState;
 
@@ -68,6 +67,54 @@ pub(crate) struct OpenWallet<'a> {
 }
 
 impl OpenWallet<'_> {
+    /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
+    pub(crate) fn set_coin_locks(
+        &mut self,
+        chain: ChainId,
+        points: Option<Vec<OutPoint>>,
+        unlock: bool,
+        persistent: bool,
+    ) -> Result<(), Error> {
+        let Some(points) = points else {
+            if unlock {
+                self.wallet.let_go(&chain, None)?;
+                self.locked_coins.clear();
+            }
+            return Ok(());
+        };
+        for point in &points {
+            if self.tx_store.place(&point.txid).is_none() {
+                return Err(Error::InvalidCoinLock("unknown transaction"));
+            }
+            if self.tx_store.output(point).is_none() {
+                return Err(Error::InvalidCoinLock("vout index out of bounds"));
+            }
+            if self.tx_store.coin(point).is_none() {
+                return Err(Error::InvalidCoinLock("expected unspent output"));
+            }
+            match (unlock, self.locked_coins.contains(point)) {
+                (true, false) => return Err(Error::InvalidCoinLock("expected locked output")),
+                (false, true) if !persistent => {
+                    return Err(Error::InvalidCoinLock("output already locked"));
+                }
+                (true, true) | (false, true | false) => {}
+            }
+        }
+        match (unlock, persistent) {
+            (true, _) => self.wallet.let_go(&chain, Some(&points))?,
+            (false, true) => self.wallet.keep_back(chain, &points)?,
+            (false, false) => {}
+        }
+        for point in points {
+            if unlock {
+                self.locked_coins.remove(&point)
+            } else {
+                self.locked_coins.insert(point)
+            };
+        }
+        Ok(())
+    }
+
     /// Looks up one of the wallet's addresses on this network.
     pub(crate) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
         self.wallet.address(self.coin_type, hash)
@@ -115,13 +162,10 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet cannot be opened.
-    pub(crate) fn keys<T>(
-        &self,
-        work: impl FnOnce(&mut Wallet) -> Result<T, RpcError>,
-    ) -> Result<T, RpcError> {
+    pub(crate) fn with_keys<T>(&self, work: impl FnOnce(&mut Wallet) -> T) -> Result<T, Error> {
         let mut state = self.state();
         state.lock_if_due();
-        work(state.open(&self.inner.path)?)
+        Ok(work(state.open(&self.inner.path)?))
     }
 
     /// Syncs the wallet with the chain and mempool, then runs `work` with exclusive access.
@@ -129,11 +173,11 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet cannot be opened or synced.
-    pub(crate) fn with<T>(
+    pub(crate) fn with_synced<T>(
         &self,
-        context: &RpcContext,
-        work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
-    ) -> Result<T, RpcError> {
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
         self.state().with(&self.inner.path, context, work)
     }
 
@@ -144,9 +188,9 @@ impl LoadedWallet {
     /// The wallet cannot be opened or synced.
     pub(crate) fn sync(
         &self,
-        context: &RpcContext,
+        context: &WalletContext,
         should_rebroadcast: bool,
-    ) -> Result<(), RpcError> {
+    ) -> Result<(), Error> {
         let mut state = self.state();
         if state.is_unloaded || !self.inner.path.exists() {
             return Ok(());
@@ -156,7 +200,6 @@ impl LoadedWallet {
                 detect_foreign_conflicts(context, open.wallet, open.tx_store);
                 rebroadcast(context, open.wallet, open.tx_store);
             }
-            Ok(())
         })
     }
 
@@ -174,9 +217,10 @@ impl LoadedWallet {
         let made: Vec<(PubkeyHash, AddressDisplay)> = missing
             .map(|((position, hash), _)| (*hash, make(position)))
             .collect();
-        let mut made = match made.is_empty() {
-            true => Vec::new(),
-            false => self.address_cache().put(key_changes, made),
+        let mut made = if made.is_empty() {
+            Vec::new()
+        } else {
+            self.address_cache().put(key_changes, made)
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
@@ -206,7 +250,7 @@ impl LoadedWallet {
         duration: Duration,
         stop: CancellationToken,
         runtime: &Handle,
-    ) -> Result<(), RpcError> {
+    ) -> Result<(), Error> {
         let mut state = self.state();
         state.open(&self.inner.path)?.unlock(passphrase)?;
         let until = unix_now().saturating_add(duration.as_secs());
@@ -231,7 +275,7 @@ impl LoadedWallet {
     ///
     /// # Errors
     /// The wallet is unencrypted or cannot be opened.
-    pub(crate) fn lock(&self) -> Result<(), RpcError> {
+    pub(crate) fn lock(&self) -> Result<(), Error> {
         let mut state = self.state();
         state.locks_at = None;
         state.set_timer(None);
@@ -276,7 +320,7 @@ fn unlock_spent_coins(
     locked_coins: &mut BTreeSet<OutPoint>,
     tx_store: &Book,
     wallet: &mut Wallet,
-    context: &RpcContext,
+    context: &WalletContext,
 ) {
     let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
     let spent: Vec<OutPoint> = spent.copied().collect();
@@ -295,9 +339,9 @@ impl State {
     fn with<T>(
         &mut self,
         path: &Path,
-        context: &RpcContext,
-        work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
-    ) -> Result<T, RpcError> {
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
         self.check_loaded()?;
         self.lock_if_due();
         let State {
@@ -314,30 +358,32 @@ impl State {
         }
         let sync_state = SyncState::up_to_date(sync_state, context, wallet)?;
         unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);
-        let unlocked_until = match wallet.is_locked() {
-            true => 0,
-            false => locks_at.map_or(0, |(_, time)| time),
+        let unlocked_until = if wallet.is_locked() {
+            0
+        } else {
+            locks_at.map_or(0, |(_, time)| time)
         };
-        work(&mut OpenWallet {
+        Ok(work(&mut OpenWallet {
             wallet,
             tx_store: &mut sync_state.tx_store,
             locked_coins,
             unlocked_until,
             coin_type: context.spec().coin_type,
-        })
+        }))
     }
 
-    fn open(&mut self, path: &Path) -> Result<&mut Wallet, RpcError> {
+    fn open(&mut self, path: &Path) -> Result<&mut Wallet, Error> {
         self.check_loaded()?;
         Ok(open(&mut self.wallet, path)?)
     }
 
     /// A call that began before the unload must not reopen the file. If the wallet has been loaded
     /// again, the two instances could spend the same coins.
-    fn check_loaded(&self) -> Result<(), RpcError> {
-        match self.is_unloaded {
-            true => Err(not_loaded()),
-            false => Ok(()),
+    fn check_loaded(&self) -> Result<(), Error> {
+        if self.is_unloaded {
+            Err(Error::NotLoaded)
+        } else {
+            Ok(())
         }
     }
 
@@ -370,9 +416,9 @@ mod tests {
         Wallet::create(&path, None).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let late = service.clone();
-        late.keys(|_| Ok(())).expect("loaded wallet");
+        late.with_keys(|_| ()).expect("loaded wallet");
         service.unload();
-        assert!(late.keys(|_| Ok(())).is_err() && late.lock().is_err());
+        assert!(late.with_keys(|_| ()).is_err() && late.lock().is_err());
     }
 
     #[test]
@@ -411,12 +457,12 @@ mod tests {
         Wallet::create(&path, None).expect("new wallet file");
         let service = LoadedWallet::new(String::new(), path);
         let addresses = |service: &LoadedWallet| {
-            let listed = service.keys(|wallet| Ok(wallet.addresses(0).len()));
+            let listed = service.with_keys(|wallet| wallet.addresses(0).len());
             listed.expect("wallet is usable")
         };
         let before = addresses(&service);
         let call = std::panic::AssertUnwindSafe(|| {
-            service.keys::<()>(|wallet| {
+            service.with_keys::<()>(|wallet| {
                 wallet.new_address(0).expect("the file is written");
                 panic!("deliberate panic under the wallet lock");
             })

@@ -10,17 +10,22 @@
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
-//! | `rebroadcast`, `foreign_inputs` | outgoing transactions that are not yet confirmed |
+//! | `rebroadcast`, `foreign_inputs` | pending outgoing transactions: journal, conflicts, abandoning |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |
 
 mod address_cache;
+pub(crate) mod addresses;
+mod context;
+mod error;
+pub(crate) mod fee_bump;
 mod foreign_inputs;
 mod loaded;
+pub(crate) mod psbt;
 mod rebroadcast;
 mod rescan;
-mod spend;
+pub(crate) mod spend;
 mod startup;
 mod sync;
 
@@ -29,16 +34,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code};
-use crate::wallet;
-use crate::wallet::{Wallet, WalletError};
+use crate::wallet::{self, Wallet, WalletError};
 
 pub(crate) use address_cache::AddressDisplay;
+pub(crate) use context::WalletContext;
+pub(crate) use error::{BumpError, Error};
 pub(crate) use loaded::{LoadedWallet, OpenWallet};
-pub(crate) use rebroadcast::record_outgoing;
+pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
-pub use sync::sync_wallets;
 
 /// The wallets of a data directory. Clones share the same wallets.
 ///
@@ -79,25 +82,17 @@ impl WalletService {
     ///
     /// # Errors
     /// The wallet is not loaded, or several are loaded and no name is given.
-    pub(crate) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, RpcError> {
+    pub(crate) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, Error> {
         let loaded = self.loaded();
         if let Some(name) = name {
-            return loaded.get(name).cloned().ok_or_else(not_loaded);
+            return loaded.get(name).cloned().ok_or(Error::NotLoaded);
         }
         let mut existing = loaded.values().filter(|wallet| wallet.exists());
         match (existing.next(), existing.next()) {
             (Some(only), None) => Ok(only.clone()),
-            (Some(_), Some(_)) => Err(RpcError::new(
-                code::WALLET_NOT_SPECIFIED,
-                "Multiple wallets are loaded. Please select which wallet to use by requesting the RPC through the /wallet/<walletname> URI path.",
-            )),
+            (Some(_), Some(_)) => Err(Error::NotSpecified),
             // Fall back to the default wallet, whose "not found" error explains how to create it.
-            (None, _) => loaded.get("").cloned().ok_or_else(|| {
-                RpcError::new(
-                    code::WALLET_NOT_FOUND,
-                    "No wallet is loaded. Load a wallet using loadwallet or create a new one with createwallet.",
-                )
-            }),
+            (None, _) => loaded.get("").cloned().ok_or(Error::NoneLoaded),
         }
     }
 
@@ -132,23 +127,20 @@ impl WalletService {
     ///
     /// # Errors
     /// The name is not a valid wallet name.
-    pub(crate) fn path_of(&self, name: &str) -> Result<PathBuf, RpcError> {
+    pub(crate) fn path_of(&self, name: &str) -> Result<PathBuf, Error> {
         let path = wallet::wallet_file(&self.inner.data_dir, name);
-        path.map_err(|error| RpcError::invalid_parameter(error.to_string()))
+        path.map_err(|error| Error::InvalidName(error.to_string()))
     }
 
     /// Registers an opened or newly created wallet.
     ///
     /// # Errors
     /// A wallet with this name is already loaded.
-    pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, RpcError> {
+    pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
         let mut loaded = self.loaded();
         // The default wallet has an entry even before its file is created.
         if !name.is_empty() && loaded.contains_key(name) {
-            return Err(RpcError::new(
-                code::WALLET_ALREADY_LOADED,
-                format!("Wallet \"{name}\" is already loaded."),
-            ));
+            return Err(Error::AlreadyLoaded(name.to_owned()));
         }
         let path = wallet.path().to_owned();
         let made = LoadedWallet::with_wallet(name.to_owned(), path, wallet);
@@ -160,19 +152,11 @@ impl WalletService {
     ///
     /// # Errors
     /// The file does not exist or cannot be opened, or the wallet is already loaded.
-    pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, RpcError> {
+    pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, Error> {
         let path = self.path_of(name)?;
         let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::exists);
         let wallet = match Wallet::open(path) {
-            Err(WalletError::NotFound { path }) => {
-                return Err(RpcError::new(
-                    code::WALLET_NOT_FOUND,
-                    format!(
-                        "Wallet file verification failed. Failed to load database path '{}'. Path does not exist.",
-                        path.display()
-                    ),
-                ));
-            }
+            Err(WalletError::NotFound { path }) => return Err(Error::FileNotFound(path)),
             other => other?,
         };
         if is_loaded && name.is_empty() {
@@ -201,7 +185,7 @@ impl WalletService {
     }
 
     /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Blocking.
-    pub(crate) fn sync(&self, context: &RpcContext, should_rebroadcast: bool) {
+    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
         for wallet in wallets {
             if let Err(error) = wallet.sync(context, should_rebroadcast) {
@@ -215,21 +199,18 @@ impl WalletService {
     ///
     /// # Errors
     /// The list cannot be updated.
-    pub(crate) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), RpcError> {
+    pub(crate) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), Error> {
         // The lock serializes the read-modify-write of the list.
         let _loaded = self.loaded();
-        startup::set(&self.inner.data_dir, name, wanted).map_err(|error| {
-            let message = format!("Wallet load on startup setting could not be updated: {error}");
-            RpcError::new(code::WALLET_ERROR, message)
-        })
+        startup::set(&self.inner.data_dir, name, wanted).map_err(Error::StartupListUpdate)
     }
 
     /// Unloads a wallet and drops its keys from memory.
     ///
     /// # Errors
     /// The wallet is not loaded.
-    pub(crate) fn unload(&self, name: &str) -> Result<(), RpcError> {
-        let wallet = self.loaded().remove(name).ok_or_else(not_loaded)?;
+    pub(crate) fn unload(&self, name: &str) -> Result<(), Error> {
+        let wallet = self.loaded().remove(name).ok_or(Error::NotLoaded)?;
         wallet.unload();
         Ok(())
     }
@@ -239,9 +220,4 @@ impl WalletService {
         let lock = self.inner.loaded.lock();
         lock.unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn not_loaded() -> RpcError {
-    let message = "Requested wallet does not exist or is not loaded";
-    RpcError::new(code::WALLET_NOT_FOUND, message)
 }

@@ -4,9 +4,12 @@
 use std::collections::HashSet;
 
 use crate::mempool::TxSource;
-use crate::primitives::Txid;
-use crate::rpc::context::RpcContext;
+use crate::primitives::{Transaction, Txid};
 use crate::wallet::{Book, Outgoing, Place, Wallet, WalletError};
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::loaded::OpenWallet;
 
 /// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. A
 /// deeper reorg would need manual attention anyway.
@@ -19,7 +22,7 @@ const ABANDONED_RETENTION_SECS: u64 = 2 * 336 * 3600;
 /// # Errors
 /// The journal cannot be written.
 pub(crate) fn record_outgoing(
-    context: &RpcContext,
+    context: &WalletContext,
     wallet: &mut Wallet,
     tx_store: &Book,
     sent: &[Outgoing],
@@ -56,7 +59,7 @@ fn is_settled(tx_store: &Book, sent: &Outgoing, now: u64) -> bool {
 }
 
 /// Resubmits outgoing transactions that are neither confirmed, in the mempool, nor replaced.
-pub(crate) fn rebroadcast(context: &RpcContext, wallet: &Wallet, tx_store: &Book) {
+pub(crate) fn rebroadcast(context: &WalletContext, wallet: &Wallet, tx_store: &Book) {
     let chain = context.spec().chain_id();
     for txid in tx_store.sent_in_vain() {
         let sent = wallet.outgoing_payment(&chain, &txid);
@@ -70,6 +73,43 @@ pub(crate) fn rebroadcast(context: &RpcContext, wallet: &Wallet, tx_store: &Book
             tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
         }
     }
+}
+
+/// Fetches a full wallet transaction from the chain, the mempool or the wallet's journal.
+pub(crate) fn wallet_transaction(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    txid: &Txid,
+) -> Result<Option<Transaction>, Error> {
+    if let Some(location) = db_read(context.reader().transaction(txid))? {
+        return Ok(Some(location.tx));
+    }
+    if let Some(unconfirmed) = context.mempool.get_blocking(*txid) {
+        return Ok(Some((*unconfirmed).clone()));
+    }
+    let chain = context.spec().chain_id();
+    let sent = open.wallet.outgoing_payment(&chain, txid);
+    Ok(sent.map(|sent| sent.tx.clone()))
+}
+
+/// Abandons a transaction that is neither confirmed nor in the mempool, freeing its inputs.
+pub(crate) fn abandon(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    txid: &Txid,
+) -> Result<(), Error> {
+    if open.tx_store.place(txid).is_none() {
+        return Err(Error::UnknownTransaction);
+    }
+    let abandoned = open.tx_store.to_give_up(txid);
+    if abandoned.is_empty() {
+        return Err(Error::NotAbandonable);
+    }
+    // Persist first, so that the inputs are not freed unless a restart would free them too.
+    open.wallet
+        .abandon(&context.spec().chain_id(), &abandoned)?;
+    open.tx_store.abandon(txid);
+    Ok(())
 }
 
 #[cfg(test)]

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use crate::chain::ChainReader;
 use crate::primitives::{BlockHash, PubkeyHash};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read};
 use crate::wallet::Book;
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
 
 /// Maximum polls for the database and the block index to agree on the tip. They differ briefly
 /// while a block is connected.
@@ -41,11 +42,11 @@ pub(crate) struct RelevantBlocks {
 /// For a large wallet the lookup can outlast the time between reorgs on some networks. Addresses
 /// are therefore looked up in chunks, and the result covers the chain prefix common to all chunks.
 pub(crate) fn find_relevant(
-    context: &RpcContext,
+    context: &WalletContext,
     mut addresses: impl Iterator<Item = PubkeyHash>,
     from: u32,
     after: BlockId,
-) -> Result<Option<RelevantBlocks>, RpcError> {
+) -> Result<Option<RelevantBlocks>, Error> {
     let reader = context.reader();
     let (mut heights, mut end) = (BTreeSet::new(), None);
     loop {
@@ -73,7 +74,7 @@ fn find_relevant_in_chunk(
     from: u32,
     after: BlockId,
     end: Option<BlockId>,
-) -> Result<Option<RelevantBlocks>, RpcError> {
+) -> Result<Option<RelevantBlocks>, Error> {
     let retreats = reader.retreats();
     let tip = settled_tip(reader)?.filter(|_| is_active(reader, after));
     let Some(end) = tip.and_then(|tip| last_active(reader, end.unwrap_or(tip))) else {
@@ -90,9 +91,9 @@ fn find_relevant_in_chunk(
     Ok(has_only_grown.then_some(RelevantBlocks { heights, end }))
 }
 
-pub(crate) fn check_shutdown(context: &RpcContext) -> Result<(), RpcError> {
+pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
     if context.stop.is_cancelled() {
-        return Err(RpcError::new(code::WALLET_ERROR, "the node is stopping"));
+        return Err(Error::ShuttingDown);
     }
     Ok(())
 }
@@ -100,11 +101,11 @@ pub(crate) fn check_shutdown(context: &RpcContext) -> Result<(), RpcError> {
 /// Connects the found blocks to the store, leaving its tip on the active chain. Returns `false` if
 /// the store must be discarded, as after a reorg below its previous tip.
 pub(crate) fn connect_relevant(
-    context: &RpcContext,
+    context: &WalletContext,
     relevant: RelevantBlocks,
     tx_store: &mut Book,
     owns: &dyn Fn(&PubkeyHash) -> bool,
-) -> Result<bool, RpcError> {
+) -> Result<bool, Error> {
     let reader = context.reader();
     let before = tx_store.tip().1;
     let mut connected = Vec::new();
@@ -142,7 +143,7 @@ pub(crate) fn connect_relevant(
 }
 
 /// The tip, once the database and the block index agree on it; `None` on timeout.
-fn settled_tip(reader: &ChainReader) -> Result<Option<BlockId>, RpcError> {
+fn settled_tip(reader: &ChainReader) -> Result<Option<BlockId>, Error> {
     for _ in 0..MAX_POLLS {
         let stats = db_read(reader.coin_stats())?;
         if reader.tip().hash == stats.tip {
@@ -179,13 +180,19 @@ mod tests {
         let node = Node::without_wallet();
         let blocks = node.chain.extend(3);
         let mut tx_store = Book::new(blocks[1].hash(), 2, 1);
-        let look = |after| find_relevant(&node.context, std::iter::empty(), 3, after);
+        let look =
+            |after| find_relevant(&node.context.wallet_context(), std::iter::empty(), 3, after);
         let found = look(tx_store.tip()).expect("database read");
         let found = found.expect("no concurrent reorg");
         let handle = node.chain.handle();
         let left = handle.invalidate_block_blocking(blocks[1].hash());
         left.expect("known block");
-        let is_usable = connect_relevant(&node.context, found, &mut tx_store, &|_| true);
+        let is_usable = connect_relevant(
+            &node.context.wallet_context(),
+            found,
+            &mut tx_store,
+            &|_| true,
+        );
         assert!(!is_usable.expect("database read"));
         let again = look(tx_store.tip()).expect("database read");
         assert!(again.is_none(), "the store's tip is stale");
@@ -209,7 +216,12 @@ mod tests {
             PubkeyHash::from_bytes([0xee; 20])
         });
         let addresses = std::iter::once(key_hash(1)).chain(others);
-        let found = find_relevant(&node.context, addresses, 2, (blocks[0].hash(), 1));
+        let found = find_relevant(
+            &node.context.wallet_context(),
+            addresses,
+            2,
+            (blocks[0].hash(), 1),
+        );
         let found = found.expect("database read").expect("lookup completes");
         assert_eq!(found.end, (blocks[2].hash(), 3));
         assert_eq!(found.heights, BTreeSet::from([2, 3]));
@@ -221,6 +233,6 @@ mod tests {
         let after = (node.chain.extend(1)[0].hash(), 1);
         let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2 * CHUNK_SIZE);
         let addresses = addresses.inspect(|_| node.context.stop.cancel());
-        assert!(find_relevant(&node.context, addresses, 2, after).is_err());
+        assert!(find_relevant(&node.context.wallet_context(), addresses, 2, after).is_err());
     }
 }

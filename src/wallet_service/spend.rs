@@ -5,16 +5,15 @@ use std::ops::RangeInclusive;
 
 use crate::mempool::TxSource;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script, Txid};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::methods::consistent_read::read_consistent;
-use crate::wallet;
 use crate::wallet::{
-    FeeRate, GAP_LIMIT, Ledger, LedgerContext, ListedCoin, MAX_TX_BYTES, Outgoing, Payment,
-    PaymentError, Place, PreparedPayment, SignedPayment, WalletCoin, WalletError,
+    self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError, Place,
+    PreparedPayment, SignedPayment, WalletCoin, WalletError,
 };
 
-use super::{OpenWallet, record_outgoing};
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::loaded::OpenWallet;
+use super::rebroadcast::record_outgoing;
 
 /// The recipients and options of a transaction to build.
 pub(crate) struct SpendRequest {
@@ -87,28 +86,6 @@ const MAX_EXCLUDED_PARENTS: u32 = 100;
 /// Lower in tests so that they reach it.
 pub(crate) const MAX_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
 
-/// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
-/// than the read. The mempool is read first, so a transaction mined in between counts once, as
-/// confirmed.
-pub(crate) fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
-    let reader = context.reader();
-    let ((pending, coins), stats) = read_consistent(
-        // UTXO statistics are written atomically with the coins; the tip is published later.
-        || db_read(reader.coin_stats()),
-        || {
-            let pending = context.mempool.address_transactions_blocking(address);
-            Ok((pending, db_read(reader.address_coins(&address))?))
-        },
-    )?;
-    let ledger_context = LedgerContext {
-        tip_height: stats.height,
-        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
-    };
-    let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
-    let owns = |hash: &PubkeyHash| *hash == address;
-    Ok(Ledger::new(ledger_context, owns, coins, pending)?)
-}
-
 /// Converts a listed coin to a coin selection candidate.
 pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     WalletCoin {
@@ -140,23 +117,20 @@ pub(crate) fn spendable(
 pub(crate) fn preselected_coins(
     open: &OpenWallet<'_>,
     points: &[OutPoint],
-) -> Result<Vec<WalletCoin>, RpcError> {
+) -> Result<Vec<WalletCoin>, Error> {
     let find = |point: &OutPoint| {
         let coin = open.tx_store.coin(point).filter(|coin| !coin.is_immature);
-        coin.map(|coin| wallet_coin(&coin)).ok_or_else(|| {
-            RpcError::invalid_parameter(format!(
-                "{point} is not a coin that this wallet can spend now"
-            ))
-        })
+        coin.map(|coin| wallet_coin(&coin))
+            .ok_or(Error::NotSpendable(*point))
     };
     points.iter().map(find).collect()
 }
 
 /// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
 pub(crate) fn coins_at(
-    context: &RpcContext,
+    context: &WalletContext,
     points: &[OutPoint],
-) -> Result<Vec<Option<Coin>>, RpcError> {
+) -> Result<Vec<Option<Coin>>, Error> {
     let chain = db_read(context.reader().coins(points))?;
     let unconfirmed = |point: &OutPoint| {
         let tx = context.mempool.get_blocking(point.txid)?;
@@ -176,9 +150,9 @@ pub(crate) fn coins_at(
 
 /// Like [`coins_at`], but returns a map of the coins that were found.
 pub(crate) fn previous_coins(
-    context: &RpcContext,
+    context: &WalletContext,
     points: &[OutPoint],
-) -> Result<HashMap<OutPoint, Coin>, RpcError> {
+) -> Result<HashMap<OutPoint, Coin>, Error> {
     let found = coins_at(context, points)?;
     let pairs = points.iter().zip(found);
     Ok(pairs
@@ -189,10 +163,10 @@ pub(crate) fn previous_coins(
 /// Selects coins and builds the unsigned transaction, trying confirmed coins first. A change
 /// address is revealed only if there is change.
 pub(crate) fn prepare(
-    context: &RpcContext,
+    context: &WalletContext,
     open: &mut OpenWallet<'_>,
     request: SpendRequest,
-) -> Result<PreparedPayment, RpcError> {
+) -> Result<PreparedPayment, Error> {
     let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
     let address = request.from.map(|hash| HashSet::from([hash]));
     let found = match &address {
@@ -250,9 +224,9 @@ pub(crate) fn prepare(
 /// recovery phrase would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
 /// reused.
 pub(crate) fn change_address(
-    context: &RpcContext,
+    context: &WalletContext,
     open: &mut OpenWallet<'_>,
-) -> Result<PubkeyHash, RpcError> {
+) -> Result<PubkeyHash, Error> {
     let coin_type = context.spec().coin_type;
     let (mut unpaid, mut first) = (0, None);
     for hash in open.wallet.newest_change(coin_type) {
@@ -276,15 +250,14 @@ pub(crate) fn change_address(
 /// Coin selection including unconfirmed coins. Excludes those whose spending would exceed the
 /// mempool's ancestor or descendant limits.
 fn prepare_with_unconfirmed(
-    context: &RpcContext,
+    context: &WalletContext,
     mut payment: Payment,
-) -> Result<PreparedPayment, RpcError> {
+) -> Result<PreparedPayment, Error> {
     let mempool = &context.mempool;
     for excluded in 0..MAX_EXCLUDED_PARENTS {
         let prepared = match wallet::prepare(&payment) {
             Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
-                let message = "Insufficient funds: unconfirmed coins would suffice, but they depend on so many payments that wait that the mempool takes no more on top of them; wait for the next block";
-                return Err(RpcError::new(code::WALLET_INSUFFICIENT_FUNDS, message));
+                return Err(Error::MempoolChainLimit);
             }
             other => other?,
         };
@@ -314,11 +287,7 @@ fn prepare_with_unconfirmed(
 
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
 /// coins. A transaction is stuck if a reorg removed another of its inputs, possibly for good.
-fn with_stuck_transaction(
-    context: &RpcContext,
-    open: &OpenWallet<'_>,
-    mut error: RpcError,
-) -> RpcError {
+fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error: Error) -> Error {
     let chain = context.spec().chain_id();
     let is_stuck = |txid: &Txid| {
         let sent = open.wallet.outgoing_payment(&chain, txid);
@@ -333,22 +302,23 @@ fn with_stuck_transaction(
             .any(|(coin, point)| coin.is_none() && open.tx_store.place(&point.txid).is_none());
         is_lost && coins.iter().any(Option::is_some)
     };
-    if error.code == code::WALLET_INSUFFICIENT_FUNDS
+    if error.is_insufficient_funds()
         && let Some(txid) = open.tx_store.sent_in_vain().into_iter().find(is_stuck)
     {
-        error.message += &format!(
-            "; a payment holds coins although a reorganisation took another that it spends: `abandontransaction {txid}` frees them"
-        );
+        return Error::StuckTransaction {
+            source: Box::new(error),
+            txid,
+        };
     }
     error
 }
 
 /// Signs a transaction without recording or broadcasting it.
 pub(crate) fn sign(
-    context: &RpcContext,
+    context: &WalletContext,
     open: &OpenWallet<'_>,
     prepared: PreparedPayment,
-) -> Result<SignedPayment, RpcError> {
+) -> Result<SignedPayment, Error> {
     let key_for = |hash: &PubkeyHash| open.wallet.secret_key_for(hash);
     Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
 }
@@ -356,11 +326,11 @@ pub(crate) fn sign(
 /// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
 /// after a crash the wallet knows every transaction that peers may have.
 pub(crate) fn send(
-    context: &RpcContext,
+    context: &WalletContext,
     open: &mut OpenWallet<'_>,
     prepared: PreparedPayment,
     metadata: TxMetadata,
-) -> Result<SignedPayment, RpcError> {
+) -> Result<SignedPayment, Error> {
     let signed = sign(context, open, prepared)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();
@@ -381,9 +351,7 @@ pub(crate) fn send(
             open.tx_store.sent(&signed.tx, txid, now, false, &owns);
             tracing::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
-        let reason = error.reject_reason();
-        let message = format!("the transaction was rejected: {reason} ({error})");
-        return Err(RpcError::new(code::WALLET_ERROR, message));
+        return Err(Error::Rejected(error));
     }
     let wallet = &*open.wallet;
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
@@ -394,14 +362,14 @@ pub(crate) fn send(
 }
 
 /// Fails if the wallet is locked or has no private keys.
-pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
+pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
     if !open.wallet.has_private_keys() {
-        let message = "Error: Private keys are disabled for this wallet";
-        return Err(RpcError::new(code::WALLET_ERROR, message));
+        return Err(Error::PrivateKeysDisabled);
     }
-    match open.wallet.is_locked() {
-        true => Err(WalletError::Locked.into()),
-        false => Ok(()),
+    if open.wallet.is_locked() {
+        Err(WalletError::Locked.into())
+    } else {
+        Ok(())
     }
 }
 

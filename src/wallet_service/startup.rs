@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::os::files::{Readers, write_whole};
-use crate::rpc::error::{RpcError, code};
 
 use super::WalletService;
+use super::error::Error;
 
 /// A JSON array of wallet names.
 const FILE: &str = "startup-wallets.json";
@@ -21,14 +21,10 @@ impl WalletService {
     ///
     /// # Errors
     /// The list is unreadable or corrupt.
-    pub(crate) fn check_startup_list(&self) -> Result<(), RpcError> {
-        match names(&self.inner.data_dir) {
-            Ok(_) => Ok(()),
-            Err(error) => {
-                let message = format!("Nothing was done: {error}");
-                Err(RpcError::new(code::WALLET_ERROR, message))
-            }
-        }
+    pub(crate) fn check_startup_list(&self) -> Result<(), Error> {
+        names(&self.inner.data_dir)
+            .map(drop)
+            .map_err(Error::StartupListUnreadable)
     }
 }
 
@@ -69,9 +65,10 @@ pub(crate) fn set(data_dir: &Path, name: &str, wanted: bool) -> io::Result<()> {
     if names.iter().any(|known| known == name) == wanted {
         return Ok(());
     }
-    match wanted {
-        true => names.push(name.to_owned()),
-        false => names.retain(|known| known != name),
+    if wanted {
+        names.push(name.to_owned())
+    } else {
+        names.retain(|known| known != name)
     }
     let mut content = serde_json::to_vec(&names)?;
     content.push(b'\n');

@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
-use crate::rpc::context::RpcContext;
-use crate::rpc::error::{RpcError, code, db_read};
 use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 
+use super::context::WalletContext;
+use super::error::{Error, db_read};
 use super::foreign_inputs::detect_foreign_conflicts;
 use super::rebroadcast::{rebroadcast, record_outgoing};
-use super::rescan;
+use super::{WalletService, rescan};
 
 /// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
 /// were discovered, and each one leaves less to scan.
@@ -71,9 +71,9 @@ impl SyncState {
     /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
     pub(crate) fn sync_to_tip<'a>(
         sync_state: &'a mut Option<Self>,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &mut Wallet,
-    ) -> Result<&'a mut Self, RpcError> {
+    ) -> Result<&'a mut Self, Error> {
         let coin_type = context.spec().coin_type;
         for _ in 0..MAX_SYNC_ATTEMPTS {
             let paid = RefCell::new(BTreeSet::new());
@@ -103,17 +103,16 @@ impl SyncState {
             current.record_external_spends(context, wallet);
             return Ok(sync_state.insert(current));
         }
-        let message = "Wallet is currently rescanning. Abort existing rescan or wait.";
-        Err(RpcError::new(code::WALLET_ERROR, message))
+        Err(Error::Rescanning)
     }
 
     /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
     /// discovered addresses.
     fn full_rescan(
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<Option<Self>, RpcError> {
+    ) -> Result<Option<Self>, Error> {
         let spec = context.spec();
         let coin_type = spec.coin_type;
         let lookahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
@@ -156,10 +155,10 @@ impl SyncState {
     /// rescan is needed.
     fn catch_up(
         &mut self,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<bool, RpcError> {
+    ) -> Result<bool, Error> {
         let reader = context.reader();
         loop {
             let (hash, height) = self.tx_store.tip();
@@ -178,10 +177,10 @@ impl SyncState {
     fn rescan_from(
         &mut self,
         height: u32,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
-    ) -> Result<bool, RpcError> {
+    ) -> Result<bool, Error> {
         // Subscribe before scanning, so that concurrent changes are seen twice rather than missed.
         self.events = context.chain.subscribe();
         self.buffered_events.clear();
@@ -207,7 +206,7 @@ impl SyncState {
 
     /// Loads the wallet's outgoing transactions and rebroadcasts those that are neither confirmed
     /// nor in the mempool.
-    fn load_outgoing(&mut self, context: &RpcContext, wallet: &Wallet) {
+    fn load_outgoing(&mut self, context: &WalletContext, wallet: &Wallet) {
         let coin_type = context.spec().coin_type;
         let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
         for sent in wallet.outgoing(&context.spec().chain_id()) {
@@ -221,7 +220,7 @@ impl SyncState {
 
     /// Records externally broadcast spends in the journal, so that their inputs stay reserved if
     /// they leave the mempool.
-    fn record_external_spends(&mut self, context: &RpcContext, wallet: &mut Wallet) {
+    fn record_external_spends(&mut self, context: &WalletContext, wallet: &mut Wallet) {
         let chain = context.spec().chain_id();
         let coin_type = context.spec().coin_type;
         let mut seen = HashSet::new();
@@ -259,7 +258,7 @@ impl SyncState {
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
     fn load_mempool(
         &mut self,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) {
@@ -276,9 +275,9 @@ impl SyncState {
     /// address may have history that the store lacks, which requires a full rescan.
     fn extend_lookahead(
         &mut self,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
-    ) -> Result<bool, RpcError> {
+    ) -> Result<bool, Error> {
         let coin_type = context.spec().coin_type;
         let extent = wallet.extent(coin_type);
         if extent == self.extent {
@@ -290,9 +289,10 @@ impl SyncState {
         // Every newly revealed address must have been in the lookahead. The lookahead is empty if
         // the wallet had no account for this network, and a restored phrase may have old history
         // there.
-        let (reach, lookahead) = match self.lookahead.is_empty() {
-            true => (0, wallet.ahead(coin_type)),
-            false => (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent)),
+        let (reach, lookahead) = if self.lookahead.is_empty() {
+            (0, wallet.ahead(coin_type))
+        } else {
+            (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent))
         };
         let was_seen =
             |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
@@ -316,7 +316,7 @@ impl SyncState {
     /// Applies all pending chain and mempool events.
     fn process_events(
         &mut self,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Progress {
@@ -366,7 +366,7 @@ impl SyncState {
     /// Applies one event. Returns `true` if it disconnected a block.
     fn apply(
         &mut self,
-        context: &RpcContext,
+        context: &WalletContext,
         wallet: &Wallet,
         event: &Event,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
@@ -433,43 +433,46 @@ fn owns(
     is_own || is_ahead
 }
 
-/// Minimum interval between sync passes, so that events are processed in batches.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
-/// mempool.
-const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
-
-/// Follows the chain and the mempool with every loaded wallet until `cancel`.
-///
-/// # Errors
-/// A panic.
-pub async fn sync_wallets(
-    context: Arc<RpcContext>,
-    cancel: CancellationToken,
-) -> Result<(), JoinError> {
-    let mut last_sent = Instant::now();
-    loop {
-        // Subscribe before syncing, so that an event during the pass triggers the next one.
-        let mut events = context.chain.subscribe();
-        let should_rebroadcast = last_sent.elapsed() >= REBROADCAST_INTERVAL;
-        if should_rebroadcast {
-            last_sent = Instant::now();
-        }
-        let inner = Arc::clone(&context);
-        spawn_blocking(move || inner.wallet.sync(&inner, should_rebroadcast)).await?;
-        let something_happens = async {
-            sleep(PAUSE).await;
-            tokio::select! {
-                _ = events.next() => {}
-                () = sleep(REBROADCAST_INTERVAL.saturating_sub(last_sent.elapsed())) => {}
+impl WalletService {
+    /// Keeps every loaded wallet in sync and rebroadcasts periodically, until `cancel` fires.
+    ///
+    /// # Errors
+    /// A sync pass panicked.
+    pub(crate) async fn run_sync(
+        &self,
+        context: WalletContext,
+        cancel: CancellationToken,
+    ) -> Result<(), JoinError> {
+        let mut last_rebroadcast = Instant::now();
+        loop {
+            // Subscribe before syncing, so that an event during the pass triggers the next one.
+            let mut events = context.chain.subscribe();
+            let should_rebroadcast = last_rebroadcast.elapsed() >= REBROADCAST_INTERVAL;
+            if should_rebroadcast {
+                last_rebroadcast = Instant::now();
             }
-        };
-        tokio::select! {
-            () = cancel.cancelled() => return Ok(()),
-            () = something_happens => {}
+            let (service, inner) = (self.clone(), context.clone());
+            spawn_blocking(move || service.sync(&inner, should_rebroadcast)).await?;
+            let something_happens = async {
+                sleep(MIN_SYNC_INTERVAL).await;
+                tokio::select! {
+                    _ = events.next() => {}
+                    () = sleep(REBROADCAST_INTERVAL.saturating_sub(last_rebroadcast.elapsed())) => {}
+                }
+            };
+            tokio::select! {
+                () = cancel.cancelled() => return Ok(()),
+                () = something_happens => {}
+            }
         }
     }
 }
+
+/// Minimum interval between sync passes, so that events are processed in batches.
+const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
+/// mempool.
+const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
@@ -481,7 +484,11 @@ mod tests {
     /// Opens the node's wallet and runs a full rescan.
     fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
         let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
-        let made = SyncState::full_rescan(&node.context, &mut wallet, &RefCell::default());
+        let made = SyncState::full_rescan(
+            &node.context.wallet_context(),
+            &mut wallet,
+            &RefCell::default(),
+        );
         let made = made.expect("database read");
         (wallet, made.expect("no concurrent reorg"))
     }
@@ -497,8 +504,8 @@ mod tests {
         let txid = node.call("sendtoaddress", json!([address, 1]));
         let txid: Txid = txid.as_str().expect("string").parse().expect("txid");
         let paid = RefCell::default();
-        sync_state.load_mempool(&node.context, &wallet, &paid);
-        let state = sync_state.process_events(&node.context, &wallet, &paid);
+        sync_state.load_mempool(&node.context.wallet_context(), &wallet, &paid);
+        let state = sync_state.process_events(&node.context.wallet_context(), &wallet, &paid);
         assert_eq!(state, Progress::UpToDate);
         let known = sync_state
             .tx_store
@@ -515,7 +522,8 @@ mod tests {
         sync_state.tx_store.set_tip(blocks[0].hash(), 1);
         node.chain.extend(1);
         node.call("invalidateblock", json!([blocks[1].hash().to_string()]));
-        let state = sync_state.process_events(&node.context, &wallet, &RefCell::default());
+        let state =
+            sync_state.process_events(&node.context.wallet_context(), &wallet, &RefCell::default());
         assert_eq!(state, Progress::UpToDate);
         assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
     }

@@ -13,11 +13,12 @@ const MAX_OBJECTS: usize = 100;
 
 /// Rejects more than [`MAX_OBJECTS`] descriptors.
 pub(crate) fn check_count(objects: &[Value]) -> Result<(), RpcError> {
-    match objects.len() > MAX_OBJECTS {
-        true => Err(RpcError::invalid_parameter(format!(
+    if objects.len() > MAX_OBJECTS {
+        Err(RpcError::invalid_parameter(format!(
             "Too many descriptors: the maximum is {MAX_OBJECTS} per call"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -62,9 +63,10 @@ pub(crate) fn check_length(
     end: u32,
 ) -> Result<(), RpcError> {
     let paths = u32::try_from(descriptors.len()).unwrap_or(u32::MAX);
-    match end - first > MAX_IMPORT_RANGE / paths.max(1) {
-        true => Err(RpcError::invalid_parameter("Range is too large")),
-        false => Ok(()),
+    if end - first > MAX_IMPORT_RANGE / paths.max(1) {
+        Err(RpcError::invalid_parameter("Range is too large"))
+    } else {
+        Ok(())
     }
 }
 

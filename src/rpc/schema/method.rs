@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use crate::http::Place;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
-use crate::wallet_service::LoadedWallet;
+use crate::wallet::Wallet;
+use crate::wallet_service::{LoadedWallet, OpenWallet, WalletContext};
 
 use super::arguments::Arguments;
 
@@ -57,9 +58,10 @@ impl Call<'_> {
     /// # Errors
     /// -1 if the client disconnected or the node is shutting down.
     pub(crate) fn check_cancelled(&self) -> Result<(), RpcError> {
-        match self.cancelled.is_cancelled() {
-            true => Err(RpcError::new(code::MISC_ERROR, "Shutting down")),
-            false => Ok(()),
+        if self.cancelled.is_cancelled() {
+            Err(RpcError::new(code::MISC_ERROR, "Shutting down"))
+        } else {
+            Ok(())
         }
     }
 
@@ -67,8 +69,16 @@ impl Call<'_> {
     ///
     /// # Errors
     /// The wallet is not loaded, or several are loaded and the request names none.
-    pub(crate) fn wallet(&self) -> Result<LoadedWallet, RpcError> {
-        self.context.wallet.select(self.wallet)
+    pub(crate) fn wallet(&self) -> Result<SelectedWallet, RpcError> {
+        Ok(SelectedWallet {
+            loaded: self.context.wallet.select(self.wallet)?,
+            context: self.wallet_context(),
+        })
+    }
+
+    /// The node services that wallet operations need.
+    pub(crate) fn wallet_context(&self) -> WalletContext {
+        self.context.wallet_context()
     }
 
     /// Waits for `event`, releasing the request's permit so that other requests can run. Returns
@@ -93,6 +103,30 @@ impl Call<'_> {
                 }
             })
         })
+    }
+}
+
+/// The wallet that a call selected, with accessors that flatten errors into [`RpcError`].
+pub(crate) struct SelectedWallet {
+    pub(crate) loaded: LoadedWallet,
+    context: WalletContext,
+}
+
+impl SelectedWallet {
+    /// See [`LoadedWallet::with_keys`].
+    pub(crate) fn with_keys<T>(
+        &self,
+        work: impl FnOnce(&mut Wallet) -> Result<T, RpcError>,
+    ) -> Result<T, RpcError> {
+        self.loaded.with_keys(work)?
+    }
+
+    /// See [`LoadedWallet::with_synced`].
+    pub(crate) fn with_synced<T>(
+        &self,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
+    ) -> Result<T, RpcError> {
+        self.loaded.with_synced(&self.context, work)?
     }
 }
 

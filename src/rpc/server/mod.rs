@@ -15,8 +15,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{Request, State};
+use axum::body::{Body, Bytes};
+use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
+use axum::extract::{DefaultBodyLimit, FromRequest, Request, State};
 use axum::http::header::{
     ALLOW, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, REFERER,
     WWW_AUTHENTICATE,
@@ -30,8 +31,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::http;
-use crate::http::{HostPolicy, Limits, Place, Places};
+use crate::http::{self, HostPolicy, Limits, Place, Places};
 use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -109,7 +109,10 @@ pub fn serve(
         delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
         cancel: cancel.clone(),
     });
-    let app = Router::new().fallback(handle).with_state(server);
+    let app = Router::new()
+        .fallback(handle)
+        .layer(DefaultBodyLimit::max(MAX_BODY))
+        .with_state(server);
     let limits = Limits {
         connections: config
             .connections
@@ -173,14 +176,18 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
             "work queue full; retry later",
         );
     };
-    let body = match timeout(BODY_TIMEOUT, to_bytes(body, MAX_BODY)).await {
+    // The extractor enforces the router's `DefaultBodyLimit`.
+    let body = Bytes::from_request(Request::from_parts(head, body), &());
+    let body = match timeout(BODY_TIMEOUT, body).await {
         Err(_) => {
             return plain(
                 StatusCode::REQUEST_TIMEOUT,
                 "timed out reading the request body",
             );
         }
-        Ok(Err(error)) if is_too_long(&error) => return too_large(),
+        Ok(Err(BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)))) => {
+            return too_large();
+        }
         Ok(Err(_)) => {
             return plain(
                 StatusCode::BAD_REQUEST,
@@ -310,18 +317,6 @@ fn is_json(headers: &HeaderMap) -> bool {
 
 fn announced_length(headers: &HeaderMap) -> Option<usize> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
-}
-
-/// `to_bytes` gives one opaque error; the cause says whether the limit was met.
-fn is_too_long(error: &axum::Error) -> bool {
-    let mut cause: Option<&dyn std::error::Error> = Some(error);
-    while let Some(error) = cause {
-        if error.to_string().contains("length limit exceeded") {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
 }
 
 fn too_large() -> Response {

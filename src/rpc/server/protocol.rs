@@ -250,9 +250,10 @@ fn parse_request(request: Value) -> Request {
         Some(Value::String(text)) if text == "2.0" => Version::Two,
         Some(Value::String(text)) if text == "1.0" || text == "1.1" => Version::One,
         Some(other) => {
-            let message = match other.is_string() {
-                true => "JSON-RPC version not supported",
-                false => "jsonrpc field must be a string",
+            let message = if other.is_string() {
+                "JSON-RPC version not supported"
+            } else {
+                "jsonrpc field must be a string"
             };
             return invalid(Version::One, Some(id_of(&mut fields)), message);
         }

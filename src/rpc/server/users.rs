@@ -107,13 +107,14 @@ impl FromStr for RpcUser {
         let (salt, digits) = rest.split_once('$').ok_or(UserError)?;
         let mut hash = [0; 32];
         hex::decode_to_slice(digits, &mut hash).map_err(|_| UserError)?;
-        match is_name(name) && !salt.is_empty() {
-            true => Ok(Self {
+        if is_name(name) && !salt.is_empty() {
+            Ok(Self {
                 name: name.to_owned(),
                 salt: salt.to_owned(),
                 hash,
-            }),
-            false => Err(UserError),
+            })
+        } else {
+            Err(UserError)
         }
     }
 }

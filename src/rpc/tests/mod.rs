@@ -30,10 +30,9 @@ use crate::chain::testing::TestChain;
 use crate::http::testing::{Answer, exchange};
 use crate::mempool::testing::Running;
 use crate::wallet::Wallet;
+use crate::wallet_service::WalletService;
 
-use super::{
-    ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser, WalletService,
-};
+use super::{ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser};
 
 /// A test node without networking or miner. Shuts down on drop.
 pub(crate) struct Node {

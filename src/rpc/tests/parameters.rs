@@ -230,7 +230,7 @@ fn load_on_startup_controls_the_startup_list() {
     node.call("createwallet", made);
     node.call("createwallet", json!(["till"]));
     let loaded = || {
-        let service = crate::rpc::WalletService::new(node.dir.path());
+        let service = crate::wallet_service::WalletService::new(node.dir.path());
         service.load_startup_wallets();
         service.names()
     };

@@ -11,9 +11,10 @@ use super::Node;
 fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     if let Some(schemas) = schema["anyOf"].as_array() {
         let mut fits = schemas.iter().map(|one| check(one, value, at));
-        return match fits.any(|fit| fit.is_ok()) {
-            true => Ok(()),
-            false => Err(format!("{at}: {value} fits none of {schemas:?}")),
+        return if fits.any(|fit| fit.is_ok()) {
+            Ok(())
+        } else {
+            Err(format!("{at}: {value} fits none of {schemas:?}"))
         };
     }
     let is_right = match schema["type"].as_str() {

@@ -215,8 +215,9 @@ fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
     let info = info.filter(|info| info.in_active_chain);
     let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
     // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
-    match info.tx_count == Some(proof.count) {
-        true => Ok(json!(proven)),
-        false => Ok(json!([])),
+    if info.tx_count == Some(proof.count) {
+        Ok(json!(proven))
+    } else {
+        Ok(json!([]))
     }
 }

@@ -81,9 +81,12 @@ enum VerifyError {
 
 fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyError> {
     let hash = reader.hash_at(height).ok_or(VerifyError::Disconnected)?;
-    let invalid = |reason: String| match reader.hash_at(height) == Some(hash) {
-        true => VerifyError::Invalid(reason),
-        false => VerifyError::Disconnected,
+    let invalid = |reason: String| {
+        if reader.hash_at(height) == Some(hash) {
+            VerifyError::Invalid(reason)
+        } else {
+            VerifyError::Disconnected
+        }
     };
     let broken = |error: &dyn std::error::Error| invalid(error.to_string());
     let missing = |what: &str| invalid(format!("the {what} is missing"));

@@ -48,9 +48,10 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
         let last = last.filter(|last| *last <= tip.height).ok_or_else(|| {
             RpcError::invalid_parameter("Block does not exist at specified height")
         })?;
-        let blocks = match since_period {
-            true => last % PERIOD + 1,
-            false => blocks,
+        let blocks = if since_period {
+            last % PERIOD + 1
+        } else {
+            blocks
         };
         Ok(json!(hash_rate(reader, last, blocks)))
     })

@@ -113,7 +113,7 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
         .iter()
         .map(|input| input.previous_output)
         .collect();
-    let coins = spend::coins_at(call.context, &outpoints)?;
+    let coins = spend::coins_at(&call.wallet_context(), &outpoints)?;
     // The signature hash excludes scriptSigs, so one cache serves every copy.
     let digests = SighashCache::new(&combined);
     for (index, coin) in coins.iter().enumerate() {

@@ -84,9 +84,10 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult {
     });
     let outputs = (0..psbt.transaction().outputs.len()).map(|at| {
         let keys = psbt.output_keys(at);
-        match keys.is_empty() {
-            true => json!({}),
-            false => json!({ "bip32_derivs": shown_keys(&keys) }),
+        if keys.is_empty() {
+            json!({})
+        } else {
+            json!({ "bip32_derivs": shown_keys(&keys) })
         }
     });
     let mut response = json!({

@@ -63,7 +63,7 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
         .iter()
         .map(|input| input.previous_output)
         .collect();
-    let mut coins = spend::previous_coins(call.context, &points)?;
+    let mut coins = spend::previous_coins(&call.wallet_context(), &points)?;
     for value in call.args.list("prevtxs").unwrap_or_default() {
         let fields = value.as_object().ok_or_else(|| {
             RpcError::new(code::TYPE_ERROR, "prevtxs: each entry must be an object")

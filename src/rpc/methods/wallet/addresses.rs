@@ -1,16 +1,19 @@
 //! Address and label methods.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use serde_json::{Map, Value, json};
 
 use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Script};
+use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
+use crate::rpc::methods::consistent_read::read_consistent;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{OwnedAddress, Wallet, check_label};
-use crate::wallet_service::{OpenWallet, spend};
+use crate::wallet::{self, Ledger, LedgerContext, OwnedAddress, Wallet, check_label};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::addresses::{groupings, labelled};
 
 use super::descriptors::put_descriptor;
 
@@ -132,7 +135,7 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
         .args
         .required_address("address", call.context.spec().address_version)?;
     let transactions = db_read(call.context.reader().history_len(&address))?;
-    let ledger = spend::ledger(call.context, address)?;
+    let ledger = ledger(call.context, address)?;
     let sums = ledger.balances();
     let confirmed = [sums.spendable, sums.immature, sums.being_spent];
     let overflow = || {
@@ -187,7 +190,7 @@ fn getnewaddress(call: &Call<'_>) -> RpcResult {
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
     // Sync first, so that an address already used by another copy of the wallet is skipped.
-    let hash = call.wallet()?.with(call.context, |open| {
+    let hash = call.wallet()?.with_synced(|open| {
         let hash = open.wallet.new_address(coin_type)?;
         if !label.is_empty() {
             open.wallet.set_label(&[hash], label)?;
@@ -201,7 +204,7 @@ fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
     let new = |open: &mut OpenWallet<'_>| Ok(open.wallet.new_change_address(coin_type)?);
-    let hash = call.wallet()?.with(call.context, new)?;
+    let hash = call.wallet()?.with_synced(new)?;
     Ok(json!(call.context.address(hash)))
 }
 
@@ -209,7 +212,7 @@ fn listaddresses(call: &Call<'_>) -> RpcResult {
     let with_change = call.args.boolean("include_change").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let addresses = wallet.keys(|wallet| Ok(wallet.addresses(coin_type)))?;
+    let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
     let rendered = addresses
         .iter()
         .filter(|address| with_change || !address.is_change());
@@ -223,7 +226,7 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     let hash = call
         .args
         .required_address("address", spec.address_version)?;
-    call.wallet()?.keys(|wallet| {
+    call.wallet()?.with_keys(|wallet| {
         let owned = wallet.address(spec.coin_type, &hash);
         let mut fields = Map::new();
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
@@ -279,23 +282,8 @@ fn setlabel(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
     let label = label(call)?;
     let wallet = call.wallet()?;
-    wallet.keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
+    wallet.with_keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
     Ok(Value::Null)
-}
-
-/// The address book: each labelled or revealed receiving address, with its label (empty by default)
-/// and whether it belongs to the wallet.
-pub(crate) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
-    let owned = wallet.addresses(coin_type);
-    let listed = owned.iter().filter(|owned| !owned.is_change());
-    let mut all: BTreeMap<PubkeyHash, (String, bool)> = listed
-        .map(|owned| (owned.hash, (String::new(), true)))
-        .collect();
-    for (hash, label) in wallet.labels() {
-        let is_own = wallet.watches(coin_type, hash);
-        all.insert(*hash, (label.to_owned(), is_own));
-    }
-    all
 }
 
 const fn purpose(is_own: bool) -> &'static str {
@@ -311,7 +299,7 @@ fn listlabels(call: &Call<'_>) -> RpcResult {
     }
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let labelled = wallet.keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let labels: BTreeSet<String> = labelled
         .into_values()
         .filter(|(_, is_own)| wanted.is_none_or(|wanted| wanted == purpose(*is_own)))
@@ -324,7 +312,7 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let labelled = wallet.keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let found: Map<String, Value> = labelled
         .into_iter()
         .filter(|(_, (label, _))| label == wanted)
@@ -341,67 +329,19 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     Ok(Value::Object(found))
 }
 
-/// Union-find over addresses: each maps to another in its group, and a root maps to itself.
-#[derive(Default)]
-struct Groups(HashMap<PubkeyHash, PubkeyHash>);
-
-impl Groups {
-    fn root(&mut self, hash: PubkeyHash) -> PubkeyHash {
-        let mut at = hash;
-        while let Some(next) = self.0.get(&at).filter(|next| **next != at) {
-            at = *next;
-        }
-        // Path compression.
-        self.0.insert(hash, at);
-        at
-    }
-
-    fn join(&mut self, one: PubkeyHash, other: PubkeyHash) {
-        let (one, other) = (self.root(one), self.root(other));
-        self.0.insert(one, other);
-    }
-}
-
 fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
-        let mut groups = Groups::default();
-        let is_change = |hash: &PubkeyHash| {
-            let owned = open.address(hash);
-            owned.is_some_and(|owned| owned.is_change())
-        };
-        for tx in open.tx_store.history() {
-            let spent = tx.debits.iter().map(|(_, coin)| coin.pubkey_hash);
-            let first = spent.clone().next();
-            let returned = tx.credits.iter().map(|credit| credit.hash);
-            for hash in spent.chain(returned.clone().filter(is_change)) {
-                groups.join(hash, first.unwrap_or(hash));
-            }
-            for hash in returned {
-                groups.root(hash);
-            }
-        }
-        let mut balances: HashMap<PubkeyHash, u64> = HashMap::new();
-        for coin in open.tx_store.unspent() {
-            if !coin.is_trusted || coin.is_immature {
-                continue;
-            }
-            *balances.entry(coin.coin.pubkey_hash).or_default() += coin.coin.value.units();
-        }
+    call.wallet()?.with_synced(|open| {
         let labels = labelled(open.wallet, coin_type);
-        let all: BTreeSet<PubkeyHash> = groups.0.keys().copied().collect();
-        let mut rendered: BTreeMap<PubkeyHash, Vec<Value>> = BTreeMap::new();
-        for hash in all {
-            let units = balances.get(&hash).copied().unwrap_or(0);
-            let value = Amount::from_units(units).unwrap_or(Amount::MAX);
-            let mut one = vec![json!(call.context.address(hash)), amount(value)];
-            one.extend(labels.get(&hash).map(|(label, _)| json!(label)));
-            rendered
-                .entry(groups.root(hash))
-                .or_default()
-                .push(Value::Array(one));
-        }
-        Ok(rendered.into_values().map(Value::Array).collect())
+        let entry = |(hash, balance): (PubkeyHash, Amount)| {
+            let mut fields = vec![json!(call.context.address(hash)), amount(balance)];
+            fields.extend(labels.get(&hash).map(|(label, _)| json!(label)));
+            Value::Array(fields)
+        };
+        let groups = groupings(open).into_iter();
+        Ok(groups
+            .map(|group| Value::Array(group.into_iter().map(entry).collect()))
+            .collect())
     })
 }
 
@@ -447,4 +387,26 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
     address
         .map(|address| address.pubkey_hash())
         .map_err(|error| RpcError::invalid_address(text, &error))
+}
+
+/// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
+/// than the read. The mempool is read first, so a transaction mined in between counts once, as
+/// confirmed.
+fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
+    let reader = context.reader();
+    let ((pending, coins), stats) = read_consistent(
+        // UTXO statistics are written atomically with the coins; the tip is published later.
+        || db_read(reader.coin_stats()),
+        || {
+            let pending = context.mempool.address_transactions_blocking(address);
+            Ok((pending, db_read(reader.address_coins(&address))?))
+        },
+    )?;
+    let ledger_context = LedgerContext {
+        tip_height: stats.height,
+        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+    };
+    let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
+    let owns = |hash: &PubkeyHash| *hash == address;
+    Ok(Ledger::new(ledger_context, owns, coins, pending)?)
 }

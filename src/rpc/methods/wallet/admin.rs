@@ -238,7 +238,7 @@ fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
         Some(false) if name.is_empty() => Err(RpcError::invalid_parameter(
             "load_on_startup=false is not supported for the default wallet, which is loaded whenever its file exists",
         )),
-        Some(_) if !name.is_empty() => call.context.wallet.check_startup_list(),
+        Some(_) if !name.is_empty() => Ok(call.context.wallet.check_startup_list()?),
         Some(_) | None => Ok(()),
     }
 }
@@ -247,7 +247,7 @@ fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
 fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     let wanted = call.args.boolean(LOAD_ON_STARTUP.name);
     match wanted.filter(|_| !name.is_empty()) {
-        Some(wanted) => call.context.wallet.load_on_startup(name, wanted),
+        Some(wanted) => Ok(call.context.wallet.load_on_startup(name, wanted)?),
         None => Ok(()),
     }
 }
@@ -299,12 +299,12 @@ fn listwalletdir(call: &Call<'_>) -> RpcResult {
 
 fn getwalletinfo(call: &Call<'_>) -> RpcResult {
     let wallet = call.wallet()?;
-    wallet.with(call.context, |open| {
+    wallet.with_synced(|open| {
         let (hash, height) = open.tx_store.tip();
         let sums = open.tx_store.balances();
         let coin_types = open.wallet.coin_types();
         let mut info = json!({
-            "walletname": wallet.name(),
+            "walletname": wallet.loaded.name(),
             "walletversion": WALLET_VERSION,
             "format": format!("quarry-wallet-{}", open.wallet.format_version()),
             "balance": amount(sums.trusted),
@@ -334,22 +334,23 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
 /// Requires an absolute path, because the node's working directory differs from the client's.
 fn absolute(text: &str) -> Result<&Path, RpcError> {
     let path = Path::new(text);
-    match path.is_absolute() {
-        true => Ok(path),
-        false => Err(RpcError::invalid_parameter(
+    if path.is_absolute() {
+        Ok(path)
+    } else {
+        Err(RpcError::invalid_parameter(
             "the path must be absolute, because the node may have a different working directory",
-        )),
+        ))
     }
 }
 
 fn backupwallet(call: &Call<'_>) -> RpcResult {
     let destination = absolute(call.args.required_text("destination")?)?;
     let wallet = call.wallet()?;
-    let file = match (destination.is_dir(), wallet.path().file_name()) {
+    let file = match (destination.is_dir(), wallet.loaded.path().file_name()) {
         (true, Some(name)) => destination.join(name),
         _ => destination.to_owned(),
     };
-    wallet.keys(|wallet| Ok(wallet.back_up(&file)?))?;
+    wallet.with_keys(|wallet| Ok(wallet.back_up(&file)?))?;
     Ok(Value::Null)
 }
 
@@ -384,8 +385,8 @@ fn rescanblockchain(call: &Call<'_>) -> RpcResult {
         ));
     }
     let wallet = call.wallet()?;
-    wallet.rescan();
-    wallet.with(call.context, |_| Ok(()))?;
+    wallet.loaded.rescan();
+    wallet.with_synced(|_| Ok(()))?;
     Ok(json!({ "start_height": start, "stop_height": stop }))
 }
 

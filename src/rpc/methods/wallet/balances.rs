@@ -82,7 +82,7 @@ fn getbalance(call: &Call<'_>) -> RpcResult {
     }
     check_avoid_reuse(call)?;
     let minimum: i64 = call.args.integer("minconf")?.unwrap_or(0);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         if minimum <= 0 {
             return Ok(amount(open.tx_store.balances().trusted));
         }
@@ -92,7 +92,7 @@ fn getbalance(call: &Call<'_>) -> RpcResult {
 }
 
 fn getbalances(call: &Call<'_>) -> RpcResult {
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let sums = open.tx_store.balances();
         let (hash, height) = open.tx_store.tip();
         Ok(json!({
@@ -111,50 +111,14 @@ fn lockunspent(call: &Call<'_>) -> RpcResult {
     let points = call.args.list("transactions").map(outpoints).transpose()?;
     let persistent = call.args.boolean("persistent").unwrap_or(false);
     let chain = call.context.spec().chain_id();
-    call.wallet()?.with(call.context, |open| {
-        let Some(points) = points else {
-            if unlock {
-                open.wallet.let_go(&chain, None)?;
-                open.locked_coins.clear();
-            }
-            return Ok(json!(true));
-        };
-        let wrong = RpcError::invalid_parameter;
-        for point in &points {
-            if open.tx_store.place(&point.txid).is_none() {
-                return Err(wrong("Invalid parameter, unknown transaction"));
-            }
-            if open.tx_store.output(point).is_none() {
-                return Err(wrong("Invalid parameter, vout index out of bounds"));
-            }
-            if open.tx_store.coin(point).is_none() {
-                return Err(wrong("Invalid parameter, expected unspent output"));
-            }
-            match (unlock, open.locked_coins.contains(point)) {
-                (true, false) => return Err(wrong("Invalid parameter, expected locked output")),
-                (false, true) if !persistent => {
-                    return Err(wrong("Invalid parameter, output already locked"));
-                }
-                (true, true) | (false, true | false) => {}
-            }
-        }
-        match (unlock, persistent) {
-            (true, _) => open.wallet.let_go(&chain, Some(&points))?,
-            (false, true) => open.wallet.keep_back(chain, &points)?,
-            (false, false) => {}
-        }
-        for point in points {
-            match unlock {
-                true => open.locked_coins.remove(&point),
-                false => open.locked_coins.insert(point),
-            };
-        }
+    call.wallet()?.with_synced(|open| {
+        open.set_coin_locks(chain, points, unlock, persistent)?;
         Ok(json!(true))
     })
 }
 
 fn listlockunspent(call: &Call<'_>) -> RpcResult {
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let show = |point: &OutPoint| json!({ "txid": point.txid, "vout": point.vout });
         Ok(open.locked_coins.iter().map(show).collect())
     })

@@ -47,7 +47,7 @@ pub(crate) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> RpcResult {
     let label = label(call)?;
     let wallet = call.wallet()?;
     let coin_type = call.context.spec().coin_type;
-    wallet.keys(|wallet| {
+    wallet.with_keys(|wallet| {
         let hashes = descriptor.hashes(0, 1);
         let import = Import {
             descriptor,
@@ -71,7 +71,7 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
     check_count(requests)?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    wallet.keys(|wallet| {
+    wallet.with_keys(|wallet| {
         // A locked wallet fails the whole call rather than each request.
         if wallet.is_locked() {
             return Err(crate::wallet::WalletError::Locked.into());
@@ -201,7 +201,7 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
     let private = call.args.boolean("private").unwrap_or(false);
     let spec = call.context.spec();
     let wallet = call.wallet()?;
-    let mut listed = wallet.keys(|wallet| {
+    let mut listed = wallet.with_keys(|wallet| {
         if private && !wallet.has_private_keys() {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
@@ -212,9 +212,10 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
     })?;
     listed.sort_by_key(|one| one.descriptor.to_text(spec));
     let show = |one: &ListedDescriptor| {
-        let text = match private {
-            true => one.descriptor.to_private_text(spec),
-            false => None,
+        let text = if private {
+            one.descriptor.to_private_text(spec)
+        } else {
+            None
         };
         let text = match text {
             Some(text) => json!(text.as_str()),
@@ -236,7 +237,7 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
         fields
     };
     let descriptors: Vec<Value> = listed.iter().map(show).collect();
-    Ok(json!({ "wallet_name": wallet.name(), "descriptors": descriptors }))
+    Ok(json!({ "wallet_name": wallet.loaded.name(), "descriptors": descriptors }))
 }
 
 /// Adds the `desc` and `parent_desc` fields of an address.
@@ -301,7 +302,7 @@ fn gethdkeys(call: &Call<'_>) -> RpcResult {
     let active_only = options.boolean("active_only").unwrap_or(false);
     let private = options.boolean("private").unwrap_or(false);
     let spec = call.context.spec();
-    let (listed, has_private) = call.wallet()?.keys(|wallet| {
+    let (listed, has_private) = call.wallet()?.with_keys(|wallet| {
         let has_private = wallet.has_private_keys();
         let listed = wallet.descriptors(spec.coin_type, private && has_private)?;
         Ok((listed, has_private))

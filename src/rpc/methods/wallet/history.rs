@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Transaction, Txid};
+use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Txid};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types;
@@ -14,7 +14,7 @@ use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
 use crate::wallet::{Payee, Place, WalletTx};
-use crate::wallet_service::OpenWallet;
+use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
 
 use super::options::INCLUDE_WATCHONLY;
 
@@ -163,9 +163,10 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let category = match tx.place {
             Place::Block { height, .. } if tx.is_coinbase => {
-                match self.open.tx_store.is_too_young(height) {
-                    true => "immature",
-                    false => "generate",
+                if self.open.tx_store.is_too_young(height) {
+                    "immature"
+                } else {
+                    "generate"
                 }
             }
             _ if tx.is_coinbase => "orphan",
@@ -290,7 +291,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
     let count = count.map_err(|_| RpcError::invalid_parameter("Negative count"))?;
     let skip = usize::try_from(skip);
     let skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let view = View::new(call, open, label);
         let wanted = count.saturating_add(skip);
         // Collect entries newest first until there are enough, then reverse.
@@ -324,7 +325,7 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
         None => None,
     };
     let reader = call.context.reader();
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
         // Walk back from the given block to the active chain.
@@ -369,9 +370,10 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
         let (tip, height) = open.tx_store.tip();
         let height = height.saturating_add(1).saturating_sub(target);
         let last = reader.ancestor(&tip, height);
-        let removed = match include_removed {
-            true => format!(",\"removed\":{}", Value::Array(removed)),
-            false => String::new(),
+        let removed = if include_removed {
+            format!(",\"removed\":{}", Value::Array(removed))
+        } else {
+            String::new()
         };
         let last = last.unwrap_or(tip);
         let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
@@ -382,7 +384,7 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
 fn gettransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbose = call.args.boolean("verbose").unwrap_or(false);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let tx = open.tx_store.transaction(&txid);
         let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
         let view = View::new(call, open, None);
@@ -403,7 +405,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         view.put_common(&mut fields, &tx);
         let details = view.entries(&tx, false).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
-        if let Some(whole) = transaction(call, open, &txid)? {
+        if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
             if verbose {
                 let version = call.context.spec().address_version;
@@ -424,39 +426,10 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// Fetches a full wallet transaction from the chain, the mempool or the wallet's journal.
-pub(crate) fn transaction(
-    call: &Call<'_>,
-    open: &OpenWallet<'_>,
-    txid: &Txid,
-) -> Result<Option<Transaction>, RpcError> {
-    if let Some(location) = db_read(call.context.reader().transaction(txid))? {
-        return Ok(Some(location.tx));
-    }
-    if let Some(unconfirmed) = call.context.mempool.get_blocking(*txid) {
-        return Ok(Some((*unconfirmed).clone()));
-    }
-    let chain = call.context.spec().chain_id();
-    let sent = open.wallet.outgoing_payment(&chain, txid);
-    Ok(sent.map(|sent| sent.tx.clone()))
-}
-
 fn abandontransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    let chain = call.context.spec().chain_id();
-    call.wallet()?.with(call.context, |open| {
-        if open.tx_store.place(&txid).is_none() {
-            return Err(RpcError::not_found("Invalid or non-wallet transaction id"));
-        }
-        let abandoned = open.tx_store.to_give_up(&txid);
-        if abandoned.is_empty() {
-            return Err(RpcError::not_found(
-                "Transaction not eligible for abandonment",
-            ));
-        }
-        // Persist first, so that the inputs are not freed unless a restart would free them too.
-        open.wallet.abandon(&chain, &abandoned)?;
-        open.tx_store.abandon(&txid);
+    call.wallet()?.with_synced(|open| {
+        abandon(&call.wallet_context(), open, &txid)?;
         Ok(Value::Null)
     })
 }

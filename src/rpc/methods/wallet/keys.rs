@@ -130,7 +130,7 @@ pub(crate) const IMPORTPUBKEY: Method = Method {
 fn encryptwallet(call: &Call<'_>) -> RpcResult {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
-    wallet.keys(|wallet| {
+    wallet.with_keys(|wallet| {
         if !wallet.has_private_keys() {
             return Err(RpcError::new(
                 code::WALLET_ENCRYPTION_FAILED,
@@ -158,12 +158,15 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
     // As in Bitcoin Core, an unencrypted wallet is reported before any other argument error.
-    wallet.keys(|wallet| match wallet.is_encrypted() {
-        true => Ok(()),
-        false => Err(RpcError::new(
-            code::WALLET_WRONG_ENC_STATE,
-            "Error: running with an unencrypted wallet, but walletpassphrase was called.",
-        )),
+    wallet.with_keys(|wallet| {
+        if wallet.is_encrypted() {
+            Ok(())
+        } else {
+            Err(RpcError::new(
+                code::WALLET_WRONG_ENC_STATE,
+                "Error: running with an unencrypted wallet, but walletpassphrase was called.",
+            ))
+        }
     })?;
     let seconds: i64 = call.args.required_integer("timeout")?;
     let seconds = u64::try_from(seconds)
@@ -173,7 +176,7 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     }
     let duration = Duration::from_secs(seconds.min(MAX_UNLOCK_SECONDS));
     let (stop, runtime) = (call.context.stop.clone(), call.runtime);
-    wallet.unlock(passphrase, duration, stop, runtime)?;
+    wallet.loaded.unlock(passphrase, duration, stop, runtime)?;
     Ok(Value::Null)
 }
 
@@ -183,7 +186,7 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
     if old.is_empty() || new.is_empty() {
         return Err(RpcError::invalid_parameter("passphrase cannot be empty"));
     }
-    call.wallet()?.keys(|wallet| {
+    call.wallet()?.with_keys(|wallet| {
         let was_locked = wallet.is_locked();
         wallet.unlock(old)?;
         let changed = wallet.set_passphrase(Some(new));
@@ -196,7 +199,7 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
 }
 
 fn walletlock(call: &Call<'_>) -> RpcResult {
-    call.wallet()?.lock()?;
+    call.wallet()?.loaded.lock()?;
     Ok(Value::Null)
 }
 
@@ -204,7 +207,7 @@ fn dumpprivkey(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
     let text = call.args.required_text("address")?;
     let hash = address_of(call, text)?;
-    let key = call.wallet()?.keys(|wallet| {
+    let key = call.wallet()?.with_keys(|wallet| {
         if wallet.is_locked() {
             return Err(WalletError::Locked.into());
         }
@@ -275,7 +278,7 @@ fn signmessage(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let hash = call.args.required_address("address", version)?;
     let message = call.args.required_text("message")?;
-    let key = call.wallet()?.keys(|wallet| {
+    let key = call.wallet()?.with_keys(|wallet| {
         if wallet.is_locked() {
             return Err(WalletError::Locked.into());
         }

@@ -148,9 +148,10 @@ pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u3
 /// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
 pub(crate) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
     let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
-    match max < 0 {
-        true => RangeInclusive::new(1, 0),
-        false => whole(min)..=whole(max),
+    if max < 0 {
+        RangeInclusive::new(1, 0)
+    } else {
+        whole(min)..=whole(max)
     }
 }
 

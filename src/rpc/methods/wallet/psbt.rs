@@ -2,8 +2,7 @@
 
 use serde_json::json;
 
-use crate::keys::SecretKey;
-use crate::primitives::{PubkeyHash, Transaction, hash160};
+use crate::primitives::Transaction;
 use crate::rpc::error::RpcError;
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, TX_VERSION, assemble};
@@ -13,6 +12,7 @@ use crate::rpc::methods::raw_transactions::psbt::{
 use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
 use crate::wallet::Psbt;
+use crate::wallet_service::psbt::{add_key_origins, signing_key};
 use crate::wallet_service::{OpenWallet, spend};
 
 use super::raw::{FUND_OPTIONS, fund};
@@ -78,22 +78,8 @@ pub(crate) fn fill(
     with_keys: bool,
 ) -> Result<(), RpcError> {
     fill_previous(call, psbt)?;
-    if !with_keys {
-        return Ok(());
-    }
-    for input in 0..psbt.transaction().inputs.len() {
-        let owner = psbt.coin(input).map(|(_, hash)| hash);
-        let key = owner.and_then(|hash| open.wallet.public_key(&hash));
-        if let Some(key) = key.filter(|_| !psbt.is_final(input)) {
-            psbt.put_input_key(input, &key);
-        }
-    }
-    for output in 0..psbt.transaction().outputs.len() {
-        let script = psbt.transaction().outputs.get(output);
-        let hash = script.and_then(|output| output.script_pubkey.as_p2pkh());
-        if let Some(key) = hash.and_then(|hash| open.wallet.public_key(&hash)) {
-            psbt.put_output_key(output, &key);
-        }
+    if with_keys {
+        add_key_origins(open, psbt);
     }
     Ok(())
 }
@@ -101,7 +87,7 @@ pub(crate) fn fill(
 fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let (funded, fee, position) = fund(call, open, &tx, tx.inputs.is_empty())?;
         let mut psbt = Psbt::of(&funded)?;
         fill(call, open, &mut psbt, with_keys)?;
@@ -119,7 +105,7 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
     let sign = call.args.boolean("sign").unwrap_or(true);
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
     let finalize = call.args.boolean("finalize").unwrap_or(true);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         fill(call, open, &mut psbt, with_keys)?;
         if sign && open.wallet.has_private_keys() {
             spend::check_unlocked(open)?;
@@ -152,28 +138,9 @@ fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(
         let Some((_, hash)) = psbt.coin(input) else {
             continue;
         };
-        let key = match open.wallet.secret_key_for(&hash)? {
-            Some(key) => Some(key),
-            None => key_from_origin(open, psbt, input, &hash)?,
-        };
-        if let Some(key) = key {
+        if let Some(key) = signing_key(open, psbt, input, &hash)? {
             psbt.sign(input, &key);
         }
     }
     Ok(())
-}
-
-/// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a
-/// watch-only copy of the wallet revealed but this wallet has not.
-fn key_from_origin(
-    open: &OpenWallet<'_>,
-    psbt: &Psbt,
-    input: usize,
-    hash: &PubkeyHash,
-) -> Result<Option<SecretKey>, RpcError> {
-    let mut named = psbt.input_keys(input).into_iter();
-    match named.find(|key| hash160(&key.public) == *hash) {
-        Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
-        None => Ok(None),
-    }
 }

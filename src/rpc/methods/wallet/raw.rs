@@ -62,16 +62,15 @@ pub(crate) const FUNDRAWTRANSACTION: Method = Method {
 
 fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
     let tx = decode(call.args.required_text("hexstring")?)?;
-    call.wallet()?
-        .with(call.context, |open: &mut OpenWallet<'_>| {
-            spend::check_unlocked(open)?;
-            sign(call, tx, |hash| Ok(open.wallet.secret_key_for(hash)?))
-        })
+    call.wallet()?.with_synced(|open: &mut OpenWallet<'_>| {
+        spend::check_unlocked(open)?;
+        sign(call, tx, |hash| Ok(open.wallet.secret_key_for(hash)?))
+    })
 }
 
 fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let (funded, fee, position) = fund(call, open, &tx, true)?;
         Ok(json!({
             "hex": hex::encode(funded.to_bytes()),
@@ -123,8 +122,8 @@ pub(crate) fn fund(
     };
     apply_options(call, options, &mut request)?;
     let adds = request.add_inputs;
-    let prepared = spend::prepare(call.context, open, request);
-    let prepared = prepared.map_err(|error| funding_error(error, adds))?;
+    let prepared = spend::prepare(&call.wallet_context(), open, request);
+    let prepared = prepared.map_err(|error| funding_error(error.into(), adds))?;
     let mut funded = prepared.tx;
     funded.version = tx.version;
     for input in &mut funded.inputs {

@@ -1,18 +1,18 @@
 //! Total amounts received by address and by label.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use crate::keys::Address;
-use crate::primitives::{Amount, PubkeyHash, Txid};
+use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{Place, WalletTx};
 use crate::wallet_service::OpenWallet;
+use crate::wallet_service::addresses::{Received, labelled, received_totals};
 
-use super::addresses::{address_of, labelled};
+use super::addresses::address_of;
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::INCLUDE_WATCHONLY;
 
@@ -81,15 +81,6 @@ pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
     run: listreceivedbylabel,
 };
 
-/// The total that one address has received.
-#[derive(Default)]
-struct Received {
-    units: u64,
-    /// Confirmations of the most recent transaction.
-    confirmations: i64,
-    txids: BTreeSet<Txid>,
-}
-
 /// Totals per address, over the transactions that satisfy the call's filters.
 fn received(
     call: &Call<'_>,
@@ -97,31 +88,7 @@ fn received(
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
     let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
     let immature = call.args.boolean("include_immature_coinbase");
-    let immature = immature.unwrap_or(false);
-    let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
-    let counts = |tx: &WalletTx| match tx.place {
-        Place::Block { height, .. } => {
-            immature || !tx.is_coinbase || !open.tx_store.is_too_young(height)
-        }
-        Place::Mempool => true,
-        Place::Sent | Place::Abandoned | Place::Conflicted { .. } => false,
-    };
-    for tx in open.tx_store.history().filter(|tx| counts(tx)) {
-        let confirmations = open.tx_store.confirmations(tx.place);
-        if confirmations < least {
-            continue;
-        }
-        for credit in &tx.credits {
-            let sum = all.entry(credit.hash).or_default();
-            sum.confirmations = match sum.txids.is_empty() {
-                true => confirmations,
-                false => sum.confirmations.min(confirmations),
-            };
-            sum.units += credit.value.units();
-            sum.txids.insert(tx.txid);
-        }
-    }
-    Ok(all)
+    Ok(received_totals(open, least, immature.unwrap_or(false)))
 }
 
 /// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
@@ -132,7 +99,7 @@ fn units(units: u64) -> Value {
 
 fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         if !open.wallet.owns(&hash) {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
@@ -147,7 +114,7 @@ fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
 fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
         let mut with_label = labelled.iter().filter(|(_, (label, _))| label == wanted);
         let all = received(call, open)?;
@@ -177,7 +144,7 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
         }
         None => None,
     };
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let all = received(call, open)?;
         let labelled = labelled(open.wallet, spec.coin_type);
         let own = labelled.iter().filter(|(_, (_, is_own))| *is_own);
@@ -203,7 +170,7 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
 fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let all = received(call, open)?;
         let mut by_label: BTreeMap<String, Option<(u64, i64)>> = BTreeMap::new();
         for (hash, (label, is_own)) in labelled(open.wallet, coin_type) {

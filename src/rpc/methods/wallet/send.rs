@@ -120,7 +120,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
     let to = call.args.required_address("to", version)?;
     let paid = call.args.positive_amount("amount")?;
     let rate = fees::requested_rate(call, None)?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         spend::check_unlocked(open)?;
         if !open.wallet.owns(&from) {
             let address = call.context.address(from);
@@ -142,8 +142,13 @@ pub(crate) fn pay(
     metadata: TxMetadata,
 ) -> Result<SignedPayment, RpcError> {
     spend::check_unlocked(open)?;
-    let prepared = spend::prepare(call.context, open, request)?;
-    spend::send(call.context, open, prepared, metadata)
+    let prepared = spend::prepare(&call.wallet_context(), open, request)?;
+    Ok(spend::send(
+        &call.wallet_context(),
+        open,
+        prepared,
+        metadata,
+    )?)
 }
 
 fn sendtoaddress(call: &Call<'_>) -> RpcResult {
@@ -164,7 +169,7 @@ fn sendtoaddress(call: &Call<'_>) -> RpcResult {
         replaces: None,
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, request, metadata))?;
+    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
     Ok(send_result(call, &signed))
 }
 
@@ -195,7 +200,7 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
         ..TxMetadata::default()
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, request, metadata))?;
+    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
     Ok(send_result(call, &signed))
 }
 

@@ -10,8 +10,7 @@ use crate::rpc::json::raw_transaction::{SEQUENCE_REPLACEABLE, TX_VERSION};
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet;
-use crate::wallet::{PreparedPayment, Psbt};
+use crate::wallet::{self, PreparedPayment, Psbt};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{OpenWallet, spend};
 
@@ -151,7 +150,7 @@ fn sendall(call: &Call<'_>) -> RpcResult {
     let allowed = confirmations(options)?;
     let lock_time = options.integer("locktime")?.unwrap_or(0);
     let version = raw_transaction::version(options)?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
         let mut coins = match &points {
             Some(points) => spend::preselected_coins(open, points)?,
@@ -178,7 +177,7 @@ fn send(call: &Call<'_>) -> RpcResult {
     let version = raw_transaction::version(call.args)?;
     let to = recipients(call, outputs)?;
     let points = outpoints(options.list(INPUTS).unwrap_or_default())?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
         let mut request = SpendRequest {
             fixed: spend::preselected_coins(open, &points)?,
@@ -187,8 +186,8 @@ fn send(call: &Call<'_>) -> RpcResult {
         };
         apply_options(call, options, &mut request)?;
         let adds = request.add_inputs;
-        let prepared = spend::prepare(call.context, open, request);
-        let mut prepared = prepared.map_err(|error| funding_error(error, adds))?;
+        let prepared = spend::prepare(&call.wallet_context(), open, request);
+        let mut prepared = prepared.map_err(|error| funding_error(error.into(), adds))?;
         prepared.tx.version = version;
         finish(call, open, prepared, options)
     })
@@ -196,9 +195,10 @@ fn send(call: &Call<'_>) -> RpcResult {
 
 /// Fails before coin selection if the wallet is locked. A watch-only wallet passes.
 fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
-    match open.wallet.has_private_keys() {
-        true => spend::check_unlocked(open),
-        false => Ok(()),
+    if open.wallet.has_private_keys() {
+        Ok(spend::check_unlocked(open)?)
+    } else {
+        Ok(())
     }
 }
 
@@ -234,11 +234,16 @@ fn finish(
     }
     let as_psbt = options.boolean("psbt").unwrap_or(false);
     if options.boolean("add_to_wallet").unwrap_or(true) && !as_psbt {
-        let signed = spend::send(call.context, open, prepared, TxMetadata::default())?;
+        let signed = spend::send(
+            &call.wallet_context(),
+            open,
+            prepared,
+            TxMetadata::default(),
+        )?;
         return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
     }
     let bare = prepared.tx.clone();
-    let signed = spend::sign(call.context, open, prepared)?;
+    let signed = spend::sign(&call.wallet_context(), open, prepared)?;
     let psbt = complete_psbt(call, open, &bare, &signed.tx)?;
     lock_inputs(open, options, &bare);
     Ok(json!({

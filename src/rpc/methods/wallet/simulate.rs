@@ -37,7 +37,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     // Look up the coins before taking the wallet lock, as this can be slow.
     let spent = transactions.iter().map(|tx| spent_coins(call, tx));
     let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
-    let change = wallet.with(call.context, |open| {
+    let change = wallet.with_synced(|open| {
         let wallet = &*open.wallet;
         change(&transactions, &spent, |hash| {
             wallet.watches(coin_type, hash)
@@ -50,7 +50,10 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
     call.check_cancelled()?;
     let inputs = tx.inputs.iter().map(|input| input.previous_output);
-    previous_coins(call.context, &inputs.collect::<Vec<_>>())
+    Ok(previous_coins(
+        &call.wallet_context(),
+        &inputs.collect::<Vec<_>>(),
+    )?)
 }
 
 /// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
@@ -60,9 +63,12 @@ fn change(
     coins: &[HashMap<OutPoint, Coin>],
     owns: impl Fn(&PubkeyHash) -> bool,
 ) -> Result<i128, RpcError> {
-    let counted = |value: Amount, owner: &PubkeyHash| match owns(owner) {
-        true => i128::from(value.units()),
-        false => 0,
+    let counted = |value: Amount, owner: &PubkeyHash| {
+        if owns(owner) {
+            i128::from(value.units())
+        } else {
+            0
+        }
     };
     let mut change = 0;
     let mut spent: HashSet<OutPoint> = HashSet::new();

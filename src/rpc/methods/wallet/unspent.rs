@@ -217,11 +217,13 @@ const COIN_BYTES: usize = 180;
 fn listunspent(call: &Call<'_>) -> RpcResult {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
-    let found = wallet.with(call.context, |open| Ok(Found::collect(&query, open)))?;
+    let found = wallet.with_synced(|open| Ok(Found::collect(&query, open)))?;
     let spec = call.context.spec();
-    let shown = wallet.address_displays(found.key_changes, &found.hashes, |position| {
-        AddressDisplay::new(&found.hashes[position], found.source(position), spec)
-    });
+    let shown = wallet
+        .loaded
+        .address_displays(found.key_changes, &found.hashes, |position| {
+            AddressDisplay::new(&found.hashes[position], found.source(position), spec)
+        });
     let shared = shown.iter().zip(&found.labels);
     let shared: Vec<String> = shared
         .map(|(shown, label)| Shared::new(shown, label.as_deref()).text())

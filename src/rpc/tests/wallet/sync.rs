@@ -97,7 +97,9 @@ fn w06_double_spent_foreign_input_frees_the_wallet_input() {
     let block = node.chain.block_on(funded.hash(), vec![conflict], 0);
     node.chain.submit(&block).expect("a valid block");
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
-    node.context.wallet.sync(&node.context, true);
+    node.context
+        .wallet
+        .sync(&node.context.wallet_context(), true);
     assert_eq!(balance(), "49.00000000");
     node.wallet_call("", "rescanblockchain", json!([]));
     let rendered = node.wallet_call("", "gettransaction", json!([txid]));
@@ -202,7 +204,9 @@ fn w04_inputs_of_an_evicted_raw_transaction_stay_reserved() {
     let rendered = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(rendered["confirmations"], json!(0));
 
-    node.context.wallet.sync(&node.context, true);
+    node.context
+        .wallet
+        .sync(&node.context.wallet_context(), true);
     let unconfirmed = node.call("getrawmempool", json!([]));
     assert_eq!(
         unconfirmed,
@@ -211,7 +215,9 @@ fn w04_inputs_of_an_evicted_raw_transaction_stay_reserved() {
     );
     node.empty_mempool();
     node.wallet_call("", "abandontransaction", json!([txid]));
-    node.context.wallet.sync(&node.context, true);
+    node.context
+        .wallet
+        .sync(&node.context.wallet_context(), true);
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 80]));
 }
@@ -284,7 +290,9 @@ fn w04_rebroadcast_does_not_replace_a_newer_transaction() {
     let signed = node.wallet_call("", "signrawtransactionwithwallet", json!([raw]));
     let new = node.call("sendrawtransaction", json!([signed["hex"]]));
     for _ in 0..2 {
-        node.context.wallet.sync(&node.context, true);
+        node.context
+            .wallet
+            .sync(&node.context.wallet_context(), true);
         assert_eq!(node.call("getrawmempool", json!([])), json!([new]));
         // In the second round both transactions have been evicted.
         node.empty_mempool();
