@@ -224,7 +224,7 @@ impl LoadedWallet {
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
-        each.map(|cache| cache.expect("every cache miss was filled, in order"))
+        each.map(|display| display.expect("every cache miss was filled, in order"))
             .collect()
     }
 

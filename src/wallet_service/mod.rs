@@ -10,7 +10,7 @@
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
-//! | `rebroadcast`, `foreign_inputs` | pending outgoing transactions: journal, conflicts, abandoning |
+//! | `rebroadcast`, `foreign_inputs` | unconfirmed outgoing transactions and their conflicts |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |

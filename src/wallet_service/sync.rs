@@ -453,7 +453,7 @@ impl WalletService {
             }
             let (service, inner) = (self.clone(), context.clone());
             spawn_blocking(move || service.sync(&inner, should_rebroadcast)).await?;
-            let something_happens = async {
+            let next_trigger = async {
                 sleep(MIN_SYNC_INTERVAL).await;
                 tokio::select! {
                     _ = events.next() => {}
@@ -462,7 +462,7 @@ impl WalletService {
             };
             tokio::select! {
                 () = cancel.cancelled() => return Ok(()),
-                () = something_happens => {}
+                () = next_trigger => {}
             }
         }
     }
