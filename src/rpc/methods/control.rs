@@ -1,25 +1,54 @@
-//! The node itself.
+//! Control methods: help, logging, shutdown, and the hidden methods that test harnesses call.
 
 use std::fs;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tracing::{Level, enabled};
 
-use super::{by_category, find, reason};
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
-use crate::rpc::error::{RpcError, shown};
-use crate::rpc::method::{Answer, Call, Kind, Method, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional};
-use crate::rpc::openrpc::openrpc;
+use crate::rpc::error::{RpcError, truncated};
+use crate::rpc::schema::core_methods::reason;
+use crate::rpc::schema::method::{
+    Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional,
+};
+use crate::rpc::schema::openrpc::openrpc;
 
-pub(super) static METHODS: &[Method] = &[
+use super::{by_category, find};
+
+const fn argument(name: &'static str) -> Param {
+    optional(name, Kind::Any, "Any value")
+}
+
+const ARGUMENTS: &[Param] = &[
+    argument("arg0"),
+    argument("arg1"),
+    argument("arg2"),
+    argument("arg3"),
+    argument("arg4"),
+    argument("arg5"),
+    argument("arg6"),
+    argument("arg7"),
+    argument("arg8"),
+    argument("arg9"),
+];
+
+const ECHO: Method = Method {
+    name: "echo",
+    params: ARGUMENTS,
+    description: "Returns its arguments unchanged, for testing clients.",
+    result: "[*, ...] (array)",
+    run: echo,
+};
+
+pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getmemoryinfo",
         params: &[
-            optional("mode", Kind::Text, "\"stats\", the only one there is").or(r#""stats""#),
+            optional("mode", Kind::Text, "Only \"stats\" is supported").with_default(r#""stats""#)
         ],
-        about: "The memory of the process. Nothing is locked in memory, so Bitcoin Core's `locked` is all 0. Quarry: `resident`, \
-                in bytes, where the system tells it.",
+        description: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
         result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \"chunks_used\": n, \"chunks_free\": n}, \
 \"resident\": n|null} (object)",
         run: getmemoryinfo,
@@ -27,8 +56,8 @@ pub(super) static METHODS: &[Method] = &[
     Method {
         name: "getrpcinfo",
         params: &[],
-        about: "The calls that run, the longest first, with their microseconds.",
-        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (empty: logs go to standard error)} (object)",
+        description: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
+        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
         run: getrpcinfo,
     },
     Method {
@@ -36,17 +65,17 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "command",
             Kind::Text,
-            "The method to explain; without it all are listed, one line each",
+            "The method to get help on (default: list all methods)",
         )
-        .such_as("\"getblock\"")],
-        about: "Lists the methods, or explains one.",
-        result: "\"str\" (string) the text",
+        .with_example("\"getblock\"")],
+        description: "Lists all methods, or returns the help for one method.",
+        result: "\"str\" (string) the help text",
         run: help,
     },
     Method {
         name: "rpc.discover",
         params: &[],
-        about: "All methods with their parameters and results, as an OpenRPC document.",
+        description: "Returns an OpenRPC document that describes all methods, parameters and results.",
         result: "{...} (object) the document",
         run: discover,
     },
@@ -55,22 +84,59 @@ pub(super) static METHODS: &[Method] = &[
         params: &[optional(
             "wait",
             Kind::Integer,
-            "Without effect: harnesses for Bitcoin Core give it",
+            "Ignored; accepted for Bitcoin Core test harnesses",
         )],
-        about: "Asks the node to stop.",
-        result: "\"str\" (string) that it is stopping",
+        description: "Requests a graceful shutdown of the node.",
+        result: "\"str\" (string) a confirmation message",
         run: stop,
     },
     Method {
         name: "uptime",
         params: &[],
-        about: "How long the node has been running.",
+        description: "Returns the time since the node started.",
         result: "n (numeric) seconds",
         run: uptime,
     },
+    ECHO,
+    Method {
+        name: "echojson",
+        ..ECHO
+    },
+    Method {
+        name: "getzmqnotifications",
+        params: &[],
+        description: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
+        result: "[...] (array)",
+        run: |_| Ok(json!([])),
+    },
+    Method {
+        name: "logging",
+        params: &[
+            optional(
+                "include",
+                Kind::List,
+                "Categories to enable debug logging for, or \"all\"",
+            ),
+            optional(
+                "exclude",
+                Kind::List,
+                "Categories to reset to the `--log-level` setting",
+            ),
+        ],
+        description: "Gets and sets the logging categories that log at debug level.",
+        result: "{\"<category>\": true|false, ...} (object)",
+        run: logging,
+    },
+    Method {
+        name: "syncwithvalidationinterfacequeue",
+        params: &[],
+        description: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
+        result: "null",
+        run: syncwithvalidationinterfacequeue,
+    },
 ];
 
-fn help(call: &Call<'_>) -> Answer {
+fn help(call: &Call<'_>) -> RpcResult {
     let Some(name) = call.args.text("command").filter(|name| !name.is_empty()) else {
         return Ok(json!(overview()));
     };
@@ -79,16 +145,17 @@ fn help(call: &Call<'_>) -> Answer {
             method.help().trim_end(),
             call.context.spec()
         ))),
-        // No error, as in Bitcoin Core: clients that look for a method read the text.
+        // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
-            let shown = shown(name);
-            let note = reason(name).map_or_else(String::new, |why| format!(" (left out: {why})"));
-            Ok(json!(format!("help: unknown command: {shown}{note}")))
+            let rendered = truncated(name);
+            let note =
+                reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
+            Ok(json!(format!("help: unknown command: {rendered}{note}")))
         }
     }
 }
 
-/// A text about regtest with the address and the first block of this network, so that its examples work here.
+/// Replaces the regtest address and genesis hash in the examples with this network's.
 fn of_network(text: &str, spec: &ChainSpec) -> String {
     let (address, block) = (
         SAMPLE_ADDRESS.trim_matches('"'),
@@ -105,19 +172,19 @@ fn of_network(text: &str, spec: &ChainSpec) -> String {
     }
 }
 
-fn getrpcinfo(call: &Call<'_>) -> Answer {
+fn getrpcinfo(call: &Call<'_>) -> RpcResult {
     let active = call.context.active.list();
-    let shown = active
+    let rendered = active
         .into_iter()
         .map(|(method, duration)| json!({ "method": method, "duration": micros(duration) }));
-    Ok(json!({ "active_commands": shown.collect::<Vec<_>>(), "logpath": "" }))
+    Ok(json!({ "active_commands": rendered.collect::<Vec<_>>(), "logpath": "" }))
 }
 
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-fn getmemoryinfo(call: &Call<'_>) -> Answer {
+fn getmemoryinfo(call: &Call<'_>) -> RpcResult {
     if let Some(mode) = call.args.text("mode").filter(|mode| *mode != "stats") {
         let mode: String = mode.chars().take(40).collect();
         return Err(RpcError::invalid_parameter(format!("unknown mode {mode}")));
@@ -128,7 +195,7 @@ fn getmemoryinfo(call: &Call<'_>) -> Answer {
     Ok(json!({ "locked": locked, "resident": resident_bytes() }))
 }
 
-/// As Linux tells it.
+/// The resident set size from `/proc`; `None` on other systems than Linux.
 fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status
@@ -138,7 +205,7 @@ fn resident_bytes() -> Option<u64> {
     kilobytes.checked_mul(1024)
 }
 
-fn discover(_: &Call<'_>) -> Answer {
+fn discover(_: &Call<'_>) -> RpcResult {
     Ok(openrpc())
 }
 
@@ -151,12 +218,59 @@ fn overview() -> String {
     sections.join("\n\n")
 }
 
-fn stop(call: &Call<'_>) -> Answer {
-    // The answer still goes out: requests in flight are given time to end.
+fn stop(call: &Call<'_>) -> RpcResult {
+    // The response is still sent, because shutdown waits for requests in flight.
     call.context.stop.cancel();
     Ok(json!("Quarry stopping"))
 }
 
-fn uptime(call: &Call<'_>) -> Answer {
+fn uptime(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.started.elapsed().as_secs()))
+}
+
+fn echo(call: &Call<'_>) -> RpcResult {
+    Ok(call.args.given().cloned().collect())
+}
+
+/// Defines the logging categories and a function that reports which are at `debug`. This is a macro
+/// because `tracing::enabled!` needs a literal target.
+macro_rules! log_categories {
+    ($($name:literal),+) => {
+        const LOG_CATEGORIES: &[&str] = &[$($name),+];
+
+        fn debug_categories() -> Value {
+            json!({ $($name: enabled!(target: concat!("quarry::", $name), Level::DEBUG)),+ })
+        }
+    };
+}
+log_categories!(
+    "chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc"
+);
+
+fn logging(call: &Call<'_>) -> RpcResult {
+    for (list, debug) in [("include", true), ("exclude", false)] {
+        if call.args.list(list).is_none() {
+            continue;
+        }
+        let wanted = call.args.required_texts(list)?;
+        let is_all = |name: &str| matches!(name, "all" | "1");
+        let unknown = |name: &&&str| !is_all(name) && !LOG_CATEGORIES.contains(*name);
+        if let Some(unknown) = wanted.iter().find(unknown) {
+            let unknown: String = unknown.chars().take(40).collect();
+            let message = format!("unknown logging category {unknown}");
+            return Err(RpcError::invalid_parameter(message));
+        }
+        for category in LOG_CATEGORIES {
+            if wanted.iter().any(|name| name == category || is_all(name)) {
+                (call.context.set_debug_log)(category, debug);
+            }
+        }
+    }
+    Ok(debug_categories())
+}
+
+fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> RpcResult {
+    // The mempool responds only after processing all earlier events.
+    call.context.mempool.info_blocking();
+    Ok(Value::Null)
 }

@@ -1,29 +1,16 @@
-//! A whole server on a loopback socket, over a chain in a temporary folder.
+//! RPC integration tests, against a full server on loopback with a chain in a temporary directory.
 
-mod calls;
-mod chain_calls;
+mod cancellation;
+mod chain;
 mod client;
-mod core_words;
-mod descriptors;
-mod ended;
-mod following;
-mod foretold;
-mod generating;
-mod guard;
+mod core_compat;
 mod harness;
-mod joined;
-mod mempool_calls;
-mod money;
-mod options;
+mod http;
+mod mempool;
 mod parameters;
-mod proofs;
 mod protocol;
 mod schema;
-mod storm;
-mod template;
-mod wallet_history;
-mod wallet_keys;
-mod wallets;
+mod wallet;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -38,22 +25,22 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser, WalletService,
-};
 use crate::chain::SettableClock;
 use crate::chain::testing::TestChain;
 use crate::http::testing::{Answer, exchange};
 use crate::mempool::testing::Running;
 use crate::wallet::Wallet;
+use crate::wallet_service::WalletService;
 
-/// A node without network and miner. Everything ends when it is dropped.
-pub(super) struct Node {
+use super::{ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser};
+
+/// A test node without networking or miner. Shuts down on drop.
+pub(crate) struct Node {
     pub context: Arc<RpcContext>,
-    /// Held for its drop, which is to be before the chain's.
+    /// Declared before `chain` so that it is dropped first.
     _mempool: Running,
     pub chain: TestChain,
-    pub folder: TempDir,
+    pub dir: TempDir,
     pub address: SocketAddr,
     pub stop: CancellationToken,
     pub runtime: Runtime,
@@ -61,10 +48,10 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// With an unencrypted wallet.
+    /// A node with an unencrypted default wallet.
     pub fn new() -> Self {
         let node = Self::without_wallet();
-        Wallet::create(node.folder.path().join("wallet.json"), None).expect("the folder is empty");
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
 
@@ -72,17 +59,17 @@ impl Node {
         Self::start(Vec::new())
     }
 
-    /// A node without wallet that lets these users in.
+    /// A node without a wallet that accepts these RPC users.
     pub fn with_users(users: Vec<RpcUser>) -> Self {
         Self::start(users)
     }
 
     fn start(users: Vec<RpcUser>) -> Self {
         let chain = TestChain::new();
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("temporary directory");
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
-        let cookie = Arc::new(Cookie::create(folder.path()).expect("the folder is empty"));
+        let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
         let stop = CancellationToken::new();
         let context = Arc::new(RpcContext {
             chain: chain.handle().clone(),
@@ -91,7 +78,7 @@ impl Node {
             stratum: None,
             network: None,
             expects_peers: false,
-            wallet: WalletService::new(folder.path()),
+            wallet: WalletService::new(dir.path()),
             long_polls: LongPolls::default(),
             stop: stop.clone(),
             clock: chain.as_clock(),
@@ -104,7 +91,7 @@ impl Node {
         let listener = runtime
             .block_on(TcpListener::bind("127.0.0.1:0"))
             .expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
+        let address = listener.local_addr().expect("bound listener");
         let inside = runtime.enter();
         let config = RpcConfig {
             connections: None,
@@ -118,14 +105,14 @@ impl Node {
             explorer: None,
             p2p: Vec::new(),
         }
-        .write(folder.path())
-        .expect("a writable folder");
+        .write(dir.path())
+        .expect("writable directory");
         drop(inside);
         Self {
             context,
             _mempool: mempool,
             chain,
-            folder,
+            dir,
             address,
             stop,
             runtime,
@@ -133,21 +120,21 @@ impl Node {
         }
     }
 
-    /// The header that opens the door.
+    /// A valid `Authorization` header line.
     pub fn authorization(&self) -> String {
-        let text = Cookie::read(self.folder.path()).expect("it was written at the start");
+        let text = Cookie::read(self.dir.path()).expect("cookie written at startup");
         format!(
             "Authorization: Basic {}\r\n",
             STANDARD.encode(text.as_bytes())
         )
     }
 
-    /// Posts a body with all the right headers.
+    /// POSTs a body to `/` with valid headers.
     pub fn post(&self, body: impl AsRef<[u8]>) -> Answer {
         self.post_to("/", body)
     }
 
-    /// The same to another path.
+    /// POSTs a body to `path` with valid headers.
     pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Answer {
         let body = body.as_ref();
         let head = format!(
@@ -159,34 +146,34 @@ impl Node {
         exchange(self.address, &[head.as_bytes(), body].concat())
     }
 
-    /// The answer to one request of version 2.
+    /// Sends one JSON-RPC 2.0 request and returns the response object.
     pub fn request(&self, method: &str, params: Value) -> Value {
         self.request_at("/", method, params)
     }
 
-    /// The same at a path, which may name a wallet.
+    /// Like `request`, but to a path that may select a wallet.
     pub fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
         let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
-        let answer = self.post_to(path, body.to_string());
-        assert_eq!(answer.status, 200, "{method}: {answer:?}");
-        let answer: Value = serde_json::from_str(&answer.body).expect("JSON");
-        assert_eq!(answer["id"], json!(7));
-        answer
+        let response = self.post_to(path, body.to_string());
+        assert_eq!(response.status, 200, "{method}: {response:?}");
+        let response: Value = serde_json::from_str(&response.body).expect("JSON");
+        assert_eq!(response["id"], json!(7));
+        response
     }
 
     /// The result of a call that must succeed.
     pub fn call(&self, method: &str, params: Value) -> Value {
-        let mut answer = self.request(method, params);
-        assert_eq!(answer.get("error"), None, "{method}");
-        answer["result"].take()
+        let mut response = self.request(method, params);
+        assert_eq!(response.get("error"), None, "{method}");
+        response["result"].take()
     }
 
-    /// The code of a call that must fail.
+    /// The error code of a call that must fail.
     pub fn code(&self, method: &str, params: Value) -> i64 {
-        let answer = self.request(method, params);
-        answer["error"]["code"]
+        let response = self.request(method, params);
+        response["error"]["code"]
             .as_i64()
-            .unwrap_or_else(|| panic!("{method} succeeded: {answer}"))
+            .unwrap_or_else(|| panic!("{method} succeeded: {response}"))
     }
 }
 

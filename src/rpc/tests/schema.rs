@@ -1,17 +1,20 @@
-//! What methods answer has the form that the OpenRPC document promises.
+//! Results match the schemas in the OpenRPC document.
 
 use serde_json::{Map, Value, json};
 
-use super::Node;
 use crate::rpc::openrpc;
 
-/// Whether a value fits a schema of those that `shape` makes; else where it does not.
+use super::Node;
+
+/// Validates a value against the subset of JSON Schema that result descriptions produce. The error
+/// names the mismatch.
 fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     if let Some(schemas) = schema["anyOf"].as_array() {
         let mut fits = schemas.iter().map(|one| check(one, value, at));
-        return match fits.any(|fit| fit.is_ok()) {
-            true => Ok(()),
-            false => Err(format!("{at}: {value} fits none of {schemas:?}")),
+        return if fits.any(|fit| fit.is_ok()) {
+            Ok(())
+        } else {
+            Err(format!("{at}: {value} fits none of {schemas:?}"))
         };
     }
     let is_right = match schema["type"].as_str() {
@@ -25,7 +28,7 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
         Some(other) => panic!("unknown type {other}"),
     };
     if !is_right {
-        return Err(format!("{at}: {value} is no {}", schema["type"]));
+        return Err(format!("{at}: {value} is not of type {}", schema["type"]));
     }
     if let (Some(items), Some(values)) = (schema.get("items"), value.as_array()) {
         for (index, value) in values.iter().enumerate() {
@@ -54,18 +57,19 @@ fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Asserts that a result has the form which the document says that the method's results have.
-pub(super) fn assert_as_described(method: &str, result: &Value) {
+/// Asserts that a result matches its method's schema in the OpenRPC document.
+pub(crate) fn assert_as_described(method: &str, result: &Value) {
     let document = openrpc();
-    let methods = document["methods"].as_array().expect("a list");
+    let methods = document["methods"].as_array().expect("array");
     let found = methods.iter().find(|found| found["name"] == method);
-    let schema = &found.expect("it is in the document")["result"]["schema"];
+    let schema = &found.expect("documented method")["result"]["schema"];
     if let Err(fault) = check(schema, result, method) {
         panic!("{fault}\nschema: {schema}");
     }
 }
 
-/// What the examples of the document call is answered as described, or refused for a reason that is not the call's form.
+/// Each example in the document either returns a result that matches its schema, or fails for a
+/// reason other than a malformed call.
 #[test]
 fn every_example_can_be_called() {
     let node = Node::new();
@@ -73,12 +77,12 @@ fn every_example_can_be_called() {
     let document = node.call("rpc.discover", json!([]));
     assert_eq!(document, openrpc());
     let mut answered = 0;
-    for method in document["methods"].as_array().expect("a list") {
+    for method in document["methods"].as_array().expect("array") {
         let name = method["name"].as_str().expect("a name");
         if name == "stop" {
             continue;
         }
-        let params = method["examples"][0]["params"].as_array().expect("a list");
+        let params = method["examples"][0]["params"].as_array().expect("array");
         let mut named: Map<String, Value> = params
             .iter()
             .map(|param| {
@@ -88,17 +92,17 @@ fn every_example_can_be_called() {
                 )
             })
             .collect();
-        let mut parameters = method["params"].as_array().expect("a list").iter();
+        let mut parameters = method["params"].as_array().expect("array").iter();
         if parameters.any(|param| param["name"] == "timeout") {
             named.insert("timeout".to_owned(), json!(1));
         }
-        let answer = node.request(name, Value::Object(named));
-        match answer.get("error") {
+        let response = node.request(name, Value::Object(named));
+        match response.get("error") {
             None => {
-                assert_as_described(name, &answer["result"]);
+                assert_as_described(name, &response["result"]);
                 answered += 1;
             }
-            // The wrong number of parameters is answered with the help.
+            // A wrong argument count returns the help text, which starts with the method name.
             Some(error) => {
                 let message = error["message"].as_str().expect("a message");
                 assert!(!message.starts_with(name), "{name}: {message}");
@@ -110,9 +114,10 @@ fn every_example_can_be_called() {
 }
 
 #[test]
-fn the_checker_finds_faults() {
-    let schema = crate::rpc::shape::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
-        .expect("in the notation");
+fn schema_checker_detects_mismatches() {
+    let schema =
+        crate::rpc::schema::result::schema(r#"{"a": n, "b"?: ["hex", ...], "c": {"<x>": n, ...}}"#)
+            .expect("valid notation");
     let fits = |value: Value| check(&schema, &value, "result").is_ok();
     assert!(fits(json!({ "a": 1, "c": { "k": 2 } })));
     for wrong in [

@@ -1,139 +1,149 @@
-//! Addresses and their labels.
+//! Address and label methods.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use serde_json::{Map, Value, json};
 
-use super::imports::put_descriptor;
 use crate::keys::Address;
 use crate::primitives::{Amount, PubkeyHash, Script};
-use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, shown, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
-use crate::rpc::payments;
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{OwnedAddress, Wallet, check_label};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::json::amount::amount;
+use crate::rpc::methods::consistent_read::read_consistent;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet::{self, Ledger, LedgerContext, OwnedAddress, Wallet, check_label};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::addresses::{groupings, labelled};
 
-/// The label that stands for all labels, so that no address can have it.
+use super::descriptors::put_descriptor;
+
+/// The wildcard label, which cannot be assigned to an address.
 const ANY_LABEL: &str = "*";
 
-pub(super) const GETADDRESSBALANCE: Method = Method {
+pub(crate) const GETADDRESSBALANCE: Method = Method {
     name: "getaddressbalance",
     params: &[required(
         "address",
         Kind::Text,
-        "Any address of this network",
+        "Any address on this network",
     )],
-    about: "Quarry: what an address has, whoever owns it. `balance` is what the chain holds for it; `pending` and \
-            `being_spent` are what waiting transactions would add and take; `transactions` counts those in the chain \
-            that paid it or spent its coins.",
+    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
     result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
     run: getaddressbalance,
 };
 
-pub(super) const GETNEWADDRESS: Method = Method {
+pub(crate) const GETNEWADDRESS: Method = Method {
     name: "getnewaddress",
     params: &[
-        optional("label", Kind::Text, "A label for it (default: empty)"),
+        optional(
+            "label",
+            Kind::Text,
+            "The label for the address (default: empty)",
+        ),
         optional(
             "address_type",
             Kind::Text,
-            "Must be \"legacy\", the only type on this chain",
+            "Must be \"legacy\", the only address type on this chain",
         ),
     ],
-    about: "A new address of the wallet to be paid to.",
+    description: "Returns a new address for receiving payments.",
     result: "\"str\" (string) the address",
     run: getnewaddress,
 };
 
-pub(super) const GETRAWCHANGEADDRESS: Method = Method {
+pub(crate) const GETRAWCHANGEADDRESS: Method = Method {
     name: "getrawchangeaddress",
     params: &[optional(
         "address_type",
         Kind::Text,
-        "Must be \"legacy\", the only type on this chain",
+        "Must be \"legacy\", the only address type on this chain",
     )],
-    about: "A new address of the wallet for the change of a payment that is built elsewhere.",
+    description: "Returns a new change address, for use with raw transactions.",
     result: "\"str\" (string) the address",
     run: getrawchangeaddress,
 };
 
-pub(super) const LISTADDRESSES: Method = Method {
+pub(crate) const LISTADDRESSES: Method = Method {
     name: "listaddresses",
     params: &[optional(
         "include_change",
         Kind::Boolean,
-        "Also those made for change (default false)",
+        "Include change addresses (default: false)",
     )],
-    about: "Quarry: the addresses of the wallet on this network, in the order of their making.",
+    description: "Quarry: lists the wallet's addresses on this network, in order of creation.",
     result: "[\"str\", ...] (array)",
     run: listaddresses,
 };
 
-pub(super) const GETADDRESSINFO: Method = Method {
+pub(crate) const GETADDRESSINFO: Method = Method {
     name: "getaddressinfo",
     params: &[required(
         "address",
         Kind::Text,
-        "Any address of this network",
+        "Any address on this network",
     )],
-    about: "What the wallet knows of an address.",
+    description: "Returns the wallet's information about an address.",
     result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
     run: getaddressinfo,
 };
 
-pub(super) const SETLABEL: Method = Method {
+pub(crate) const SETLABEL: Method = Method {
     name: "setlabel",
     params: &[
         required(
             "address",
             Kind::Text,
-            "An address of the wallet, or of somebody else",
+            "The address, which need not belong to the wallet",
         ),
         required("label", Kind::Text, "The label"),
     ],
-    about: "Labels an address.",
+    description: "Sets the label of an address.",
     result: "null",
     run: setlabel,
 };
 
-pub(super) const LISTLABELS: Method = Method {
+pub(crate) const LISTLABELS: Method = Method {
     name: "listlabels",
     params: &[optional(
         "purpose",
         Kind::Text,
-        "\"receive\" for those of the wallet's addresses, \"send\" for those of others' (default: both)",
+        "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses (default: both)",
     )],
-    about: "The labels in use.",
+    description: "Lists all labels.",
     result: "[\"str\", ...] (array)",
     run: listlabels,
 };
 
-pub(super) const GETADDRESSESBYLABEL: Method = Method {
+pub(crate) const GETADDRESSESBYLABEL: Method = Method {
     name: "getaddressesbylabel",
     params: &[required("label", Kind::Text, "The label")],
-    about: "The addresses with a label.",
+    description: "Returns the addresses that have the given label.",
     result: "{\"<address>\": {\"purpose\": \"str\"}, ...} (object)",
     run: getaddressesbylabel,
 };
 
-pub(super) const LISTADDRESSGROUPINGS: Method = Method {
+pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
     name: "listaddressgroupings",
     params: &[],
-    about: "The wallet's addresses in groups that everybody can see belong together, because payments used their coins as inputs of one transaction or returned change.",
+    description: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
     result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
     run: listaddressgroupings,
 };
 
-fn getaddressbalance(call: &Call<'_>) -> Answer {
+fn getaddressbalance(call: &Call<'_>) -> RpcResult {
     let address = call
         .args
         .required_address("address", call.context.spec().address_version)?;
-    let transactions = stored(call.context.reader().history_len(&address))?;
-    let ledger = payments::ledger(call.context, address)?;
+    let transactions = db_read(call.context.reader().history_len(&address))?;
+    let ledger = ledger(call.context, address)?;
     let sums = ledger.balances();
     let confirmed = [sums.spendable, sums.immature, sums.being_spent];
-    let overflow = || RpcError::new(code::DATABASE_ERROR, "the address has more than can exist");
+    let overflow = || {
+        RpcError::new(
+            code::DATABASE_ERROR,
+            "address balance exceeds the maximum money supply",
+        )
+    };
     let balance = Amount::checked_sum(confirmed).ok_or_else(overflow)?;
     Ok(json!({
         "address": call.context.address(address),
@@ -151,20 +161,20 @@ fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
         Some(kind) if kind != "legacy" => {
             let kind: String = kind.chars().take(40).collect();
             Err(RpcError::not_found(format!(
-                "Unknown address type '{kind}'; this chain has \"legacy\" only"
+                "Unknown address type '{kind}'; only \"legacy\" is supported"
             )))
         }
         Some(_) | None => Ok(()),
     }
 }
 
-/// The label that a call names, empty where it names none. To be asked for before anything is changed.
-pub(super) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
+/// The validated `label` argument, empty if omitted. Call this before modifying the wallet.
+pub(crate) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
     checked_label(call.args.text("label").unwrap_or_default())
 }
 
-/// A label, if an address may have it.
-pub(super) fn checked_label(label: &str) -> Result<&str, RpcError> {
+/// Validates a label.
+pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
     if label == ANY_LABEL {
         return Err(RpcError::new(
             code::WALLET_INVALID_LABEL_NAME,
@@ -175,12 +185,12 @@ pub(super) fn checked_label(label: &str) -> Result<&str, RpcError> {
     Ok(label)
 }
 
-fn getnewaddress(call: &Call<'_>) -> Answer {
+fn getnewaddress(call: &Call<'_>) -> RpcResult {
     let label = label(call)?;
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
-    // With the book: after a look at the chain none is handed out that was paid already, as another copy of the wallet may have.
-    let hash = call.wallet()?.with(call.context, |open| {
+    // Sync first, so that an address already used by another copy of the wallet is skipped.
+    let hash = call.wallet()?.with_synced(|open| {
         let hash = open.wallet.new_address(coin_type)?;
         if !label.is_empty() {
             open.wallet.set_label(&[hash], label)?;
@@ -190,33 +200,33 @@ fn getnewaddress(call: &Call<'_>) -> Answer {
     Ok(json!(call.context.address(hash)))
 }
 
-fn getrawchangeaddress(call: &Call<'_>) -> Answer {
+fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
     check_type(call)?;
     let coin_type = call.context.spec().coin_type;
     let new = |open: &mut OpenWallet<'_>| Ok(open.wallet.new_change_address(coin_type)?);
-    let hash = call.wallet()?.with(call.context, new)?;
+    let hash = call.wallet()?.with_synced(new)?;
     Ok(json!(call.context.address(hash)))
 }
 
-fn listaddresses(call: &Call<'_>) -> Answer {
+fn listaddresses(call: &Call<'_>) -> RpcResult {
     let with_change = call.args.boolean("include_change").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let addresses = wallet.keys(|wallet| Ok(wallet.addresses(coin_type)))?;
-    let shown = addresses
+    let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
+    let rendered = addresses
         .iter()
         .filter(|address| with_change || !address.is_change());
-    Ok(shown
+    Ok(rendered
         .map(|address| json!(call.context.address(address.hash)))
         .collect())
 }
 
-fn getaddressinfo(call: &Call<'_>) -> Answer {
+fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
     let hash = call
         .args
         .required_address("address", spec.address_version)?;
-    call.wallet()?.keys(|wallet| {
+    call.wallet()?.with_keys(|wallet| {
         let owned = wallet.address(spec.coin_type, &hash);
         let mut fields = Map::new();
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
@@ -237,7 +247,7 @@ fn getaddressinfo(call: &Call<'_>) -> Answer {
             put_key(&mut fields, wallet, &hash);
         }
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        // One with a label was told to somebody.
+        // As in Bitcoin Core, a labelled address is assumed to have been shared and is not change.
         let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change);
         let is_change = is_change && wallet.label(&hash).is_none();
         put("ischange", json!(is_change));
@@ -268,33 +278,19 @@ fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) 
     }
 }
 
-fn setlabel(call: &Call<'_>) -> Answer {
+fn setlabel(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
     let label = label(call)?;
     let wallet = call.wallet()?;
-    wallet.keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
+    wallet.with_keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
     Ok(Value::Null)
-}
-
-/// Every address that has a label, which is empty for those that were only handed out; and whether it is the wallet's.
-pub(super) fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
-    let owned = wallet.addresses(coin_type);
-    let listed = owned.iter().filter(|owned| !owned.is_change());
-    let mut all: BTreeMap<PubkeyHash, (String, bool)> = listed
-        .map(|owned| (owned.hash, (String::new(), true)))
-        .collect();
-    for (hash, label) in wallet.labels() {
-        let is_own = wallet.watches(coin_type, hash);
-        all.insert(*hash, (label.to_owned(), is_own));
-    }
-    all
 }
 
 const fn purpose(is_own: bool) -> &'static str {
     if is_own { "receive" } else { "send" }
 }
 
-fn listlabels(call: &Call<'_>) -> Answer {
+fn listlabels(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.text("purpose").filter(|text| !text.is_empty());
     if wanted.is_some_and(|wanted| !["send", "receive", "refund"].contains(&wanted)) {
         return Err(RpcError::invalid_parameter(
@@ -303,7 +299,7 @@ fn listlabels(call: &Call<'_>) -> Answer {
     }
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let labelled = wallet.keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let labels: BTreeSet<String> = labelled
         .into_values()
         .filter(|(_, is_own)| wanted.is_none_or(|wanted| wanted == purpose(*is_own)))
@@ -312,11 +308,11 @@ fn listlabels(call: &Call<'_>) -> Answer {
     Ok(json!(labels))
 }
 
-fn getaddressesbylabel(call: &Call<'_>) -> Answer {
+fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    let labelled = wallet.keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let found: Map<String, Value> = labelled
         .into_iter()
         .filter(|(_, (label, _))| label == wanted)
@@ -326,79 +322,31 @@ fn getaddressesbylabel(call: &Call<'_>) -> Answer {
         })
         .collect();
     if found.is_empty() {
-        let wanted = shown(wanted);
+        let wanted = truncated(wanted);
         let message = format!("No addresses with label {wanted}");
         return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
     }
     Ok(Value::Object(found))
 }
 
-/// Groups of addresses: each points to another of its group, the one at the root to itself.
-#[derive(Default)]
-struct Groups(HashMap<PubkeyHash, PubkeyHash>);
-
-impl Groups {
-    fn root(&mut self, hash: PubkeyHash) -> PubkeyHash {
-        let mut at = hash;
-        while let Some(next) = self.0.get(&at).filter(|next| **next != at) {
-            at = *next;
-        }
-        // Next time it is one step.
-        self.0.insert(hash, at);
-        at
-    }
-
-    fn join(&mut self, one: PubkeyHash, other: PubkeyHash) {
-        let (one, other) = (self.root(one), self.root(other));
-        self.0.insert(one, other);
-    }
-}
-
-fn listaddressgroupings(call: &Call<'_>) -> Answer {
+fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
-        let mut groups = Groups::default();
-        let is_change = |hash: &PubkeyHash| {
-            let owned = open.address(hash);
-            owned.is_some_and(|owned| owned.is_change())
-        };
-        for tx in open.book.history() {
-            let spent = tx.debits.iter().map(|(_, coin)| coin.pubkey_hash);
-            let first = spent.clone().next();
-            let returned = tx.credits.iter().map(|credit| credit.hash);
-            for hash in spent.chain(returned.clone().filter(is_change)) {
-                groups.join(hash, first.unwrap_or(hash));
-            }
-            for hash in returned {
-                groups.root(hash);
-            }
-        }
-        let mut balances: HashMap<PubkeyHash, u64> = HashMap::new();
-        for coin in open.book.unspent() {
-            if !coin.is_trusted || coin.is_immature {
-                continue;
-            }
-            *balances.entry(coin.coin.pubkey_hash).or_default() += coin.coin.value.units();
-        }
+    call.wallet()?.with_synced(|open| {
         let labels = labelled(open.wallet, coin_type);
-        let all: BTreeSet<PubkeyHash> = groups.0.keys().copied().collect();
-        let mut shown: BTreeMap<PubkeyHash, Vec<Value>> = BTreeMap::new();
-        for hash in all {
-            let units = balances.get(&hash).copied().unwrap_or(0);
-            let value = Amount::from_units(units).unwrap_or(Amount::MAX);
-            let mut one = vec![json!(call.context.address(hash)), amount(value)];
-            one.extend(labels.get(&hash).map(|(label, _)| json!(label)));
-            shown
-                .entry(groups.root(hash))
-                .or_default()
-                .push(Value::Array(one));
-        }
-        Ok(shown.into_values().map(Value::Array).collect())
+        let entry = |(hash, balance): (PubkeyHash, Amount)| {
+            let mut fields = vec![json!(call.context.address(hash)), amount(balance)];
+            fields.extend(labels.get(&hash).map(|(label, _)| json!(label)));
+            Value::Array(fields)
+        };
+        let groups = groupings(open).into_iter();
+        Ok(groups
+            .map(|group| Value::Array(group.into_iter().map(entry).collect()))
+            .collect())
     })
 }
 
-/// Reads a list of addresses.
-pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
+/// Parses an array of addresses.
+pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
     let version = call.context.spec().address_version;
     let read = |value: &Value| {
         let text = value
@@ -407,13 +355,13 @@ pub(super) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>,
         let address = Address::parse(text, version);
         address
             .map(|address| address.pubkey_hash())
-            .map_err(|error| RpcError::no_address(text, &error))
+            .map_err(|error| RpcError::invalid_address(text, &error))
     };
     list.iter().map(read).collect()
 }
 
-/// Refuses addresses of which one is there twice.
-pub(super) fn unique(
+/// Collects addresses into a set, rejecting duplicates.
+pub(crate) fn unique(
     call: &Call<'_>,
     all: impl IntoIterator<Item = PubkeyHash>,
 ) -> Result<HashSet<PubkeyHash>, RpcError> {
@@ -428,15 +376,37 @@ pub(super) fn unique(
     }
 }
 
-/// Reads the address of a recipient.
-pub(super) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
+/// Parses a recipient address.
+pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     if text == "data" {
         return Err(RpcError::invalid_parameter(
-            "data outputs do not exist on this chain",
+            "data outputs are not supported on this chain",
         ));
     }
     let address = Address::parse(text, call.context.spec().address_version);
     address
         .map(|address| address.pubkey_hash())
-        .map_err(|error| RpcError::no_address(text, &error))
+        .map_err(|error| RpcError::invalid_address(text, &error))
+}
+
+/// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
+/// than the read. The mempool is read first, so a transaction mined in between counts once, as
+/// confirmed.
+fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
+    let reader = context.reader();
+    let ((pending, coins), stats) = read_consistent(
+        // UTXO statistics are written atomically with the coins; the tip is published later.
+        || db_read(reader.coin_stats()),
+        || {
+            let pending = context.mempool.address_transactions_blocking(address);
+            Ok((pending, db_read(reader.address_coins(&address))?))
+        },
+    )?;
+    let ledger_context = LedgerContext {
+        tip_height: stats.height,
+        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+    };
+    let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
+    let owns = |hash: &PubkeyHash| *hash == address;
+    Ok(Ledger::new(ledger_context, owns, coins, pending)?)
 }

@@ -1,165 +1,169 @@
-//! Wallets as such: made, loaded, described, copied.
+//! Wallet management: create, load, unload, inspect, back up and rescan.
 
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-use crate::rpc::amount::amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{GAP_LIMIT, Wallet, WalletError};
 
-/// The version that Bitcoin Core tells of its current wallets; clients compare it.
+/// The `walletversion` of current Bitcoin Core wallets, which clients check.
 const WALLET_VERSION: u32 = 169_900;
 
 const LOAD_ON_STARTUP: Param = optional(
     "load_on_startup",
     Kind::Boolean,
-    "Whether the node loads it from now on when it starts (default: as before). The default wallet, of the empty name, is always loaded",
+    "Add the wallet to the startup list (true) or remove it (false); omit to leave it unchanged. The default wallet, whose name is empty, is always loaded",
 );
 
-pub(super) const CREATEWALLET: Method = Method {
+pub(crate) const CREATEWALLET: Method = Method {
     name: "createwallet",
     params: &[
-        required("wallet_name", Kind::Text, "Its name, which its file has"),
+        required("wallet_name", Kind::Text, "The name of the new wallet, also used for its file"),
         optional(
             "disable_private_keys",
             Kind::Boolean,
-            "true for a wallet that watches imported descriptors and signs nothing (default false)",
+            "Create a watch-only wallet for imported descriptors (default: false)",
         ),
         optional(
             "blank",
             Kind::Boolean,
-            "true for a wallet whose recovery phrase is not used before an address is asked for (default false)",
+            "Derive no addresses from the recovery phrase until one is requested (default: false)",
         ),
         optional(
             "passphrase",
             Kind::Text,
-            "Encrypts the wallet (default: none)",
+            "Encrypt the wallet with this passphrase (default: no encryption)",
         ),
         optional(
             "avoid_reuse",
             Kind::Boolean,
-            "Must be false where there are private keys: no wallet tells addresses that were used from others. Without effect where there are none",
+            "Not supported: must be false for a wallet with private keys, and is ignored for a watch-only wallet",
         )
-        .or("false"),
+        .with_default("false"),
         optional("descriptors", Kind::Boolean, "Must be true"),
         LOAD_ON_STARTUP,
         optional("external_signer", Kind::Boolean, "Must be false"),
     ],
-    about: "Makes a wallet and loads it. Its recovery phrase is shown by `quarry wallet phrase`.",
+    description: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its recovery phrase.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: createwallet,
 };
 
-pub(super) const LOADWALLET: Method = Method {
+pub(crate) const LOADWALLET: Method = Method {
     name: "loadwallet",
     params: &[
-        required("filename", Kind::Text, "The wallet's name"),
+        required("filename", Kind::Text, "The wallet name"),
         LOAD_ON_STARTUP,
     ],
-    about: "Loads a wallet. The default one, of the empty name, is loaded as it is.",
+    description: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
     result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
 };
 
-pub(super) const UNLOADWALLET: Method = Method {
+pub(crate) const UNLOADWALLET: Method = Method {
     name: "unloadwallet",
     params: &[
         optional(
             "wallet_name",
             Kind::Text,
-            "The wallet's name (default: the one that the path names)",
+            "The wallet name (default: the wallet in the request path)",
         ),
         LOAD_ON_STARTUP,
     ],
-    about: "Forgets a wallet and its secrets. Its file stays.",
+    description: "Unloads a wallet and removes its keys from memory. The wallet file is kept.",
     result: "{} (object)",
     run: unloadwallet,
 };
 
-pub(super) const LISTWALLETS: Method = Method {
+pub(crate) const LISTWALLETS: Method = Method {
     name: "listwallets",
     params: &[],
-    about: "The names of the wallets that are loaded; the default one's is empty.",
+    description: "Lists the loaded wallets. The default wallet's name is empty.",
     result: "[\"str\", ...] (array)",
     run: listwallets,
 };
 
-pub(super) const KEYPOOLREFILL: Method = Method {
+pub(crate) const KEYPOOLREFILL: Method = Method {
     name: "keypoolrefill",
     params: &[optional(
         "newsize",
         Kind::Integer,
-        "Without effect: there is no pool of keys",
+        "Ignored: there is no keypool",
     )],
-    about: "Does nothing: addresses are made when they are asked for, also in a locked wallet.",
+    description: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
     result: "null",
     run: keypoolrefill,
 };
 
-pub(super) const LISTWALLETDIR: Method = Method {
+pub(crate) const LISTWALLETDIR: Method = Method {
     name: "listwalletdir",
     params: &[],
-    about: "The names of the wallets that have a file.",
+    description: "Lists the wallets on disk.",
     result: "{\"wallets\": [{\"name\": \"str\", \"warnings\": [...]}, ...]} (object)",
     run: listwalletdir,
 };
 
-pub(super) const GETWALLETINFO: Method = Method {
+pub(crate) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
-    about: "What the wallet is, and what it has as in getbalances.",
+    description: "Returns the state of the wallet, including its balances.",
     result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
 
-pub(super) const BACKUPWALLET: Method = Method {
+pub(crate) const BACKUPWALLET: Method = Method {
     name: "backupwallet",
     params: &[required(
         "destination",
         Kind::Text,
-        "The absolute path of the file to write, or of a folder to write it into; a file that exists is not replaced",
+        "The absolute path of the destination file or directory. An existing file is not overwritten",
     )
-    .such_as(r#""/backups/wallet.json""#)],
-    about: "Writes a copy of the wallet's file. It is as secret as the wallet.",
+    .with_example(r#""/backups/wallet.json""#)],
+    description: "Copies the wallet file. Protect the backup like the wallet itself.",
     result: "null",
     run: backupwallet,
 };
 
-pub(super) const RESTOREWALLET: Method = Method {
+pub(crate) const RESTOREWALLET: Method = Method {
     name: "restorewallet",
     params: &[
-        required("wallet_name", Kind::Text, "The name of the wallet to make"),
+        required("wallet_name", Kind::Text, "The name of the restored wallet"),
         required(
             "backup_file",
             Kind::Text,
-            "The absolute path of a file that backupwallet wrote",
+            "The absolute path of a file written by backupwallet",
         )
-        .such_as(r#""/backups/wallet.json""#),
+        .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    about: "Makes a wallet of a copy, and loads it.",
+    description: "Restores and loads a wallet from a backup.",
     result: "{\"name\": \"str\"} (object)",
     run: restorewallet,
 };
 
-pub(super) const RESCANBLOCKCHAIN: Method = Method {
+pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",
     params: &[
         optional(
             "start_height",
             Kind::Integer,
-            "Taken for compatibility: the blocks that touch the wallet are found by an index, so all are read",
+            "Accepted for compatibility: the address index makes a full rescan cheap, so the whole chain is always scanned",
         ),
-        optional("stop_height", Kind::Integer, "As start_height"),
+        optional(
+            "stop_height",
+            Kind::Integer,
+            "Accepted for compatibility, like start_height",
+        ),
     ],
-    about: "Makes the wallet's history anew from the blocks that touch its addresses.",
+    description: "Rebuilds the wallet's transaction history from the blocks that involve its addresses.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
     run: rescanblockchain,
 };
 
-fn createwallet(call: &Call<'_>) -> Answer {
+fn createwallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("wallet_name")?;
     if call.args.boolean("descriptors") == Some(false) {
         return Err(RpcError::new(
@@ -168,14 +172,13 @@ fn createwallet(call: &Call<'_>) -> Answer {
         ));
     }
     if call.args.boolean("external_signer").unwrap_or(false) {
-        let message = "external signers are not run by the node; use PSBTs";
+        let message = "external signers are not supported; use PSBTs";
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     let watches = call.args.boolean("disable_private_keys") == Some(true);
     let avoids_reuse = call.args.boolean("avoid_reuse") == Some(true);
     if avoids_reuse && !watches {
-        let message =
-            "avoid_reuse is not possible: no wallet tells addresses that were used from others";
+        let message = "avoid_reuse is not supported for wallets with private keys";
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     check_startup(call, name)?;
@@ -205,22 +208,23 @@ fn createwallet(call: &Call<'_>) -> Answer {
         begin_addresses(call, &mut wallet)?;
     }
     let loaded = call.context.wallet.load(name, wallet)?;
-    note_startup(call, name)?;
-    let mut answer = json!({ "name": loaded.name() });
+    update_startup_list(call, name)?;
+    let mut response = json!({ "name": loaded.name() });
     let mut warnings = Vec::new();
     if call.args.text("passphrase") == Some("") {
         warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
     }
     if avoids_reuse {
-        warnings.push("avoid_reuse is without effect: the wallet only watches.");
+        warnings.push("avoid_reuse has no effect on a watch-only wallet.");
     }
     if !warnings.is_empty() {
-        answer["warnings"] = json!(warnings);
+        response["warnings"] = json!(warnings);
     }
-    Ok(answer)
+    Ok(response)
 }
 
-/// Begins the wallet's addresses on this network, where its keys are at hand: what they were paid is looked for from now on.
+/// Derives the wallet's account for this network if its keys are available, so that its addresses
+/// are watched from now on.
 fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError> {
     if wallet.has_private_keys() && !wallet.is_locked() {
         wallet.begin_account(call.context.spec().coin_type)?;
@@ -228,35 +232,35 @@ fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError>
     Ok(())
 }
 
-/// Whether what the call says of the start can be noted afterwards. The default wallet is there whenever its file is.
+/// Checks up front that `load_on_startup` can be applied. The default wallet is always loaded.
 fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     match call.args.boolean(LOAD_ON_STARTUP.name) {
         Some(false) if name.is_empty() => Err(RpcError::invalid_parameter(
-            "load_on_startup=false is not possible for the default wallet, which is loaded whenever its file is there",
+            "load_on_startup=false is not supported for the default wallet, which is loaded whenever its file exists",
         )),
-        Some(_) if !name.is_empty() => call.context.wallet.check_startup_list(),
+        Some(_) if !name.is_empty() => Ok(call.context.wallet.check_startup_list()?),
         Some(_) | None => Ok(()),
     }
 }
 
-/// Notes whether a wallet is to be loaded when the node starts, if the call says so.
-fn note_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
+/// Updates the startup list if the call sets `load_on_startup`.
+fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     let wanted = call.args.boolean(LOAD_ON_STARTUP.name);
     match wanted.filter(|_| !name.is_empty()) {
-        Some(wanted) => call.context.wallet.load_on_startup(name, wanted),
+        Some(wanted) => Ok(call.context.wallet.load_on_startup(name, wanted)?),
         None => Ok(()),
     }
 }
 
-fn loadwallet(call: &Call<'_>) -> Answer {
+fn loadwallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("filename")?;
     check_startup(call, name)?;
     let loaded = call.context.wallet.load_from_disk(name)?;
-    note_startup(call, name)?;
+    update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
 }
 
-fn unloadwallet(call: &Call<'_>) -> Answer {
+fn unloadwallet(call: &Call<'_>) -> RpcResult {
     let name = match (call.args.text("wallet_name"), call.wallet) {
         (Some(name), Some(path)) if name != path => {
             return Err(RpcError::invalid_parameter(
@@ -272,18 +276,18 @@ fn unloadwallet(call: &Call<'_>) -> Answer {
     };
     check_startup(call, &name)?;
     call.context.wallet.unload(&name)?;
-    note_startup(call, &name)?;
+    update_startup_list(call, &name)?;
     Ok(Value::Object(Map::new()))
 }
 
-fn listwallets(call: &Call<'_>) -> Answer {
+fn listwallets(call: &Call<'_>) -> RpcResult {
     Ok(json!(call.context.wallet.names()))
 }
 
-fn listwalletdir(call: &Call<'_>) -> Answer {
+fn listwalletdir(call: &Call<'_>) -> RpcResult {
     let names = call.context.wallet.names_on_disk().map_err(|error| {
-        let folder = call.context.wallet.folder();
-        let message = format!("cannot list {}: {error}", folder.display());
+        let dir = call.context.wallet.dir();
+        let message = format!("cannot list {}: {error}", dir.display());
         RpcError::new(code::WALLET_ERROR, message)
     })?;
     let wallets: Vec<Value> = names
@@ -293,20 +297,20 @@ fn listwalletdir(call: &Call<'_>) -> Answer {
     Ok(json!({ "wallets": wallets }))
 }
 
-fn getwalletinfo(call: &Call<'_>) -> Answer {
+fn getwalletinfo(call: &Call<'_>) -> RpcResult {
     let wallet = call.wallet()?;
-    wallet.with(call.context, |open| {
-        let (hash, height) = open.book.tip();
-        let sums = open.book.balances();
+    wallet.with_synced(|open| {
+        let (hash, height) = open.tx_store.tip();
+        let sums = open.tx_store.balances();
         let coin_types = open.wallet.coin_types();
         let mut info = json!({
-            "walletname": wallet.name(),
+            "walletname": wallet.loaded.name(),
             "walletversion": WALLET_VERSION,
             "format": format!("quarry-wallet-{}", open.wallet.format_version()),
             "balance": amount(sums.trusted),
             "unconfirmed_balance": amount(sums.pending),
             "immature_balance": amount(sums.immature),
-            "txcount": open.book.transaction_count(),
+            "txcount": open.tx_store.transaction_count(),
             "keypoolsize": GAP_LIMIT,
             "keypoolsize_hd_internal": GAP_LIMIT,
             "paytxfee": 0,
@@ -327,29 +331,30 @@ fn getwalletinfo(call: &Call<'_>) -> Answer {
     })
 }
 
-/// The node's working folder is not that of whoever asks.
+/// Requires an absolute path, because the node's working directory differs from the client's.
 fn absolute(text: &str) -> Result<&Path, RpcError> {
     let path = Path::new(text);
-    match path.is_absolute() {
-        true => Ok(path),
-        false => Err(RpcError::invalid_parameter(
-            "the path must be absolute: the node may run in another folder than you",
-        )),
+    if path.is_absolute() {
+        Ok(path)
+    } else {
+        Err(RpcError::invalid_parameter(
+            "the path must be absolute, because the node may have a different working directory",
+        ))
     }
 }
 
-fn backupwallet(call: &Call<'_>) -> Answer {
+fn backupwallet(call: &Call<'_>) -> RpcResult {
     let destination = absolute(call.args.required_text("destination")?)?;
     let wallet = call.wallet()?;
-    let file = match (destination.is_dir(), wallet.path().file_name()) {
+    let file = match (destination.is_dir(), wallet.loaded.path().file_name()) {
         (true, Some(name)) => destination.join(name),
         _ => destination.to_owned(),
     };
-    wallet.keys(|wallet| Ok(wallet.back_up(&file)?))?;
+    wallet.with_keys(|wallet| Ok(wallet.back_up(&file)?))?;
     Ok(Value::Null)
 }
 
-fn restorewallet(call: &Call<'_>) -> Answer {
+fn restorewallet(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("wallet_name")?;
     let copy = absolute(call.args.required_text("backup_file")?)?;
     let path = call.context.wallet.path_of(name)?;
@@ -360,11 +365,11 @@ fn restorewallet(call: &Call<'_>) -> Answer {
     let mut wallet = Wallet::restore_file(path, copy)?;
     begin_addresses(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;
-    note_startup(call, name)?;
+    update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
 }
 
-fn rescanblockchain(call: &Call<'_>) -> Answer {
+fn rescanblockchain(call: &Call<'_>) -> RpcResult {
     let tip = call.context.reader().tip().height;
     let start: u32 = call.args.integer("start_height")?.unwrap_or(0);
     let stop: u32 = call.args.integer("stop_height")?.unwrap_or(tip);
@@ -380,12 +385,12 @@ fn rescanblockchain(call: &Call<'_>) -> Answer {
         ));
     }
     let wallet = call.wallet()?;
-    wallet.rescan();
-    wallet.with(call.context, |_| Ok(()))?;
+    wallet.loaded.rescan();
+    wallet.with_synced(|_| Ok(()))?;
     Ok(json!({ "start_height": start, "stop_height": stop }))
 }
 
-fn keypoolrefill(call: &Call<'_>) -> Answer {
+fn keypoolrefill(call: &Call<'_>) -> RpcResult {
     call.args.integer::<u32>("newsize")?;
     call.wallet()?;
     Ok(Value::Null)

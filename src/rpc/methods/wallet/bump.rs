@@ -1,91 +1,88 @@
-//! Higher fees for payments that wait: by a replacement, or by a child that pays for its parent.
+//! Fee bumping methods: replace-by-fee and child-pays-for-parent.
 
 use serde_json::{Value, json};
 
-use super::fees::{self, FEES};
+use crate::primitives::{Amount, Txid};
+use crate::rpc::error::RpcError;
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{PreparedPayment, Psbt};
+use crate::wallet_service::fee_bump::Replaceable;
+use crate::wallet_service::{OpenWallet, fee_bump, spend};
+
+use super::fees;
+use super::fees::FEES;
 use super::psbt::fill;
 use super::send::recipients;
-use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::rpc::amount::amount;
-use crate::rpc::arguments::Arguments;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
-use crate::rpc::payments::{self, Note, Order};
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{self, FeeRate, Payee, PreparedPayment, Psbt, WalletCoin, WalletTx};
 
-/// What a replacement must pay more for each 1000 bytes than what it replaces, at least (the mempool's price of relaying).
-const INCREMENT: u64 = 1_000;
-/// What it pays more where no rate is asked for (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
-const WALLET_INCREMENT: u64 = 5_000;
-
-const TXID: Param = required("txid", Kind::Text, "A payment of the wallet that waits");
-const OPTIONS: Param = optional("options", Kind::Object, "What it pays, and whom").with(&[
+const TXID: Param = required(
+    "txid",
+    Kind::Text,
+    "The id of a wallet transaction in the mempool",
+);
+const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options").with_options(&[
     FEES,
     &[
         optional(
             "replaceable",
             Kind::Boolean,
-            "Without effect: every payment that waits may be replaced again",
+            "Ignored: every mempool transaction is replaceable",
         ),
         optional(
             "outputs",
             Kind::ListOrObject,
-            "Who is paid instead: [{\"address\": n}, ...] or {\"address\": n, ...}",
+            "New outputs that replace the original ones, as [{\"address\": n}, ...] or {\"address\": n, ...}",
         ),
         optional(
             "original_change_index",
             Kind::Integer,
-            "Which output is the change, from 0 (default: the one to an address for change)",
+            "The 0-based index of the change output (default: the output to a change address)",
         ),
     ],
 ]);
 
-pub(super) const BUMPFEE: Method = Method {
+pub(crate) const BUMPFEE: Method = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS],
-    about: "Replaces a payment that waits by one that pays a higher fee: from its change, and from further coins if that does not suffice.",
+    description: "Replaces a mempool transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
     result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: bumpfee,
 };
 
-pub(super) const PSBTBUMPFEE: Method = Method {
+pub(crate) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
     params: &[TXID, OPTIONS],
-    about: "Prepares the replacement that bumpfee would send, for another signer.",
+    description: "Like bumpfee, but returns the replacement as an unsigned PSBT.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: psbtbumpfee,
 };
 
-pub(super) const BUMPFEEBYCHILD: Method = Method {
+pub(crate) const BUMPFEEBYCHILD: Method = Method {
     name: "bumpfeebychild",
     params: &[
         required(
             "txid",
             Kind::Text,
-            "A waiting transaction with an unspent output to the wallet, sent or received",
+            "The id of a sent or received mempool transaction with an unspent output to the wallet",
         ),
         required(
             "fee_rate",
             Kind::Amount,
-            "Base units a byte that the two together shall pay",
+            "The target fee rate of parent and child together, in sat/vB",
         ),
     ],
-    about: "Quarry: spends what a waiting transaction pays the wallet to the wallet itself, with a fee that makes both worth mining. For payments that somebody else sent, and those that a replacement would change.",
+    description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its wallet outputs back to the wallet. Use it for incoming transactions, or when a replacement is not wanted.",
     result: "{\"txid\": \"hex\", \"fee\": n} (object)",
     run: bumpfeebychild,
 };
 
-fn bumpfee(call: &Call<'_>) -> Answer {
+fn bumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
+    call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
         let (old, prepared) = replacement(call, open, &txid)?;
-        let note = Note {
-            replaces: Some(txid),
-            ..note_of(call, open, &txid)
-        };
-        let signed = payments::send(call.context, open, prepared, note)?;
+        let metadata = fee_bump::replacement_metadata(&call.wallet_context(), open, txid);
+        let signed = spend::send(&call.wallet_context(), open, prepared, metadata)?;
         Ok(json!({
             "txid": signed.txid,
             "origfee": amount(old),
@@ -95,9 +92,9 @@ fn bumpfee(call: &Call<'_>) -> Answer {
     })
 }
 
-fn psbtbumpfee(call: &Call<'_>) -> Answer {
+fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let (old, prepared) = replacement(call, open, &txid)?;
         let mut psbt = Psbt::of(&prepared.tx)?;
         fill(call, open, &mut psbt, true)?;
@@ -110,197 +107,35 @@ fn psbtbumpfee(call: &Call<'_>) -> Answer {
     })
 }
 
-/// What was noted with the payment that is replaced.
-fn note_of(call: &Call<'_>, open: &OpenWallet<'_>, txid: &Txid) -> Note {
-    let chain = call.context.spec().chain_id();
-    let sent = open.wallet.outgoing_payment(&chain, txid);
-    sent.map_or_else(Note::default, |sent| Note {
-        comment: sent.comment.clone(),
-        to: sent.to.clone(),
-        replaces: None,
+fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
+    let rate = fees::per_byte(asked)?;
+    call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
+        let signed = fee_bump::send_child(&call.wallet_context(), open, txid, rate)?;
+        Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
     })
 }
 
-/// The fee of a waiting payment, and the same payment with a higher one.
+/// Builds the replacement that the call's options describe. Also returns the original fee.
 fn replacement(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<(Amount, PreparedPayment), RpcError> {
-    let wallet_error = |message: &str| RpcError::new(code::WALLET_ERROR, message);
-    let tx = open.book.transaction(txid).map(|tx| tx.into_owned());
-    let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
-    if !payments::is_waiting(open, txid) {
-        return Err(wallet_error(
-            "Transaction has been mined, or is conflicted with a mined transaction, or does not wait in the mempool",
-        ));
-    }
-    let Some(old_fee) = tx.fee else {
-        return Err(wallet_error(
-            "Transaction contains inputs that don't belong to this wallet",
-        ));
-    };
-    let entry = call.context.mempool.entry_blocking(*txid);
-    let entry = entry.ok_or_else(|| wallet_error("Transaction does not wait in the mempool"))?;
-    if entry.descendants.count > 1 {
-        return Err(RpcError::invalid_parameter(
-            "Transaction has descendants in the mempool",
-        ));
-    }
-    // Such a one may wait nowhere, and would never be mined.
-    let is_spent = |credit: &Payee| open.book.spenders(&tx.point(credit)).next().is_some();
-    if tx.credits.iter().any(is_spent) {
-        return Err(RpcError::invalid_parameter(
-            "Transaction has descendants in the wallet",
-        ));
-    }
+    let context = call.wallet_context();
+    let original = Replaceable::find(&context, open, txid)?;
     let options = call.args.options("options")?;
-    let old_rate = old_fee
-        .units()
-        .saturating_mul(1000)
-        .div_ceil(entry.size.max(1));
-    let least = FeeRate::per_kilobyte(old_rate.saturating_add(INCREMENT));
-    let is_asked = ["fee_rate", "conf_target"]
+    let has_rate = ["fee_rate", "conf_target"]
         .iter()
         .any(|name| options.any(name).is_some());
-    let rate = match is_asked {
-        true => fees::chosen(call, Some(options))?,
-        false => FeeRate::per_kilobyte(old_rate.saturating_add(WALLET_INCREMENT)),
-    };
-    if rate < least {
-        return Err(RpcError::invalid_parameter(format!(
-            "Insufficient total fee: the rate must be at least {} units for 1000 bytes (the old one and {INCREMENT})",
-            least.units_per_kilobyte()
-        )));
-    }
-    let order = order_again(call, open, &tx, options, rate)?;
-    Ok((old_fee, payments::prepare(call.context, open, order)?))
-}
-
-fn order_again(
-    call: &Call<'_>,
-    open: &OpenWallet<'_>,
-    tx: &WalletTx,
-    options: &Arguments<'_>,
-    rate: FeeRate,
-) -> Result<Order, RpcError> {
-    let is_change = |hash: &PubkeyHash| {
-        let owned = open.address(hash);
-        owned.is_some_and(|owned| owned.is_change()) && open.wallet.label(hash).is_none()
-    };
-    let change = match options.integer::<i64>("original_change_index")? {
-        None => tx.credits.iter().find(|payee| is_change(&payee.hash)),
-        Some(at) => {
-            let found = tx.credits.iter().find(|one| i64::from(one.vout) == at);
-            let outside = || RpcError::invalid_parameter("Change position is out of range");
-            Some(found.ok_or_else(outside)?)
-        }
-    };
-    let all = tx.payees.iter().chain(&tx.credits);
-    let mut others: Vec<&Payee> = all
-        .filter(|payee| Some(payee.vout) != change.map(|change| change.vout))
-        .collect();
-    others.sort_by_key(|payee| payee.vout);
-    let same = others
-        .iter()
-        .map(|payee| (payee.hash, payee.value))
-        .collect();
-    let fixed: Vec<WalletCoin> = tx
-        .debits
-        .iter()
-        .map(|(outpoint, coin)| WalletCoin {
-            outpoint: *outpoint,
-            coin: *coin,
-            confirmations: 0,
-        })
-        .collect();
-    let mut fee_payers = Vec::new();
-    let mut back_to = change.map(|change| change.hash);
-    let to = match options.any("outputs") {
-        // As in Bitcoin Core, what goes to an address for change is the change, which follows from the rest. Where there is no rest it
-        // pays the fee.
-        Some(outputs) => {
-            let named = recipients(call, outputs)?.into_iter();
-            let (back, to): (Vec<_>, Vec<_>) = named.partition(|(hash, _)| is_change(hash));
-            back_to = back.first().map(|(hash, _)| *hash).or(back_to);
-            if to.is_empty() && !back.is_empty() {
-                fee_payers.push(0);
-                back
-            } else {
-                to
-            }
-        }
-        // All went back to the wallet, and does so again, less the fee.
-        None if others.is_empty() => {
-            fee_payers.push(0);
-            let whole = sum(&fixed)?;
-            let back = change.map(|change| (change.hash, whole));
-            back.into_iter().collect()
-        }
-        None => same,
-    };
-    let position = change.and_then(|change| usize::try_from(change.vout).ok());
-    Ok(Order {
-        fixed,
-        change: back_to,
-        change_position: position.filter(|at| *at <= to.len()),
-        // New unconfirmed coins could keep the replacement from being mined (BIP125, rule 2).
-        confirmations: 1..=u32::MAX,
-        fee_payers,
-        ..Order::new(to, rate)
-    })
-}
-
-fn bumpfeebychild(call: &Call<'_>) -> Answer {
-    let txid = call.args.required_txid("txid")?;
-    let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
-    let rate = fees::per_byte(asked)?;
-    call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
-        let waiting = payments::is_waiting(open, &txid);
-        let entry = call
-            .context
-            .mempool
-            .entry_blocking(txid)
-            .filter(|_| waiting);
-        let entry = entry.ok_or_else(|| {
-            RpcError::not_found("no transaction of the wallet of this id waits in the mempool")
-        })?;
-        let known = open.book.transaction(&txid);
-        let coins = known.iter().flat_map(|tx| {
-            let points = tx.credits.iter().map(|credit| tx.point(credit));
-            points.filter_map(|point| open.book.coin(&point))
-        });
-        let coins: Vec<WalletCoin> = coins.map(|coin| payments::wallet_coin(&coin)).collect();
-        if coins.is_empty() {
-            let message = "the transaction has no unspent output to the wallet";
-            return Err(RpcError::new(code::WALLET_ERROR, message));
-        }
-        // What all that is unconfirmed must pay, less what it pays.
-        let paid = u64::try_from(entry.ancestors.fee).unwrap_or(u64::MAX);
-        let whole = rate.fee(entry.ancestors.size)?.units();
-        let missing = Amount::from_units(whole.saturating_sub(paid)).unwrap_or(Amount::MAX);
-        let hash = payments::change_address(call.context, open)?;
-        let own = wallet::prepare_all(
-            &wallet::worth_spending(coins, rate)?,
-            &[(hash, None)],
-            rate,
-            0,
-        )?;
-        let order = Order {
-            fee_payers: vec![0],
-            fixed: own.coins.clone(),
-            add_inputs: false,
-            least_fee: own.fee.checked_add(missing).unwrap_or(Amount::MAX),
-            ..Order::new(vec![(hash, sum(&own.coins)?)], rate)
-        };
-        let prepared = payments::prepare(call.context, open, order)?;
-        let signed = payments::send(call.context, open, prepared, Note::default())?;
-        Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
-    })
-}
-
-fn sum(coins: &[WalletCoin]) -> Result<Amount, RpcError> {
-    let sum = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
-    sum.ok_or_else(|| RpcError::new(code::DATABASE_ERROR, "the coins exceed what can exist"))
+    let requested = has_rate.then(|| fees::requested_rate(call, Some(options)));
+    let rate = original.new_rate(requested.transpose()?)?;
+    let change = original.change_output(open, options.integer("original_change_index")?)?;
+    let outputs = options
+        .any("outputs")
+        .map(|outputs| recipients(call, outputs));
+    let request = original.request(open, change, outputs.transpose()?, rate)?;
+    Ok((original.fee, spend::prepare(&context, open, request)?))
 }

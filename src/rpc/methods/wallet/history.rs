@@ -1,80 +1,88 @@
-//! The wallet's transactions.
+//! Wallet transaction history.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::options::INCLUDE_WATCHONLY;
-use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Transaction, Txid};
-use crate::rpc::amount::{amount, signed_amount};
-use crate::rpc::describe::{self, Shown};
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, enclosed, optional, required, with_commas};
-use crate::rpc::wallet_service::OpenWallet;
+use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Txid};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::TxView;
+use crate::rpc::schema::method::{
+    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
+};
 use crate::wallet::{Payee, Place, WalletTx};
+use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
 
-/// The label that stands for all.
+use super::options::INCLUDE_WATCHONLY;
+
+/// The wildcard that matches every label.
 const ANY_LABEL: &str = "*";
 
-pub(super) const LISTTRANSACTIONS: Method = Method {
+pub(crate) const LISTTRANSACTIONS: Method = Method {
     name: "listtransactions",
     params: &[
         optional(
             "label",
             Kind::Text,
-            "Only payments to addresses with this label; \"*\" for all (default)",
+            "Only list incoming transactions with this label, or \"*\" for all (default)",
         )
-        .also("dummy"),
-        optional("count", Kind::Integer, "How many (default 10)"),
+        .with_alias("dummy"),
+        optional(
+            "count",
+            Kind::Integer,
+            "The number of entries to return (default: 10)",
+        ),
         optional(
             "skip",
             Kind::Integer,
-            "How many of the newest to leave out (default 0)",
+            "The number of most recent entries to skip (default: 0)",
         ),
         INCLUDE_WATCHONLY,
     ],
-    about: "The newest entries of the wallet's history, the newest last: one for each output that it received or sent.",
+    description: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
     result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
     run: listtransactions,
 };
 
-pub(super) const LISTSINCEBLOCK: Method = Method {
+pub(crate) const LISTSINCEBLOCK: Method = Method {
     name: "listsinceblock",
     params: &[
         optional(
             "blockhash",
             Kind::Text,
-            "The block after which to begin; also one that a reorganisation left behind (default: all)",
+            "List transactions after this block, which may be stale (default: list all)",
         ),
         optional(
             "target_confirmations",
             Kind::Integer,
-            "`lastblock` is the block with so many confirmations (default 1)",
+            "Return as `lastblock` the block with this many confirmations (default: 1)",
         ),
         INCLUDE_WATCHONLY,
         optional(
             "include_removed",
             Kind::Boolean,
-            "Also what was in blocks that a reorganisation left behind (default true)",
+            "Include transactions from blocks disconnected by a reorg in `removed` (default: true)",
         ),
         optional(
             "include_change",
             Kind::Boolean,
-            "Also change outputs (default false)",
+            "Include change outputs (default: false)",
         ),
         optional(
             "label",
             Kind::Text,
-            "Only payments to addresses with this label",
+            "Only list incoming transactions with this label",
         ),
     ],
-    about: "The wallet's history since a block: ask again with `lastblock` to miss nothing.",
+    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
     result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
     run: listsinceblock,
 };
 
-pub(super) const GETTRANSACTION: Method = Method {
+pub(crate) const GETTRANSACTION: Method = Method {
     name: "gettransaction",
     params: &[
         required("txid", Kind::Text, "The transaction id"),
@@ -82,23 +90,23 @@ pub(super) const GETTRANSACTION: Method = Method {
         optional(
             "verbose",
             Kind::Boolean,
-            "Also the transaction as an object, in `decoded` (default false)",
+            "Include the decoded transaction in `decoded` (default: false)",
         ),
     ],
-    about: "A transaction of the wallet.",
+    description: "Returns details of a wallet transaction.",
     result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
     run: gettransaction,
 };
 
-pub(super) const ABANDONTRANSACTION: Method = Method {
+pub(crate) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    about: "Gives up a payment of the wallet that is neither in the chain nor in the mempool, those that depend on it, and those that it replaced: their coins can be spent again. Whoever has the payment may still send it.",
+    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
     result: "null",
     run: abandontransaction,
 };
 
-/// Looks at the history through the wallet's notes.
+/// Formats history entries, adding the wallet's labels and comments.
 struct View<'a, 'w> {
     call: &'a Call<'a>,
     open: &'a OpenWallet<'w>,
@@ -125,21 +133,22 @@ impl<'a, 'w> View<'a, 'w> {
         wallet.label(&payee.hash).or(is_listed.then_some(""))
     }
 
-    /// Whether an output is change: the wallet paid, and got it back on an address that nobody was told.
+    /// Whether an output is change: part of an outgoing transaction, to an address that is not in
+    /// the address book.
     fn is_change(&self, tx: &WalletTx, payee: &Payee) -> bool {
         tx.is_outgoing() && self.label_of(payee).is_none()
     }
 
-    /// The entries of a transaction: sent outputs first, as Bitcoin Core lists them.
+    /// The history entries of a transaction, sends before receives as in Bitcoin Core.
     fn entries(&self, tx: &WalletTx, with_common: bool) -> Vec<Map<String, Value>> {
         let mut entries = Vec::new();
-        let shown: Vec<&Payee> = tx
+        let rendered: Vec<&Payee> = tx
             .credits
             .iter()
             .filter(|credit| self.include_change || !self.is_change(tx, credit))
             .collect();
         if tx.is_outgoing() && self.label.is_none() {
-            let mut sent: Vec<&Payee> = tx.payees.iter().chain(shown.iter().copied()).collect();
+            let mut sent: Vec<&Payee> = tx.payees.iter().chain(rendered.iter().copied()).collect();
             sent.sort_by_key(|payee| payee.vout);
             for payee in sent {
                 let mut entry = self.entry(payee, "send");
@@ -154,17 +163,18 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let category = match tx.place {
             Place::Block { height, .. } if tx.is_coinbase => {
-                match self.open.book.is_too_young(height) {
-                    true => "immature",
-                    false => "generate",
+                if self.open.tx_store.is_too_young(height) {
+                    "immature"
+                } else {
+                    "generate"
                 }
             }
             _ if tx.is_coinbase => "orphan",
             _ => "receive",
         };
-        // What cannot come any more is no money received (Bitcoin Core, `ListTransactions`).
-        let can_come = self.open.book.confirmations(tx.place) >= 0;
-        for payee in shown.into_iter().filter(|_| can_come) {
+        // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
+        let is_viable = self.open.tx_store.confirmations(tx.place) >= 0;
+        for payee in rendered.into_iter().filter(|_| is_viable) {
             if self
                 .label
                 .is_some_and(|wanted| self.label_of(payee) != Some(wanted))
@@ -198,12 +208,12 @@ impl<'a, 'w> View<'a, 'w> {
         entry
     }
 
-    /// What all entries of a transaction share.
+    /// Adds the fields common to all entries of a transaction.
     fn put_common(&self, fields: &mut Map<String, Value>, tx: &WalletTx) {
         let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
         put(
             "confirmations",
-            json!(self.open.book.confirmations(tx.place)),
+            json!(self.open.tx_store.confirmations(tx.place)),
         );
         if tx.is_coinbase {
             put("generated", json!(true));
@@ -221,16 +231,16 @@ impl<'a, 'w> View<'a, 'w> {
                 put("blocktime", json!(time));
             }
             Place::Mempool | Place::Sent | Place::Abandoned | Place::Conflicted { .. } => {
-                put("trusted", json!(self.open.book.trusts(tx)));
+                put("trusted", json!(self.open.tx_store.trusts(tx)));
             }
         }
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
-        let rivals = self.rivals(tx);
-        let waits = |txid: &&Txid| self.open.book.place(txid) == Some(Place::Mempool);
-        let waiting: Vec<&Txid> = rivals.iter().filter(waits).collect();
-        put("mempoolconflicts", json!(waiting));
-        put("walletconflicts", json!(rivals));
+        let conflicts = self.conflicts(tx);
+        let waits = |txid: &&Txid| self.open.tx_store.place(txid) == Some(Place::Mempool);
+        let unconfirmed: Vec<&Txid> = conflicts.iter().filter(waits).collect();
+        put("mempoolconflicts", json!(unconfirmed));
+        put("walletconflicts", json!(conflicts));
         if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
             if let Some(txid) = sent.replaced_by {
                 put("replaced_by_txid", json!(txid));
@@ -254,20 +264,21 @@ impl<'a, 'w> View<'a, 'w> {
         );
     }
 
-    /// Other transactions of the wallet that spend what this one spends, whoever made them: also a copy of the wallet elsewhere.
-    fn rivals(&self, tx: &WalletTx) -> Vec<Txid> {
-        let is_known = |txid: &Txid| *txid != tx.txid && self.open.book.place(txid).is_some();
+    /// Other wallet transactions that spend the same coins, including those made by another copy of
+    /// the wallet.
+    fn conflicts(&self, tx: &WalletTx) -> Vec<Txid> {
+        let is_known = |txid: &Txid| *txid != tx.txid && self.open.tx_store.place(txid).is_some();
         let points = tx.debits.iter().map(|(point, _)| point);
         let spenders = points.flat_map(|point| {
             let sent = self.open.wallet.outgoing_spenders(&self.chain, point);
-            sent.iter().chain(self.open.book.spenders(point))
+            sent.iter().chain(self.open.tx_store.spenders(point))
         });
-        let rivals: BTreeSet<Txid> = spenders.copied().filter(is_known).collect();
-        rivals.into_iter().collect()
+        let conflicts: BTreeSet<Txid> = spenders.copied().filter(is_known).collect();
+        conflicts.into_iter().collect()
     }
 }
 
-fn listtransactions(call: &Call<'_>) -> Answer {
+fn listtransactions(call: &Call<'_>) -> RpcResult {
     let count: i64 = call.args.integer("count")?.unwrap_or(10);
     let skip: i64 = call.args.integer("skip")?.unwrap_or(0);
     let label = call.args.text("label");
@@ -280,12 +291,12 @@ fn listtransactions(call: &Call<'_>) -> Answer {
     let count = count.map_err(|_| RpcError::invalid_parameter("Negative count"))?;
     let skip = usize::try_from(skip);
     let skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let view = View::new(call, open, label);
         let wanted = count.saturating_add(skip);
-        // Newest first until there are enough, each transaction's entries backwards.
+        // Collect entries newest first until there are enough, then reverse.
         let mut newest: Vec<Value> = Vec::new();
-        for tx in open.book.newest_first() {
+        for tx in open.tx_store.newest_first() {
             if newest.len() >= wanted {
                 break;
             }
@@ -299,12 +310,12 @@ fn listtransactions(call: &Call<'_>) -> Answer {
     })
 }
 
-/// Whether a block up to a height conflicts with a transaction.
-fn is_ruled_out(tx: &WalletTx, height: u32) -> bool {
+/// Whether the transaction conflicts with a block at or below `height`.
+fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
     matches!(tx.place, Place::Conflicted { with: Some((_, at)) } if at <= height)
 }
 
-fn listsinceblock(call: &Call<'_>) -> Answer {
+fn listsinceblock(call: &Call<'_>) -> RpcResult {
     let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
     let target = u32::try_from(target).ok().filter(|target| *target > 0);
     let target = target.ok_or_else(|| RpcError::invalid_parameter("Invalid parameter"))?;
@@ -314,11 +325,11 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
         None => None,
     };
     let reader = call.context.reader();
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let mut view = View::new(call, open, call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
-        // Down from the block to one of the active chain.
-        let mut left_behind: Vec<BlockHash> = Vec::new();
+        // Walk back from the given block to the active chain.
+        let mut stale_blocks: Vec<BlockHash> = Vec::new();
         let mut at = since;
         let mut fork = None;
         while let Some(hash) = at {
@@ -328,58 +339,60 @@ fn listsinceblock(call: &Call<'_>) -> Answer {
                 fork = Some(info.height);
                 break;
             }
-            left_behind.push(hash);
+            stale_blocks.push(hash);
             at = Some(info.header.prev_block);
         }
         let first = fork.map_or(0, |height| height.saturating_add(1));
-        let newer = open.book.history_since(first);
-        // What a block below has ruled out was told before.
-        let newer = newer.filter(|tx| fork.is_none_or(|height| !is_ruled_out(tx, height)));
+        let newer = open.tx_store.history_since(first);
+        // Conflicts at or below the fork point were reported by an earlier call.
+        let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
         let entries = newer.flat_map(|tx| view.entries(&tx, true));
-        let transactions = with_commas(entries.map(|entry| Value::Object(entry).to_string()));
+        let transactions = join_with_commas(entries.map(|entry| Value::Object(entry).to_string()));
         let coin_type = call.context.spec().coin_type;
         let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
         let mut removed = Vec::new();
-        for hash in left_behind.iter().filter(|_| include_removed) {
-            let block = stored(reader.block(hash))?;
+        for hash in stale_blocks.iter().filter(|_| include_removed) {
+            let block = db_read(reader.block(hash))?;
             let block = block
                 .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
             let time = u64::from(block.header.time);
             for tx in &block.transactions {
                 let txid = tx.txid();
-                // What came back into the chain or the mempool, or what the wallet sent; the rest is nowhere any more.
-                let known = open.book.transaction(&txid).map(Cow::into_owned);
-                let shown = known.or_else(|| open.book.lost(tx, txid, time, &owns));
-                let entries = shown.iter().flat_map(|tx| view.entries(tx, true));
+                // The store knows transactions that were mined again, are in the mempool, or were
+                // sent by the wallet. Others are reconstructed from the stale block.
+                let known = open.tx_store.transaction(&txid).map(Cow::into_owned);
+                let rendered = known.or_else(|| open.tx_store.lost(tx, txid, time, &owns));
+                let entries = rendered.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
             }
         }
-        // Of the book's chain: what came since is told the next time.
-        let (tip, height) = open.book.tip();
+        // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
+        let (tip, height) = open.tx_store.tip();
         let height = height.saturating_add(1).saturating_sub(target);
         let last = reader.ancestor(&tip, height);
-        let removed = match include_removed {
-            true => format!(",\"removed\":{}", Value::Array(removed)),
-            false => String::new(),
+        let removed = if include_removed {
+            format!(",\"removed\":{}", Value::Array(removed))
+        } else {
+            String::new()
         };
         let last = last.unwrap_or(tip);
         let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
-        call.answer_with_text(enclosed(r#"{"transactions":["#, transactions, &end))
+        call.raw_result(wrap_in_place(r#"{"transactions":["#, transactions, &end))
     })
 }
 
-fn gettransaction(call: &Call<'_>) -> Answer {
+fn gettransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbose = call.args.boolean("verbose").unwrap_or(false);
-    call.wallet()?.with(call.context, |open| {
-        let tx = open.book.transaction(&txid);
+    call.wallet()?.with_synced(|open| {
+        let tx = open.tx_store.transaction(&txid);
         let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
         let view = View::new(call, open, None);
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
         let is_young = matches!(tx.place, Place::Block { height, .. }
-            if tx.is_coinbase && open.book.is_too_young(height));
-        // What a coinbase pays counts once it can be spent; `details` shows it before.
+            if tx.is_coinbase && open.tx_store.is_too_young(height));
+        // An immature coinbase does not count towards `amount`, but appears in `details`.
         let change = if is_young {
             0
         } else {
@@ -392,60 +405,31 @@ fn gettransaction(call: &Call<'_>) -> Answer {
         view.put_common(&mut fields, &tx);
         let details = view.entries(&tx, false).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
-        if let Some(whole) = transaction(call, open, &txid)? {
+        if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
             fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
             if verbose {
                 let version = call.context.spec().address_version;
-                let shown = Shown {
+                let rendered = TxView {
                     tx: &whole,
                     txid,
                     spent: None,
                     with_prevouts: false,
                 };
-                let decoded = describe::transaction(&shown, version);
+                let decoded = core_types::transaction(&rendered, version);
                 fields.insert("decoded".into(), Value::Object(decoded));
             }
         }
-        let (hash, height) = open.book.tip();
+        let (hash, height) = open.tx_store.tip();
         let last = json!({ "hash": hash, "height": height });
         fields.insert("lastprocessedblock".into(), last);
         Ok(Value::Object(fields))
     })
 }
 
-/// A transaction of the wallet as a whole: from the chain, the mempool or the wallet's file.
-pub(super) fn transaction(
-    call: &Call<'_>,
-    open: &OpenWallet<'_>,
-    txid: &Txid,
-) -> Result<Option<Transaction>, RpcError> {
-    if let Some(location) = stored(call.context.reader().transaction(txid))? {
-        return Ok(Some(location.tx));
-    }
-    if let Some(waiting) = call.context.mempool.get_blocking(*txid) {
-        return Ok(Some((*waiting).clone()));
-    }
-    let chain = call.context.spec().chain_id();
-    let sent = open.wallet.outgoing_payment(&chain, txid);
-    Ok(sent.map(|sent| sent.tx.clone()))
-}
-
-fn abandontransaction(call: &Call<'_>) -> Answer {
+fn abandontransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    let chain = call.context.spec().chain_id();
-    call.wallet()?.with(call.context, |open| {
-        if open.book.place(&txid).is_none() {
-            return Err(RpcError::not_found("Invalid or non-wallet transaction id"));
-        }
-        let given_up = open.book.to_give_up(&txid);
-        if given_up.is_empty() {
-            return Err(RpcError::not_found(
-                "Transaction not eligible for abandonment",
-            ));
-        }
-        // The file first: coins are free only where the next start knows it, too.
-        open.wallet.abandon(&chain, &given_up)?;
-        open.book.abandon(&txid);
+    call.wallet()?.with_synced(|open| {
+        abandon(&call.wallet_context(), open, &txid)?;
         Ok(Value::Null)
     })
 }

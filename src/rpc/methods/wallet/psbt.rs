@@ -1,231 +1,93 @@
-//! Partially signed transactions (BIP174): made, filled in, signed, put together.
+//! Wallet methods that fund, update and sign PSBTs (BIP174).
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::sign::{FUND_OPTIONS, SIGHASH_TYPE, check_hash_type, fund};
-use crate::keys::SecretKey;
-use crate::primitives::{Encode, PubkeyHash, Script, Transaction, hash160};
-use crate::rpc::amount::amount;
-use crate::rpc::error::{RpcError, code, stored};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
-use crate::rpc::payments;
-use crate::rpc::raw_transaction::{
-    ISWITNESS, LOCKTIME, OUTPUTS, PARTS, TX_VERSION, assemble, check_size, decode,
+use crate::primitives::Transaction;
+use crate::rpc::error::RpcError;
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, TX_VERSION, assemble};
+use crate::rpc::methods::raw_transactions::psbt::{
+    PSBT, fill_previous, finalize_all, processed, psbt_argument,
 };
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{InputState, Psbt, PsbtError};
+use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
+use crate::wallet::Psbt;
+use crate::wallet_service::psbt::{add_key_origins, signing_key};
+use crate::wallet_service::{OpenWallet, spend};
 
-/// Bytes of previous transactions that are put into one PSBT. Each input gets a whole one: without it, inputs of large ones,
-/// which take 42 bytes each in the request, fill memory.
-const MAX_PREVIOUS: usize = 64 << 20;
+use super::raw::{FUND_OPTIONS, fund};
 
-pub(super) const PSBT: Param = required("psbt", Kind::Text, "The PSBT in Base64");
-
-pub(super) const CREATEPSBT: Method = Method {
-    name: "createpsbt",
-    params: PARTS,
-    about: "A PSBT of an unsigned transaction. Nothing is looked up.",
-    result: "\"str\" (string) the PSBT in Base64",
-    run: createpsbt,
-};
-
-pub(super) const CONVERTTOPSBT: Method = Method {
-    name: "converttopsbt",
-    params: &[
-        required("hexstring", Kind::Text, "The transaction, hex-encoded"),
-        optional(
-            "permitsigdata",
-            Kind::Boolean,
-            "Throw signatures away instead of refusing them (default false)",
-        ),
-        ISWITNESS,
-    ],
-    about: "A PSBT of a transaction.",
-    result: "\"str\" (string) the PSBT in Base64",
-    run: converttopsbt,
-};
-
-pub(super) const WALLETCREATEFUNDEDPSBT: Method = Method {
+pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
     name: "walletcreatefundedpsbt",
     params: &[
         optional(
             "inputs",
             Kind::List,
-            "Coins of the wallet that are used in any case (default: none)",
+            "Wallet coins that must be spent (default: none)",
         ),
-        // Required in truth; optional here because it stands behind one that may be left out.
+        // Effectively required, but declared optional because it follows an optional parameter.
         Param {
             required: false,
             ..OUTPUTS
         },
         LOCKTIME,
-        optional("options", Kind::Object, "How it is made").with(FUND_OPTIONS),
+        optional("options", Kind::Object, "Funding options").with_options(FUND_OPTIONS),
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Say which keys sign and which outputs are change (default true)",
+            "Include BIP32 derivation paths for inputs and change (default: true)",
         ),
         TX_VERSION,
     ],
-    about: "A PSBT of a payment of the wallet, with all that a signer needs who does not have the chain. A wallet without private keys can make it.",
+    description: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
     result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
     run: walletcreatefundedpsbt,
 };
 
-pub(super) const WALLETPROCESSPSBT: Method = Method {
+pub(crate) const WALLETPROCESSPSBT: Method = Method {
     name: "walletprocesspsbt",
     params: &[
         PSBT,
         optional(
             "sign",
             Kind::Boolean,
-            "Sign what the wallet has keys for (default true)",
+            "Sign the inputs for which the wallet has keys (default: true)",
         ),
         SIGHASH_TYPE,
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Say which keys sign (default true)",
+            "Include BIP32 derivation paths (default: true)",
         ),
         optional(
             "finalize",
             Kind::Boolean,
-            "Complete inputs that are signed (default true)",
+            "Finalize signed inputs (default: true)",
         ),
     ],
-    about: "Fills in what the wallet knows of a PSBT, and signs it.",
+    description: "Updates a PSBT with information from the wallet, and signs it.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: walletprocesspsbt,
 };
 
-pub(super) const COMBINEPSBT: Method = Method {
-    name: "combinepsbt",
-    params: &[required(
-        "txs",
-        Kind::List,
-        "PSBTs of one transaction, in Base64",
-    )],
-    about: "Puts together what several signers added to one PSBT.",
-    result: "\"str\" (string) the PSBT in Base64",
-    run: combinepsbt,
-};
-
-pub(super) const FINALIZEPSBT: Method = Method {
-    name: "finalizepsbt",
-    params: &[
-        PSBT,
-        optional(
-            "extract",
-            Kind::Boolean,
-            "Give the transaction once it is complete (default true)",
-        ),
-    ],
-    about: "Completes the inputs that are signed; of a complete PSBT gives the transaction, ready for sendrawtransaction.",
-    result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
-    run: finalizepsbt,
-};
-
-impl From<PsbtError> for RpcError {
-    fn from(error: PsbtError) -> Self {
-        let code = match &error {
-            PsbtError::Different | PsbtError::Twice(_) => code::INVALID_PARAMETER,
-            PsbtError::Malformed(_)
-            | PsbtError::Transaction
-            | PsbtError::Signed
-            | PsbtError::Repeated(_) => code::DESERIALIZATION_ERROR,
-        };
-        Self::new(code, error.to_string())
-    }
-}
-
-/// The parameter `psbt`.
-pub(super) fn given(call: &Call<'_>) -> Result<Psbt, RpcError> {
-    let psbt = Psbt::parse(call.args.required_text("psbt")?)?;
-    check_size(psbt.transaction(), call.context.spec())?;
-    Ok(psbt)
-}
-
-/// Puts in the transactions that it spends, as far as chain and mempool have them.
-///
-/// # Errors
-/// They are too large together; nobody waits for the answer any more.
-pub(super) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
-    let mut room = MAX_PREVIOUS;
-    for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
-        let Some(point) = psbt.point(input) else {
-            continue;
-        };
-        // Whether it is signed is of no matter here, and takes long to say.
-        if psbt.is_final(input) || psbt.coin(input).is_some() {
-            continue;
-        }
-        let waiting = call.context.mempool.get_blocking(point.txid);
-        let previous = match waiting {
-            Some(waiting) => Some((*waiting).clone()),
-            None => stored(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
-        };
-        if let Some(previous) = previous {
-            let left = room.checked_sub(previous.encoded_len());
-            room = left.ok_or_else(|| {
-                RpcError::invalid_parameter(
-                    "the transactions that it spends are too large together",
-                )
-            })?;
-            psbt.put_previous(input, &previous);
-        }
-    }
-    Ok(())
-}
-
-/// Puts in all that chain and wallet know: the transactions that it spends, and, if asked for, which keys sign and which outputs
-/// are the wallet's.
-pub(super) fn fill(
+/// Adds the previous transactions and, if `with_keys`, the origins of the wallet's keys.
+pub(crate) fn fill(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     psbt: &mut Psbt,
     with_keys: bool,
 ) -> Result<(), RpcError> {
     fill_previous(call, psbt)?;
-    if !with_keys {
-        return Ok(());
-    }
-    for input in 0..psbt.transaction().inputs.len() {
-        let owner = psbt.coin(input).map(|(_, hash)| hash);
-        let key = owner.and_then(|hash| open.wallet.public_key(&hash));
-        if let Some(key) = key.filter(|_| !psbt.is_final(input)) {
-            psbt.put_input_key(input, &key);
-        }
-    }
-    for output in 0..psbt.transaction().outputs.len() {
-        let script = psbt.transaction().outputs.get(output);
-        let hash = script.and_then(|output| output.script_pubkey.as_p2pkh());
-        if let Some(key) = hash.and_then(|hash| open.wallet.public_key(&hash)) {
-            psbt.put_output_key(output, &key);
-        }
+    if with_keys {
+        add_key_origins(open, psbt);
     }
     Ok(())
 }
 
-fn createpsbt(call: &Call<'_>) -> Answer {
-    let tx = assemble(call.args, call.context.spec().address_version)?;
-    Ok(json!(Psbt::of(&tx)?.to_text()))
-}
-
-fn converttopsbt(call: &Call<'_>) -> Answer {
-    let mut tx = decode(call.args.required_text("hexstring")?)?;
-    if call.args.boolean("permitsigdata").unwrap_or(false) {
-        for input in &mut tx.inputs {
-            input.script_sig = Script::default();
-        }
-    }
-    Ok(json!(Psbt::of(&tx)?.to_text()))
-}
-
-fn walletcreatefundedpsbt(call: &Call<'_>) -> Answer {
+fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
     let tx = assemble(call.args, call.context.spec().address_version)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let (funded, fee, position) = fund(call, open, &tx, tx.inputs.is_empty())?;
         let mut psbt = Psbt::of(&funded)?;
         fill(call, open, &mut psbt, with_keys)?;
@@ -237,16 +99,16 @@ fn walletcreatefundedpsbt(call: &Call<'_>) -> Answer {
     })
 }
 
-fn walletprocesspsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
+fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
     let sign = call.args.boolean("sign").unwrap_or(true);
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
     let finalize = call.args.boolean("finalize").unwrap_or(true);
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         fill(call, open, &mut psbt, with_keys)?;
         if sign && open.wallet.has_private_keys() {
-            payments::check_unlocked(open)?;
+            spend::check_unlocked(open)?;
             sign_all(call, open, &mut psbt)?;
         }
         if finalize {
@@ -256,18 +118,8 @@ fn walletprocesspsbt(call: &Call<'_>) -> Answer {
     })
 }
 
-/// What a signer answers. As in Bitcoin Core, a PSBT is complete when its inputs are, and not already when they are signed:
-/// clients count on the transaction then.
-pub(super) fn processed(psbt: &Psbt) -> Value {
-    let mut answer = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
-    if let Some(tx) = psbt.extract() {
-        answer["hex"] = json!(hex::encode(tx.to_bytes()));
-    }
-    answer
-}
-
-/// A PSBT of a payment that this wallet has prepared, complete as `signed` is.
-pub(super) fn complete_psbt(
+/// Builds a finalized PSBT from the unsigned and signed versions of a wallet transaction.
+pub(crate) fn complete_psbt(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     prepared: &Transaction,
@@ -279,84 +131,16 @@ pub(super) fn complete_psbt(
     Ok(psbt)
 }
 
-/// How far each input is.
-///
-/// # Errors
-/// Nobody waits for the answer any more.
-pub(super) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
-    let inputs = 0..psbt.transaction().inputs.len();
-    let state = |input| call.check_running().map(|()| psbt.state(input));
-    inputs.map(state).collect()
-}
-
-/// Completes every input that has its signature. `true` if all are complete.
-///
-/// # Errors
-/// Nobody waits for the answer any more.
-pub(super) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
-    for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
-        psbt.finalize(input);
-    }
-    Ok(psbt.is_complete())
-}
-
-/// Signs all inputs that are the wallet's.
+/// Signs every input for which the wallet has the key.
 fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
-        call.check_running()?;
+        call.check_cancelled()?;
         let Some((_, hash)) = psbt.coin(input) else {
             continue;
         };
-        let key = match open.wallet.secret_key_for(&hash)? {
-            Some(key) => Some(key),
-            None => named_key(open, psbt, input, &hash)?,
-        };
-        if let Some(key) = key {
+        if let Some(key) = signing_key(open, psbt, input, &hash)? {
             psbt.sign(input, &key);
         }
     }
     Ok(())
-}
-
-/// The key of an address that this wallet has not handed out, found by what the PSBT says of it: another one, which watches the
-/// descriptors of this one, has.
-fn named_key(
-    open: &OpenWallet<'_>,
-    psbt: &Psbt,
-    input: usize,
-    hash: &PubkeyHash,
-) -> Result<Option<SecretKey>, RpcError> {
-    let mut named = psbt.input_keys(input).into_iter();
-    match named.find(|key| hash160(&key.public) == *hash) {
-        Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
-        None => Ok(None),
-    }
-}
-
-fn combinepsbt(call: &Call<'_>) -> Answer {
-    let list = call.args.list("txs").unwrap_or_default();
-    let mut combined: Option<Psbt> = None;
-    for value in list {
-        let text = value
-            .as_str()
-            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each is a string"))?;
-        let one = Psbt::parse(text)?;
-        match &mut combined {
-            Some(all) => all.combine(&one)?,
-            none => *none = Some(one),
-        }
-    }
-    let none = || RpcError::invalid_parameter("Parameter 'txs' cannot be empty");
-    Ok(json!(combined.ok_or_else(none)?.to_text()))
-}
-
-fn finalizepsbt(call: &Call<'_>) -> Answer {
-    let mut psbt = given(call)?;
-    let extract = call.args.boolean("extract").unwrap_or(true);
-    let complete = finalize_all(call, &mut psbt)?;
-    match psbt.extract().filter(|_| extract) {
-        Some(tx) => Ok(json!({ "hex": hex::encode(tx.to_bytes()), "complete": complete })),
-        None => Ok(json!({ "psbt": psbt.to_text(), "complete": complete })),
-    }
 }

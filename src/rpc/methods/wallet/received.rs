@@ -1,136 +1,105 @@
-//! What the wallet's addresses were paid in all, spent or not.
+//! Total amounts received by address and by label.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::addresses::{address_of, labelled};
-use super::coins::MIN_CONFIRMATIONS;
-use super::options::INCLUDE_WATCHONLY;
 use crate::keys::Address;
-use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::rpc::amount::amount;
+use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{Place, WalletTx};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::addresses::{Received, labelled, received_totals};
+
+use super::addresses::address_of;
+use super::balances::MIN_CONFIRMATIONS;
+use super::options::INCLUDE_WATCHONLY;
 
 const IMMATURE: Param = optional(
     "include_immature_coinbase",
     Kind::Boolean,
-    "Also mined coins that are not old enough (default false)",
+    "Include immature coinbase outputs (default: false)",
 );
 
-pub(super) const GETRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
     name: "getreceivedbyaddress",
     params: &[
-        required("address", Kind::Text, "An address of the wallet"),
+        required("address", Kind::Text, "A wallet address"),
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "What an address was paid in all, spent or not.",
+    description: "Returns the total amount received by an address, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbyaddress,
 };
 
-pub(super) const GETRECEIVEDBYLABEL: Method = Method {
+pub(crate) const GETRECEIVEDBYLABEL: Method = Method {
     name: "getreceivedbylabel",
     params: &[
         required("label", Kind::Text, "The label"),
         MIN_CONFIRMATIONS,
         IMMATURE,
     ],
-    about: "What the addresses with a label were paid in all, spent or not.",
+    description: "Returns the total amount received by the addresses with a label, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
 };
 
-pub(super) const LISTRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const LISTRECEIVEDBYADDRESS: Method = Method {
     name: "listreceivedbyaddress",
     params: &[
         MIN_CONFIRMATIONS,
         optional(
             "include_empty",
             Kind::Boolean,
-            "Also addresses that were paid nothing (default false)",
+            "Include addresses that have received nothing (default: false)",
         ),
         INCLUDE_WATCHONLY,
-        optional("address_filter", Kind::Text, "Only this address"),
+        optional("address_filter", Kind::Text, "Only list this address"),
         IMMATURE,
     ],
-    about: "What each address was paid in all, spent or not.",
+    description: "Lists the total amount received by each address, including spent outputs.",
     result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \"txids\": [\"hex\", ...]}, ...] (array)",
     run: listreceivedbyaddress,
 };
 
-pub(super) const LISTRECEIVEDBYLABEL: Method = Method {
+pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
     name: "listreceivedbylabel",
     params: &[
         MIN_CONFIRMATIONS,
         optional(
             "include_empty",
             Kind::Boolean,
-            "Also labels whose addresses were paid nothing (default false)",
+            "Include labels that have received nothing (default: false)",
         ),
         INCLUDE_WATCHONLY,
         IMMATURE,
     ],
-    about: "What the addresses of each label were paid in all, spent or not.",
+    description: "Lists the total amount received by each label, including spent outputs.",
     result: "[{\"amount\": n, \"confirmations\": n, \"label\": \"str\"}, ...] (array)",
     run: listreceivedbylabel,
 };
 
-/// What one address was paid in all.
-#[derive(Default)]
-struct Received {
-    units: u64,
-    /// Of the newest payment.
-    confirmations: i64,
-    txids: BTreeSet<Txid>,
-}
-
-/// What addresses were paid, by payments that count.
+/// Totals per address, over the transactions that satisfy the call's filters.
 fn received(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
     let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
     let immature = call.args.boolean("include_immature_coinbase");
-    let immature = immature.unwrap_or(false);
-    let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
-    let counts = |tx: &WalletTx| match tx.place {
-        Place::Block { height, .. } => {
-            immature || !tx.is_coinbase || !open.book.is_too_young(height)
-        }
-        Place::Mempool => true,
-        Place::Sent | Place::Abandoned | Place::Conflicted { .. } => false,
-    };
-    for tx in open.book.history().filter(|tx| counts(tx)) {
-        let confirmations = open.book.confirmations(tx.place);
-        if confirmations < least {
-            continue;
-        }
-        for credit in &tx.credits {
-            let sum = all.entry(credit.hash).or_default();
-            sum.confirmations = match sum.txids.is_empty() {
-                true => confirmations,
-                false => sum.confirmations.min(confirmations),
-            };
-            sum.units += credit.value.units();
-            sum.txids.insert(tx.txid);
-        }
-    }
-    Ok(all)
+    Ok(received_totals(open, least, immature.unwrap_or(false)))
 }
 
-/// Received amounts count what was spent since, so that they can add up to more than exists at once.
+/// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
+/// money supply.
 fn units(units: u64) -> Value {
     amount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }
 
-fn getreceivedbyaddress(call: &Call<'_>) -> Answer {
+fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         if !open.wallet.owns(&hash) {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
@@ -142,10 +111,10 @@ fn getreceivedbyaddress(call: &Call<'_>) -> Answer {
     })
 }
 
-fn getreceivedbylabel(call: &Call<'_>) -> Answer {
+fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
         let mut with_label = labelled.iter().filter(|(_, (label, _))| label == wanted);
         let all = received(call, open)?;
@@ -161,7 +130,7 @@ fn getreceivedbylabel(call: &Call<'_>) -> Answer {
     })
 }
 
-fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
+fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let spec = call.context.spec();
     let filter = call.args.text("address_filter");
@@ -175,12 +144,12 @@ fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
         }
         None => None,
     };
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let all = received(call, open)?;
         let labelled = labelled(open.wallet, spec.coin_type);
         let own = labelled.iter().filter(|(_, (_, is_own))| *is_own);
         let nothing = Received::default();
-        let shown = own
+        let rendered = own
             .filter(|(hash, _)| filter.is_none_or(|wanted| wanted == **hash))
             .map(|(hash, (label, _))| (hash, label, all.get(hash)))
             .filter(|(_, _, sum)| sum.is_some() || with_empty)
@@ -194,14 +163,14 @@ fn listreceivedbyaddress(call: &Call<'_>) -> Answer {
                     "txids": sum.txids,
                 })
             });
-        Ok(shown.collect())
+        Ok(rendered.collect())
     })
 }
 
-fn listreceivedbylabel(call: &Call<'_>) -> Answer {
+fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let with_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
-    call.wallet()?.with(call.context, |open| {
+    call.wallet()?.with_synced(|open| {
         let all = received(call, open)?;
         let mut by_label: BTreeMap<String, Option<(u64, i64)>> = BTreeMap::new();
         for (hash, (label, is_own)) in labelled(open.wallet, coin_type) {
@@ -214,13 +183,13 @@ fn listreceivedbylabel(call: &Call<'_>) -> Answer {
                 *sum = Some((units + more.units, confirmations.min(more.confirmations)));
             }
         }
-        let shown = by_label
+        let rendered = by_label
             .into_iter()
             .filter(|(_, sum)| sum.is_some() || with_empty)
             .map(|(label, sum)| {
                 let (sum, confirmations) = sum.unwrap_or((0, 0));
                 json!({ "amount": units(sum), "confirmations": confirmations, "label": label })
             });
-        Ok(shown.collect())
+        Ok(rendered.collect())
     })
 }

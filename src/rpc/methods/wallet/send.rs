@@ -1,67 +1,73 @@
-//! Payments.
+//! `sendtoaddress`, `sendmany` and `sendfrom`.
 
 use serde_json::{Map, Value, json};
 
-use super::addresses::{address_of, unique};
-use super::fees::{self, CONF_TARGET, FEE_RATE};
-use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 use crate::primitives::{Amount, PubkeyHash};
-use crate::rpc::amount::amount;
-use crate::rpc::arguments::amount_of;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, Param, optional, required};
+use crate::rpc::json::amount::amount;
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::payments::{self, Note, Order};
-use crate::rpc::wallet_service::OpenWallet;
-use crate::wallet::{FeeRate, SignedPayment};
+use crate::rpc::schema::arguments::amount_of;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::SignedPayment;
+use crate::wallet_service::spend::{SpendRequest, TxMetadata};
+use crate::wallet_service::{OpenWallet, spend};
+
+use super::addresses::{address_of, unique};
+use super::fees;
+use super::fees::{CONF_TARGET, FEE_RATE};
+use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 
 const REPLACEABLE: Param = optional(
     "replaceable",
     Kind::Boolean,
-    "Whether its sequence numbers say that it may be replaced (BIP125); every waiting payment may be",
+    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
 )
-.or("false");
+.with_default("false");
 const COMMENT: Param = optional(
     "comment",
     Kind::Text,
-    "Kept with the transaction, for you alone",
+    "A comment, stored only in the wallet",
 );
 const VERBOSE: Param = optional(
     "verbose",
     Kind::Boolean,
-    "true for an object with the fee (default false)",
+    "Return an object that includes the fee (default: false)",
 );
-/// What both calls answer that send by the usual choice of coins.
-const SENT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
+/// The result description of `sendtoaddress` and `sendmany`.
+const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
 
-pub(super) const SENDFROM: Method = Method {
+pub(crate) const SENDFROM: Method = Method {
     name: "sendfrom",
     params: &[
         required(
             "from",
             Kind::Text,
-            "The address whose coins are used; it also gets the change",
+            "The address to spend from, which also receives the change",
         ),
-        required("to", Kind::Text, "The address to pay"),
-        required("amount", Kind::Amount, "How much, in coins"),
+        required("to", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
     ],
-    about: "Quarry: pays from one address of the wallet.",
+    description: "Quarry: sends an amount using only the coins of one wallet address.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
     run: sendfrom,
 };
 
-pub(super) const SENDTOADDRESS: Method = Method {
+pub(crate) const SENDTOADDRESS: Method = Method {
     name: "sendtoaddress",
     params: &[
-        required("address", Kind::Text, "The address to pay"),
-        required("amount", Kind::Amount, "How much, in coins"),
+        required("address", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
         COMMENT,
-        optional("comment_to", Kind::Text, "Whom it pays, for you alone"),
+        optional(
+            "comment_to",
+            Kind::Text,
+            "The recipient's name, stored only in the wallet",
+        ),
         optional(
             "subtractfeefromamount",
             Kind::Boolean,
-            "true if the recipient pays the fee (default false)",
+            "Deduct the fee from the amount sent (default: false)",
         ),
         REPLACEABLE,
         CONF_TARGET,
@@ -70,32 +76,32 @@ pub(super) const SENDTOADDRESS: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Pays from the wallet. Change goes to a new address.",
-    result: SENT,
+    description: "Sends an amount to an address. Change goes to a new address.",
+    result: SEND_RESULT,
     run: sendtoaddress,
 };
 
-pub(super) const SENDMANY: Method = Method {
+pub(crate) const SENDMANY: Method = Method {
     name: "sendmany",
     params: &[
         optional("dummy", Kind::Text, "Must be empty"),
-        // Required in truth; optional here because it stands behind one that may be left out.
+        // Effectively required, but declared optional because it follows an optional parameter.
         optional(
             "amounts",
             Kind::Object,
-            "Addresses and what they get: {\"address\": n, ...}",
+            "The recipients and amounts, as {\"address\": n, ...}",
         ),
         optional(
             "minconf",
             Kind::Integer,
-            "Only coins with at least so many confirmations (Bitcoin Core looks at it no more)",
+            "Only spend coins with at least this many confirmations (ignored by Bitcoin Core)",
         )
-        .or("0"),
+        .with_default("0"),
         COMMENT,
         optional(
             "subtractfeefrom",
             Kind::List,
-            "Addresses or positions of the recipients who pay the fee in equal parts",
+            "Addresses or indexes of the outputs from which the fee is deducted, in equal parts",
         ),
         REPLACEABLE,
         CONF_TARGET,
@@ -103,66 +109,71 @@ pub(super) const SENDMANY: Method = Method {
         FEE_RATE,
         VERBOSE,
     ],
-    about: "Pays several recipients by one transaction.",
-    result: SENT,
+    description: "Sends to multiple addresses in one transaction.",
+    result: SEND_RESULT,
     run: sendmany,
 };
 
-fn sendfrom(call: &Call<'_>) -> Answer {
+fn sendfrom(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let from = call.args.required_address("from", version)?;
     let to = call.args.required_address("to", version)?;
     let paid = call.args.positive_amount("amount")?;
-    let rate = fees::chosen(call, None)?;
-    call.wallet()?.with(call.context, |open| {
-        payments::check_unlocked(open)?;
+    let rate = fees::requested_rate(call, None)?;
+    call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
         if !open.wallet.owns(&from) {
             let address = call.context.address(from);
             let message = format!("{address} is not an address of this wallet");
             return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
         }
-        let order = Order {
+        let request = SpendRequest {
             from: Some(from),
-            ..Order::new(vec![(to, paid)], rate)
+            ..SpendRequest::new(vec![(to, paid)], rate)
         };
-        Ok(describe(&pay(call, open, order, Note::default())?))
+        Ok(describe(&pay(call, open, request, TxMetadata::default())?))
     })
 }
 
-pub(super) fn pay(
+pub(crate) fn pay(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
-    order: Order,
-    note: Note,
+    request: SpendRequest,
+    metadata: TxMetadata,
 ) -> Result<SignedPayment, RpcError> {
-    payments::check_unlocked(open)?;
-    let prepared = payments::prepare(call.context, open, order)?;
-    payments::send(call.context, open, prepared, note)
+    spend::check_unlocked(open)?;
+    let prepared = spend::prepare(&call.wallet_context(), open, request)?;
+    Ok(spend::send(
+        &call.wallet_context(),
+        open,
+        prepared,
+        metadata,
+    )?)
 }
 
-fn sendtoaddress(call: &Call<'_>) -> Answer {
+fn sendtoaddress(call: &Call<'_>) -> RpcResult {
     let to = address_of(call, call.args.required_text("address")?)?;
     let paid = call.args.positive_amount("amount")?;
-    let rate = fees::chosen(call, None)?;
+    let rate = fees::requested_rate(call, None)?;
     check_avoid_reuse(call)?;
     let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
-    let order = Order {
+    let request = SpendRequest {
         replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
         fee_payers: if subtract { vec![0] } else { Vec::new() },
-        ..Order::new(vec![(to, paid)], rate)
+        ..SpendRequest::new(vec![(to, paid)], rate)
     };
     let text = |name| call.args.text(name).unwrap_or_default().to_owned();
-    let note = Note {
+    let metadata = TxMetadata {
         comment: text("comment"),
         to: text("comment_to"),
         replaces: None,
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, order, note))?;
-    Ok(told(call, &signed))
+    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
+    Ok(send_result(call, &signed))
 }
 
-fn sendmany(call: &Call<'_>) -> Answer {
+fn sendmany(call: &Call<'_>) -> RpcResult {
     if call
         .args
         .text("dummy")
@@ -178,23 +189,23 @@ fn sendmany(call: &Call<'_>) -> Answer {
     let payers = call.args.list("subtractfeefrom").unwrap_or_default();
     let fee_payers = fee_payers(call, &recipients, payers)?;
     let least: i64 = call.args.integer("minconf")?.unwrap_or(0);
-    let order = Order {
+    let request = SpendRequest {
         fee_payers,
         confirmations: within(least, i64::MAX),
         replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
-        ..Order::new(recipients, fees::chosen(call, None)?)
+        ..SpendRequest::new(recipients, fees::requested_rate(call, None)?)
     };
-    let note = Note {
+    let metadata = TxMetadata {
         comment: call.args.text("comment").unwrap_or_default().to_owned(),
-        ..Note::default()
+        ..TxMetadata::default()
     };
     let wallet = call.wallet()?;
-    let signed = wallet.with(call.context, |open| pay(call, open, order, note))?;
-    Ok(told(call, &signed))
+    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
+    Ok(send_result(call, &signed))
 }
 
-/// Reads who gets how much: `{"address": n, ...}`, or a list of such objects. No address twice.
-pub(super) fn recipients(
+/// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
+pub(crate) fn recipients(
     call: &Call<'_>,
     value: &Value,
 ) -> Result<Vec<(PubkeyHash, Amount)>, RpcError> {
@@ -204,7 +215,7 @@ pub(super) fn recipients(
             let hash = address_of(call, address)?;
             let units = amount_of("amount", value)?;
             if units == Amount::ZERO {
-                let message = "Invalid amount: it is 0; the least is 0.00000001";
+                let message = "Invalid amount: must be at least 0.00000001";
                 return Err(RpcError::new(code::TYPE_ERROR, message));
             }
             found.push((hash, units));
@@ -226,7 +237,7 @@ pub(super) fn recipients(
         _ => {
             return Err(RpcError::new(
                 code::TYPE_ERROR,
-                "outputs must be an object or a list of objects",
+                "outputs must be an object or an array of objects",
             ));
         }
     }
@@ -234,7 +245,7 @@ pub(super) fn recipients(
     Ok(found)
 }
 
-fn told(call: &Call<'_>, signed: &SignedPayment) -> Value {
+fn send_result(call: &Call<'_>, signed: &SignedPayment) -> Value {
     if !call.args.boolean("verbose").unwrap_or(false) {
         return json!(signed.txid);
     }
@@ -255,12 +266,4 @@ fn describe(signed: &SignedPayment) -> Value {
         "fee": amount(signed.fee),
         "change": amount(signed.change.unwrap_or(Amount::ZERO)),
     })
-}
-
-/// The rate at which a payment's fee is no loss to it.
-pub(super) const fn rate_of(fee: Amount, bytes: u64) -> FeeRate {
-    match fee.units().saturating_mul(1000).checked_div(bytes) {
-        Some(rate) => FeeRate::per_kilobyte(rate),
-        None => FeeRate::ZERO,
-    }
 }

@@ -1,42 +1,43 @@
-//! `simulaterawtransaction`: what transactions would do to the balance.
+//! `simulaterawtransaction`: the balance change that transactions would cause.
 
 use std::collections::{HashMap, HashSet};
 
 use serde_json::json;
 
-use super::options::INCLUDE_WATCHONLY;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
-use crate::rpc::amount::signed_amount;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::method::{Answer, Call, Kind, Method, optional, required};
-use crate::rpc::payments::previous_coins;
-use crate::rpc::raw_transaction::decode_unfunded;
+use crate::rpc::json::amount::signed_amount;
+use crate::rpc::json::raw_transaction::decode_unfunded;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet_service::spend::previous_coins;
 
-pub(super) const SIMULATERAWTRANSACTION: Method = Method {
+use super::options::INCLUDE_WATCHONLY;
+
+pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
     name: "simulaterawtransaction",
     params: &[
         required(
             "rawtxs",
             Kind::List,
-            "Transactions, hex-encoded; each may spend outputs of those before it",
+            "Hex-encoded transactions; each may spend outputs of earlier ones",
         ),
-        optional("options", Kind::Object, "Nothing of effect").with(&[&[INCLUDE_WATCHONLY]]),
+        optional("options", Kind::Object, "Ignored options").with_options(&[&[INCLUDE_WATCHONLY]]),
     ],
-    about: "By how much the balance of the wallet would change if transactions were signed and sent. They may lack signatures, and inputs.",
+    description: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
     result: "{\"balance_change\": n} (object)",
     run: simulaterawtransaction,
 };
 
-fn simulaterawtransaction(call: &Call<'_>) -> Answer {
+fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     let texts = call.args.required_texts("rawtxs")?;
     let transactions = texts.into_iter().map(decode_unfunded);
     let transactions: Vec<Transaction> = transactions.collect::<Result<_, _>>()?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
-    // First, since it takes time, and whoever has the wallet keeps others from it.
+    // Look up the coins before taking the wallet lock, as this can be slow.
     let spent = transactions.iter().map(|tx| spent_coins(call, tx));
     let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
-    let change = wallet.with(call.context, |open| {
+    let change = wallet.with_synced(|open| {
         let wallet = &*open.wallet;
         change(&transactions, &spent, |hash| {
             wallet.watches(coin_type, hash)
@@ -45,27 +46,33 @@ fn simulaterawtransaction(call: &Call<'_>) -> Answer {
     Ok(json!({ "balance_change": signed_amount(change) }))
 }
 
-/// The coins of chain and mempool that a transaction spends.
+/// The coins that a transaction spends, from the chain and the mempool.
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
-    call.check_running()?;
+    call.check_cancelled()?;
     let inputs = tx.inputs.iter().map(|input| input.previous_output);
-    previous_coins(call.context, &inputs.collect::<Vec<_>>())
+    Ok(previous_coins(
+        &call.wallet_context(),
+        &inputs.collect::<Vec<_>>(),
+    )?)
 }
 
-/// The change of the balance of whom `owns` knows, in base units. `coins` has what chain and mempool have of the coins that each
-/// transaction spends.
+/// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
+/// transaction, the inputs found in the chain or the mempool.
 fn change(
     transactions: &[Transaction],
     coins: &[HashMap<OutPoint, Coin>],
     owns: impl Fn(&PubkeyHash) -> bool,
 ) -> Result<i128, RpcError> {
-    let counted = |value: Amount, owner: &PubkeyHash| match owns(owner) {
-        true => i128::from(value.units()),
-        false => 0,
+    let counted = |value: Amount, owner: &PubkeyHash| {
+        if owns(owner) {
+            i128::from(value.units())
+        } else {
+            0
+        }
     };
     let mut change = 0;
     let mut spent: HashSet<OutPoint> = HashSet::new();
-    // What counts of the outputs of the transactions up to now.
+    // The wallet's value in each output of the transactions processed so far.
     let mut made: HashMap<OutPoint, i128> = HashMap::new();
     for (tx, coins) in transactions.iter().zip(coins) {
         for point in tx.inputs.iter().map(|input| input.previous_output) {

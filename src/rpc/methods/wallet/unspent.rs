@@ -1,4 +1,4 @@
-//! `listunspent`. What it finds is collected while nobody else uses the wallet, and shown after.
+//! `listunspent`. Coins are collected under the wallet lock and formatted after releasing it.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
@@ -6,53 +6,72 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::addresses::{hashes, unique};
-use super::coins::MIN_CONFIRMATIONS;
-use super::options::within;
 use crate::primitives::{Amount, OutPoint, PubkeyHash};
 use crate::rpc::error::RpcError;
-use crate::rpc::method::{Answer, Call, Kind, Method, optional};
-use crate::rpc::wallet_service::{OpenWallet, ShownAddress};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
 use crate::wallet::{Descriptor, ListedCoin, Source};
+use crate::wallet_service::{AddressDisplay, OpenWallet};
 
-pub(super) const LISTUNSPENT: Method = Method {
+use super::addresses::{hashes, unique};
+use super::balances::MIN_CONFIRMATIONS;
+use super::options::within;
+
+pub(crate) const LISTUNSPENT: Method = Method {
     name: "listunspent",
     params: &[
         MIN_CONFIRMATIONS,
         optional(
             "maxconf",
             Kind::Integer,
-            "Only coins with at most so many confirmations (default 9999999)",
+            "Only include coins with at most this many confirmations (default: 9999999)",
         ),
-        optional("addresses", Kind::List, "Only coins of these addresses"),
+        optional(
+            "addresses",
+            Kind::List,
+            "Only include coins of these addresses",
+        ),
         optional(
             "include_unsafe",
             Kind::Boolean,
-            "Also unconfirmed money from others (default true)",
+            "Include unconfirmed outputs received from others (default: true)",
         ),
-        optional("query_options", Kind::Object, "Which of them").with(&[&[
-            optional("minimumAmount", Kind::Amount, "Coins of at least so much").or("0"),
-            optional("maximumAmount", Kind::Amount, "Coins of at most so much"),
-            optional("maximumCount", Kind::Integer, "At most so many; 0 for all").or("0"),
+        optional("query_options", Kind::Object, "Further filters").with_options(&[&[
+            optional(
+                "minimumAmount",
+                Kind::Amount,
+                "The minimum value of each coin",
+            )
+            .with_default("0"),
+            optional(
+                "maximumAmount",
+                Kind::Amount,
+                "The maximum value of each coin",
+            ),
+            optional(
+                "maximumCount",
+                Kind::Integer,
+                "The maximum number of coins, or 0 for all",
+            )
+            .with_default("0"),
             optional(
                 "minimumSumAmount",
                 Kind::Amount,
-                "As many as are worth so much together",
+                "Stop once the listed coins are worth this much in total",
             ),
             optional(
                 "include_immature_coinbase",
                 Kind::Boolean,
-                "Also mined coins that are not old enough",
+                "Include immature coinbase outputs",
             )
-            .or("false"),
+            .with_default("false"),
         ]]),
     ],
-    about: "The coins of the wallet that nothing spends, without those that are kept back (lockunspent).",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
     result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
     run: listunspent,
 };
 
-/// Which coins `listunspent` is asked for.
+/// The filters of a `listunspent` call.
 struct Query {
     confirmations: RangeInclusive<u32>,
     addresses: Option<HashSet<PubkeyHash>>,
@@ -87,17 +106,17 @@ impl Query {
         })
     }
 
-    fn takes(&self, coin: &ListedCoin) -> bool {
+    fn accepts(&self, coin: &ListedCoin) -> bool {
         (coin.is_trusted || self.include_unsafe)
             && (!coin.is_immature || self.include_immature)
             && (self.least..=self.most).contains(&coin.coin.value)
     }
 }
 
-/// The coins that are listed, and what the wallet knows of their addresses.
+/// The matching coins and the wallet's data for their addresses.
 #[derive(Default)]
 struct Found {
-    /// Each with the position of its address.
+    /// Each coin with the index of its address in `hashes`.
     coins: Vec<(ListedCoin, usize)>,
     hashes: Vec<PubkeyHash>,
     labels: Vec<Option<String>>,
@@ -115,8 +134,8 @@ impl Found {
         let mut positions: HashMap<PubkeyHash, usize> = HashMap::new();
         let mut total = 0;
         let (confirmations, addresses) = (query.confirmations.clone(), query.addresses.as_ref());
-        for coin in open.book.unspent_with(confirmations, addresses) {
-            if !query.takes(&coin) || open.kept_back.contains(&coin.outpoint) {
+        for coin in open.tx_store.unspent_with(confirmations, addresses) {
+            if !query.accepts(&coin) || open.locked_coins.contains(&coin.outpoint) {
                 continue;
             }
             if found.coins.len() >= query.max_count || total >= query.enough.units() {
@@ -155,7 +174,7 @@ impl Found {
     }
 }
 
-/// What all coins of an address show alike.
+/// The result fields common to all coins of one address.
 #[derive(Serialize)]
 struct Shared<'a> {
     address: &'a str,
@@ -172,7 +191,7 @@ struct Shared<'a> {
 }
 
 impl<'a> Shared<'a> {
-    fn new(shown: &'a ShownAddress, label: Option<&'a str>) -> Self {
+    fn new(shown: &'a AddressDisplay, label: Option<&'a str>) -> Self {
         let descriptor = shown.descriptor.as_ref();
         Self {
             address: &shown.address,
@@ -185,24 +204,26 @@ impl<'a> Shared<'a> {
         }
     }
 
-    /// As JSON without the braces.
+    /// Serializes the fields as JSON without the enclosing braces.
     fn text(&self) -> String {
-        let text = serde_json::to_string(self).expect("texts and truths are JSON");
+        let text = serde_json::to_string(self).expect("strings and booleans always serialize");
         text.get(1..text.len() - 1).unwrap_or_default().to_owned()
     }
 }
 
-/// Bytes of a coin beside those of its address, at most.
+/// Upper bound on a coin's JSON size, excluding the address fields.
 const COIN_BYTES: usize = 180;
 
-fn listunspent(call: &Call<'_>) -> Answer {
+fn listunspent(call: &Call<'_>) -> RpcResult {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
-    let found = wallet.with(call.context, |open| Ok(Found::collect(&query, open)))?;
+    let found = wallet.with_synced(|open| Ok(Found::collect(&query, open)))?;
     let spec = call.context.spec();
-    let shown = wallet.shown(found.key_changes, &found.hashes, |position| {
-        ShownAddress::new(&found.hashes[position], found.source(position), spec)
-    });
+    let shown = wallet
+        .loaded
+        .address_displays(found.key_changes, &found.hashes, |position| {
+            AddressDisplay::new(&found.hashes[position], found.source(position), spec)
+        });
     let shared = shown.iter().zip(&found.labels);
     let shared: Vec<String> = shared
         .map(|(shown, label)| Shared::new(shown, label.as_deref()).text())
@@ -220,7 +241,7 @@ fn listunspent(call: &Call<'_>) -> Answer {
         put_coin(&mut text, coin, &shared[*at]);
     }
     text.push(']');
-    call.answer_with_text(text)
+    call.raw_result(text)
 }
 
 fn put_coin(text: &mut String, coin: &ListedCoin, shared: &str) {
