@@ -1,10 +1,13 @@
-//! Keeping the active chain the best one: each change of it is one batch, or where that would take too much memory, several.
+//! Activation of the best chain (Bitcoin Core's `ActivateBestChain`). A tip change is written as
+//! one atomic batch, or as several if one would use too much memory.
 //!
 //! # Invariants
-//! - Each batch ends in a chain that is valid and whole. What a kill between two leaves goes on to the best chain when it is
-//!   opened.
-//! - Nobody is told of a change before it is complete, and then as of one. It ends where a bad block turns the way: so whoever
-//!   follows the events passes every block that was in the active chain, and can take back what was judged on it.
+//! - Every batch leaves a valid, complete chain on disk. After a crash between two batches, the
+//!   next startup continues to the best chain.
+//! - Events are published once, after the whole tip change, even if it took several batches. If an
+//!   invalid block interrupts the change, the part already written is published first. Subscribers
+//!   therefore see every block that was ever on the active chain and can undo state derived from
+//!   it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,30 +23,35 @@ use crate::consensus::{CheckedBlock, RuleError};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
 use crate::storage::{Batch, Durability, StorageError};
 
-/// Blocks this many spacings old are being caught up with: their commits are not synced one by one.
+/// Blocks older than this many target spacings count as initial block download (IBD). Their commits
+/// are not fsynced individually.
 const CATCH_UP_SPACINGS: u64 = 60;
-/// Where not every block is synced, every so many are, which bounds what a power cut costs.
+/// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
+/// failure.
 const SYNC_EVERY: u32 = 500;
 
-/// A change of the active chain that is under way.
+/// State of a tip change in progress, which may span several write batches.
 pub(super) struct Change<'p> {
-    /// What is in the tree and not on the disk. It goes there when no block is to be disconnected any more, in one batch with what
-    /// follows: until then, the tip may lie above a block that is marked as invalid in the tree.
+    /// Block index changes that are not on disk yet. They are written with the first batch that
+    /// reaches the fork point. Writing them earlier could leave the stored tip above a block that
+    /// is stored as invalid.
     pending: Option<&'p Pending>,
-    /// The block that led to the change, if one did; else somebody asked for it, or the chain was opened.
+    /// The newly submitted block that triggered the change. `None` for a manual change and at
+    /// startup.
     fresh: Option<&'p CheckedBlock>,
+    /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
     is_asked_for: bool,
-    /// The tip that everybody knows of and the height of the lowest block that was the tip since; none where it still is.
+    /// The last published tip, and the lowest tip height since then. `None` if the published tip is
+    /// current.
     since: Option<(BlockHash, u32)>,
-    /// Whether blocks were disconnected.
+    /// Whether any block was disconnected.
     went_back: bool,
-    /// Blocks of the last batch, so that they need not be read again to tell of them.
+    /// Blocks of the last batch, cached so that their events need no disk read.
     kept: HashMap<BlockHash, Arc<Block>>,
     rejected: Vec<(BlockHash, RuleError)>,
 }
 
 impl<'p> Change<'p> {
-    /// Nothing is done.
     pub fn new(pending: Option<&'p Pending>) -> Self {
         let fresh = pending.and_then(|pending| pending.block.as_ref());
         Self {
@@ -57,18 +65,19 @@ impl<'p> Change<'p> {
         }
     }
 
-    /// Blocks come again from peers; that others were left, or that somebody said so, does not.
+    /// Whether to fsync: after a reorg or a manual change. Newly connected blocks can be downloaded
+    /// again after a power loss; these changes cannot.
     const fn must_be_synced(&self) -> bool {
         self.went_back || self.is_asked_for
     }
 }
 
 impl Engine {
-    /// Goes over to the best chain until there is no better one. Writes `pending` to the disk in any case, and in one batch with
-    /// the change of the active chain that it leads to, so that no kill can come between the two.
+    /// Moves the tip to the best valid chain and returns the blocks found invalid on the way.
     ///
-    /// A branch that turns out invalid leaves everything as it was, except that its bad block is remembered. Returns the blocks
-    /// that were found invalid on the way.
+    /// `pending` is always written. If it changes the tip, it shares a batch with that change, so
+    /// that a crash cannot separate the two. A branch that fails validation changes nothing, except
+    /// that its invalid block is marked.
     pub(super) fn activate(
         &mut self,
         pending: Option<&Pending>,
@@ -79,10 +88,10 @@ impl Engine {
         if let Some(pending) = change.pending {
             let mut batch = self.shared.store.batch();
             put_pending(&mut batch, &self.shared.tree(), pending);
-            // A side branch can be fetched again: it is not worth a wait for the disk.
+            // No fsync: a side-branch block can be downloaded again.
             self.shared.store.commit(batch, Durability::Buffered)?;
         }
-        // The last batch waited for the disk, unless it was meant to be followed by another.
+        // The last batch skipped its fsync if another batch was expected to follow.
         if change.must_be_synced() && self.has_unsynced() {
             self.sync()?;
         }
@@ -178,7 +187,8 @@ impl Engine {
         Ok(true)
     }
 
-    /// Tells everybody of what was written since they were told last: one way back from a tip, and on from there.
+    /// Publishes events for everything written since the last publication: the disconnected blocks,
+    /// the connected blocks, the reorg (if any) and the new tip.
     fn tell(&self, change: &mut Change<'_>) -> Result<(), StorageError> {
         let Some((old_tip, lowest)) = change.since.take() else {
             return Ok(());
@@ -223,7 +233,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Keeps the coins in memory in step with a written change while catching up; at the tip they are not worth the memory.
+    /// Applies a committed diff to the coin cache during IBD. After IBD the cache is not worth its
+    /// memory and is cleared.
     pub(super) fn follow_coins(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
         match self.is_catching_up(block_time, now) {
             true => self.coins.apply(diff),
@@ -231,14 +242,14 @@ impl Engine {
         }
     }
 
-    /// Whether a block of that time is being caught up with.
+    /// Whether a block with this timestamp is old enough to count as IBD.
     pub(super) fn is_catching_up(&self, block_time: u64, now: u64) -> bool {
         let age = now.saturating_sub(block_time);
         age > CATCH_UP_SPACINGS * u64::from(self.shared.spec.target_spacing)
     }
 
-    /// Whether this commit of `blocks` blocks waits for the disk. Where the disk `may_wait`, because others follow or the blocks
-    /// are old, it does now and then.
+    /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
+    /// follow, or IBD), only one commit per `SYNC_EVERY` blocks is.
     pub(super) fn durability(&mut self, blocks: u32, may_wait: bool) -> Durability {
         self.unsynced += blocks;
         if !self.sync_writes || (may_wait && self.unsynced < SYNC_EVERY) {
@@ -248,19 +259,20 @@ impl Engine {
         Durability::Synced
     }
 
-    /// Whether blocks were written that [`Engine::sync`] would bring to the disk.
+    /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
     pub const fn has_unsynced(&self) -> bool {
         self.sync_writes && self.unsynced > 0
     }
 
-    /// Waits until all that was written is on the disk.
+    /// Fsyncs all commits so far.
     pub fn sync(&mut self) -> Result<(), StorageError> {
         self.shared.store.sync()?;
         self.unsynced = 0;
         Ok(())
     }
 
-    /// Remembers that a block is invalid; `is_new` says that it was just submitted.
+    /// Marks a block invalid and publishes its rejection. `is_new` means that it is the block being
+    /// submitted.
     fn reject(
         &mut self,
         bad: BlockHash,
@@ -268,7 +280,7 @@ impl Engine {
         is_new: bool,
     ) -> Result<(), StorageError> {
         self.remember_invalid(&bad)?;
-        // A new block's rejection is published with the answer to its sender.
+        // `accept_block` publishes the rejection of the block being submitted.
         if !is_new {
             self.publish(ChainEvent::Rejected {
                 hash: bad,
@@ -278,7 +290,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Remembers that a block breaks a rule. It is not in the active chain.
+    /// Persists the invalid flag of a block that is not on the active chain.
     pub(super) fn remember_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
         self.shared.tree_mut().mark_invalid(hash);
         let mut batch = self.shared.store.batch();
@@ -286,9 +298,9 @@ impl Engine {
         self.shared.store.commit(batch, Durability::Buffered)
     }
 
-    /// Treats a block as invalid from now on, and leaves it if it is in the active chain (Bitcoin Core, `invalidateblock`).
+    /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
     ///
-    /// Mark and disconnection are one batch: a kill leaves both or neither.
+    /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
     pub fn invalidate(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
         let known = self.shared.tree().get(hash).map(|record| record.height);
         if known.is_none_or(|height| height == 0) {
@@ -305,7 +317,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes back that a block, its ancestors or its descendants are invalid (Bitcoin Core, `reconsiderblock`).
+    /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
     pub fn reconsider(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
         if shared.tree().get(hash).is_none() {
@@ -320,7 +332,7 @@ impl Engine {
             }
         };
         let changed = shared.tree_mut().clear_invalid(hash, &mut stored);
-        // A body that cannot be read is not one that is missing: nothing of this is written.
+        // Do not record an unreadable body as missing: fail before anything is written.
         if let Some(error) = failure {
             return Err(error.into());
         }
@@ -334,7 +346,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Goes over to a block, if no other has more work (Bitcoin Core, `preciousblock`).
+    /// Makes a block the tip, unless another chain has more work (`preciousblock`).
     pub fn prefer(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
         if self.shared.tree().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
@@ -354,13 +366,13 @@ impl Engine {
         self.shared.events.publish(Event::Chain(event));
     }
 
-    /// Writes everything down before a clean stop.
+    /// Flushes the database before a graceful shutdown.
     pub fn flush(&self) -> Result<(), StorageError> {
         self.shared.store.flush()
     }
 }
 
-/// The body and the records of what is not on the disk yet.
+/// Adds the pending block body and header records to the batch.
 fn put_pending(batch: &mut Batch<'_>, tree: &BlockTree, pending: &Pending) {
     if let Some(block) = &pending.block
         && let Some(record) = tree.get(&block.hash())
@@ -372,7 +384,7 @@ fn put_pending(batch: &mut Batch<'_>, tree: &BlockTree, pending: &Pending) {
     }
 }
 
-/// What is known of a header now.
+/// Adds the current block index record of `hash` to the batch.
 fn put_record(batch: &mut Batch<'_>, tree: &BlockTree, hash: &BlockHash) {
     if let Some(record) = tree.get(hash) {
         batch.put_header(hash, record);

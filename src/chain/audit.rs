@@ -1,8 +1,10 @@
-//! Everything that follows from the blocks, computed again and compared with what is stored.
+//! Audit of the derived column families: recomputes them from the blocks and compares with what is
+//! stored.
 //!
-//! One pass over the blocks and one over each column, in memory that does not grow with either: sets are compared by the sums of
-//! the hashes of their rows. What a block spent is taken from its undo data; were that wrong, the sums would not meet. The
-//! rules are not applied again: `revalidate` does that.
+//! The audit makes one pass over the blocks and one over each column family. It uses constant
+//! memory, because sets are compared by the sum of their entries' hashes. Spent coins are taken
+//! from the undo data; wrong undo data makes the sums differ. Consensus rules are not checked
+//! again: `revalidate` does that.
 
 use super::consistency::is_own_body;
 use super::reader::ChainReader;
@@ -11,46 +13,46 @@ use super::transition::touched_addresses;
 use crate::primitives::{Block, BlockHash, BlockUndo, CoinStats, OutPoint, Transaction, coins_of};
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 
-/// Faults that are told in full.
+/// Maximum number of inconsistencies reported in detail.
 const MAX_FAULTS: usize = 20;
 
-/// What is stored, beside what the blocks say.
+/// The stored chain state compared with the state recomputed from the blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Audit {
-    /// The stats that every commit carries on.
+    /// The UTXO set statistics that each commit updates incrementally.
     pub recorded: CoinStats,
-    /// The stats of the coins that are stored.
+    /// Statistics of the stored UTXO set, from a full scan.
     pub stored: CoinStats,
-    /// The stats of the coins that follow from the blocks.
+    /// Statistics of the UTXO set recomputed from the blocks.
     pub recomputed: CoinStats,
-    /// The other columns that follow from the blocks.
+    /// Results for the other derived column families.
     pub columns: Vec<ColumnAudit>,
-    /// The first things that are wrong, in words.
+    /// Descriptions of the first inconsistencies found.
     pub faults: Vec<String>,
-    /// How many there are.
+    /// Total number of inconsistencies.
     pub fault_count: u64,
 }
 
-/// The rows of a column, and those that follow from the blocks.
+/// Stored and recomputed digests of one column family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ColumnAudit {
-    /// The column.
+    /// Name of the column family.
     pub column: &'static str,
-    /// What is stored.
+    /// Digest of the stored entries.
     pub stored: RowSum,
-    /// What follows from the blocks.
+    /// Digest of the entries recomputed from the blocks.
     pub recomputed: RowSum,
 }
 
 impl ColumnAudit {
-    /// Whether both are the same rows.
+    /// Whether the stored entries match the recomputed ones.
     pub fn is_sound(&self) -> bool {
         self.stored == self.recomputed
     }
 }
 
 impl Audit {
-    /// Whether all accounts agree.
+    /// Whether all statistics and digests match and no inconsistency was found.
     pub fn is_sound(&self) -> bool {
         self.recorded == self.stored
             && self.stored == self.recomputed
@@ -60,17 +62,18 @@ impl Audit {
 }
 
 impl ChainReader {
-    /// Compares everything that is stored of the active chain with its blocks. Reads everything; nobody may write meanwhile.
-    /// `progress` is told the height after each block.
+    /// Compares all stored data of the active chain with its blocks. The database must not be
+    /// written during the audit. `progress` is called with the height after each block.
     ///
     /// # Errors
-    /// A failure to read the record of the coins. Whatever else is damaged is part of the answer.
+    /// Fails only if the UTXO set statistics cannot be read. Any other corruption is reported in
+    /// the result.
     pub fn audit(&self, progress: &mut dyn FnMut(u32)) -> Result<Audit, StorageError> {
         let recorded = self.coin_stats()?;
         let mut fold = Fold::new(self.store(), &recorded);
         for height in 0..=recorded.height {
             if let Err(error) = fold.block(height) {
-                // A damaged block or record: the accounts after it cannot meet any more.
+                // A corrupt block or record. The digests will not match either.
                 fold.fault(format!("height {height}: {error}"));
             }
             progress(height);
@@ -81,7 +84,7 @@ impl ChainReader {
         if fold.parent != Some(recorded.tip) {
             let found = fold.parent.unwrap_or_default();
             fold.fault(format!(
-                "the chain of blocks ends in {found}, the recorded tip is {}",
+                "the height index ends at block {found}, but the recorded tip is {}",
                 recorded.tip
             ));
         }
@@ -103,7 +106,7 @@ impl ChainReader {
     }
 }
 
-/// No coins, at the place of `stats`.
+/// Statistics of an empty UTXO set at the tip and height of `stats`.
 fn at(stats: &CoinStats) -> CoinStats {
     CoinStats {
         tip: stats.tip,
@@ -112,7 +115,7 @@ fn at(stats: &CoinStats) -> CoinStats {
     }
 }
 
-/// The rows of each column but the coins.
+/// Digests of the derived column families, except the UTXO set.
 #[derive(Default)]
 struct Sums {
     heights: RowSum,
@@ -134,10 +137,10 @@ impl Sums {
     }
 }
 
-/// The blocks so far.
+/// Recomputes the derived state, block by block.
 struct Fold<'s> {
     store: &'s Store,
-    /// The last block, and what its header record says.
+    /// Hash and header record of the previous block.
     parent: Option<BlockHash>,
     parent_record: Option<HeaderRecord>,
     coins: CoinStats,
@@ -166,7 +169,7 @@ impl<'s> Fold<'s> {
         }
     }
 
-    /// Adds what the block at a height does.
+    /// Applies the active chain's block at `height`.
     fn block(&mut self, height: u32) -> Result<(), StorageError> {
         let Some(hash) = self.store.hash_at(height)? else {
             self.fault(format!("height {height}: no block in the height index"));
@@ -177,7 +180,7 @@ impl<'s> Fold<'s> {
         self.sums.undo.add(&[hash.as_bytes()]);
         let parent = self.parent.replace(hash).unwrap_or_default();
         let before = self.parent_record.take();
-        // First: it tells where the body is.
+        // Read the header first: the body's key contains the height from its record.
         let Some(record) = self.store.header(&hash)? else {
             self.fault(format!("height {height}: the header of {hash} is missing"));
             return Ok(());
@@ -189,12 +192,12 @@ impl<'s> Fold<'s> {
         };
         if !is_own_body(&block, &hash) {
             self.fault(format!(
-                "height {height}: the body of {hash} is not its own"
+                "height {height}: the body of {hash} does not match its header"
             ));
         }
         if let Some(what) = wrong_record(&record, before.as_ref(), &parent, height, &block) {
             self.fault(format!(
-                "height {height}: the record of {hash} has a wrong {what}"
+                "height {height}: the header record of {hash} has the wrong {what}"
             ));
         }
         match self.store.undo(&hash)? {
@@ -223,14 +226,16 @@ impl<'s> Fold<'s> {
             .collect();
         if spent.len() != undo.spent.len() {
             self.fault(format!(
-                "height {height}: the block spends {} coins, its undo data holds {}",
+                "height {height}: the block spends {} coins, but its undo data has {}",
                 spent.len(),
                 undo.spent.len()
             ));
         }
         for (outpoint, coin) in spent.iter().zip(&undo.spent) {
             if self.coins.remove(outpoint, coin).is_none() {
-                self.fault(format!("height {height}: more is spent than there is"));
+                self.fault(format!(
+                    "height {height}: the block spends more than the UTXO set holds"
+                ));
             }
             let row = address_coin_row(&coin.pubkey_hash, outpoint, coin);
             self.sums.address_coins.remove(&[&row]);
@@ -242,7 +247,7 @@ impl<'s> Fold<'s> {
         }
     }
 
-    /// Adds up what is stored.
+    /// Scans the stored column families into `sums` and `coins`.
     fn read_columns(&mut self, sums: &mut Sums, coins: &mut CoinStats) {
         let store = self.store;
         self.read(store.all_heights(), |(height, hash)| {
@@ -281,7 +286,7 @@ impl<'s> Fold<'s> {
     }
 }
 
-/// What a header record says wrongly of itself, given its parent's record.
+/// Names the first field of a header record that disagrees with the block or the parent's record.
 fn wrong_record(
     record: &HeaderRecord,
     before: Option<&HeaderRecord>,
@@ -300,13 +305,13 @@ fn wrong_record(
         return Some("state");
     }
     if record.tx_count.map(|count| count as usize) != Some(block.transactions.len()) {
-        return Some("number of transactions");
+        return Some("transaction count");
     }
     let before = before?;
     let own_work = header.bits.to_target().ok().map(|target| target.work());
     let work = own_work.and_then(|own| before.chainwork.checked_add(own));
     if work != Some(record.chainwork) || record.chainwork <= before.chainwork {
-        return Some("work");
+        return Some("chainwork");
     }
     if record.latest_time != before.latest_time.max(header.time) {
         return Some("latest time");

@@ -1,16 +1,18 @@
-//! Many old blocks in one batch: what makes an import and a first synchronisation quick.
+//! Batched block connection for initial block download (IBD) and imports.
 //!
-//! While blocks come that extend the chain and are old, they are collected: their rows in a batch, their coins in a difference,
-//! their scripts with the threads that verify them. A [`Segment`] is written when it is large enough or nothing more comes; one
-//! more may be filled meanwhile, so that the cores verify while the disk writes. A coin that is made and spent within a segment
-//! never reaches the disk.
+//! Old blocks that extend the tip are staged in a [`Segment`]: their database entries go into a
+//! write batch, their coins into a UTXO diff, and their scripts to the script pool. A segment is
+//! committed when it is full or no more blocks arrive. A second segment fills meanwhile, so that
+//! script verification overlaps with disk writes. A coin that is created and spent within one
+//! segment is never written.
 //!
 //! # Invariants
-//! - A segment is a run of blocks on the active tip, so whatever a kill leaves is a prefix of the chain.
-//! - Nobody sees a block before its segment is written: until then the tree knows only its header, nothing is answered, and no
-//!   event tells of it.
-//! - The state after a segment is the state after its blocks one by one. Whatever is not the plain case (a fork, a block that
-//!   breaks a rule, a new block) is left to that way, after all segments are written.
+//! - A segment is a run of blocks on top of the active tip, so a crash leaves a prefix of the
+//!   chain.
+//! - A block is not visible before its segment is committed. Until then the block index has only
+//!   its header, the submitter gets no response, and no `Connected` event is published.
+//! - Committing a segment gives the same state as connecting its blocks one at a time. Forks,
+//!   invalid blocks and recent blocks take the single-block path, after all segments are committed.
 
 use std::sync::Arc;
 
@@ -29,13 +31,13 @@ use crate::consensus::CheckedBlock;
 use crate::primitives::{BlockHash, UtxoDiff};
 use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 
-/// A segment of this many bytes, rows and coins together, is written. Larger ones save more coins the way to the disk, and cost
-/// that memory twice or three times.
+/// Size (write batch plus UTXO diff) at which a segment is committed. Larger segments avoid writing
+/// more short-lived coins, but need two to three times their size in memory.
 const SEGMENT_BYTES: usize = 8 << 20;
-/// A segment of this many blocks is written. Tests see several.
+/// Block count at which a segment is committed. Small in tests, so that they span several segments.
 const SEGMENT_BLOCKS: usize = if cfg!(test) { 3 } else { 500 };
 
-/// A block that waits for its segment to be written.
+/// A block in a segment that is not committed yet.
 struct Staged {
     block: PreparedBlock,
     checked: CheckedBlock,
@@ -44,7 +46,7 @@ struct Staged {
     reply: Reply<BlockAccepted>,
 }
 
-/// A run of blocks that is written at once.
+/// Consecutive blocks that are committed in one write batch.
 struct Segment<'s> {
     batch: Batch<'s>,
     diff: UtxoDiff,
@@ -52,15 +54,15 @@ struct Segment<'s> {
     blocks: Vec<Staged>,
 }
 
-/// The segments that are not written yet.
+/// The uncommitted segments: one being filled, and at most one being verified.
 pub(super) struct CatchUp<'s> {
     shared: &'s Shared,
-    /// Full: it waits for its scripts.
+    /// A full segment that is waiting for script verification.
     full: Option<Segment<'s>>,
     open: Segment<'s>,
 }
 
-/// A block that is to be taken by itself.
+/// A block handed back for the single-block path, with its response channel.
 pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
 impl<'s> Segment<'s> {
@@ -80,7 +82,6 @@ impl<'s> Segment<'s> {
 }
 
 impl<'s> CatchUp<'s> {
-    /// Nothing is collected.
     pub fn new(shared: &'s Shared) -> Self {
         Self {
             shared,
@@ -93,7 +94,7 @@ impl<'s> CatchUp<'s> {
         self.full.is_none() && self.open.blocks.is_empty()
     }
 
-    /// The last block that is collected.
+    /// Hash of the last staged block.
     pub fn last(&self) -> Option<BlockHash> {
         let last = self.staged().next_back();
         last.map(|staged| staged.checked.hash())
@@ -104,7 +105,7 @@ impl<'s> CatchUp<'s> {
         full.chain(&self.open.blocks)
     }
 
-    /// Collects a block, or hands it back with nothing changed.
+    /// Stages a block. If it needs the single-block path, returns it and changes nothing.
     pub fn stage(
         &mut self,
         engine: &mut Engine,
@@ -173,7 +174,8 @@ impl<'s> CatchUp<'s> {
         Ok(None)
     }
 
-    /// The record that the block's header will have, and whether the header is new; `None` where this is not the plain case.
+    /// Returns the block's future header record and whether the header is new. `None` if the block
+    /// needs the single-block path.
     fn record_of(
         &self,
         engine: &Engine,
@@ -207,7 +209,7 @@ impl<'s> CatchUp<'s> {
         Some((record, is_new))
     }
 
-    /// Tells the tree of a header, as if it had come alone.
+    /// Adds a header to the block index, as if it had been submitted without its body.
     fn insert_header(&self, engine: &Engine, checked: &CheckedBlock, record: &HeaderRecord) {
         let header_only = HeaderRecord {
             state: BodyState::HeaderOnly,
@@ -228,7 +230,7 @@ impl<'s> CatchUp<'s> {
         }
     }
 
-    /// Writes everything that is collected.
+    /// Commits all staged blocks.
     pub fn settle(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
         self.write_full(engine, now)?;
         let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
@@ -238,8 +240,8 @@ impl<'s> CatchUp<'s> {
         self.write_full(engine, now)
     }
 
-    /// Writes the full segment once its scripts are verified, and tells everybody. If one fails, everything that is collected is
-    /// taken apart.
+    /// Waits for the full segment's scripts, commits it and responds to the submitters. If a script
+    /// fails, all staged blocks are resubmitted one at a time.
     fn write_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
         let Some(segment) = self.full.take() else {
             return Ok(());
@@ -267,14 +269,15 @@ impl<'s> CatchUp<'s> {
         for staged in blocks {
             let height = staged.record.height;
             let answer = written.clone().map(|()| BlockAccepted::NewTip { height });
-            // Nobody may be waiting any more, which is fine.
+            // The submitter may have dropped its receiver.
             let _ = staged.reply.send(answer);
         }
         written
     }
 }
 
-/// Writes a run of blocks whose scripts are verified, then tells everybody but the senders.
+/// Commits blocks whose scripts are verified and publishes their events. The caller responds to the
+/// submitters.
 fn write(
     engine: &mut Engine,
     mut batch: Batch<'_>,
@@ -286,20 +289,23 @@ fn write(
     let last = blocks.last().expect("a full segment has blocks");
     let (tip, record) = (last.checked.hash(), last.record);
     let stats = engine.stats.after(diff, tip, record.height);
-    let stats = stats.ok_or_else(|| missing("coin stats that fit", &tip))?;
+    let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
     batch.apply(diff, &stats);
     let time = u64::from(record.header.time);
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);
     shared.store.commit(batch, durability)?;
     {
-        // At once: until then, readers find disk and tree at odds.
+        // Update the block index immediately: until then, it disagrees with the database.
         let mut tree = shared.tree_mut();
         let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
         for (hash, staged) in hashes.iter().zip(blocks) {
             tree.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
             let received = tree.get(hash).and_then(|record| record.received);
-            assert_eq!(received, staged.record.received, "nothing came in between");
+            assert_eq!(
+                received, staged.record.received,
+                "no other block is accepted while blocks are staged"
+            );
         }
         tree.set_active(engine.stats.height, &hashes);
     }
@@ -320,10 +326,11 @@ fn write(
     Ok(())
 }
 
-/// Takes collected blocks one by one, as if they had come so.
+/// Resubmits staged blocks through the single-block path.
 fn take_apart(engine: &mut Engine, blocks: Vec<Staged>, now: u64) -> Result<(), SubmitError> {
     let shared = Arc::clone(engine.shared());
-    // Their headers are in the tree already; on the disk, a header must be there before its children.
+    // Their headers are in the block index but not on disk. Store them first, because a stored
+    // header needs a stored parent.
     let mut batch = shared.store.batch();
     for staged in &blocks {
         let hash = staged.checked.hash();

@@ -1,33 +1,33 @@
-//! Where the time comes from.
+//! Injectable time source for block validation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::primitives::unix_now;
 
-/// Seconds since 1970, from wherever the caller takes the time.
+/// A function that returns the current Unix time in seconds.
 pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// The clock of this computer.
+/// The system clock.
 pub fn system_clock() -> Clock {
     Arc::new(unix_now)
 }
 
-/// A clock that follows this computer's until it is set to a time, at which it then stands: for tests of whole nodes (Bitcoin
-/// Core, `setmocktime`). Clones share it.
+/// A clock that follows the system clock until a mock time is set (`setmocktime`), for tests of
+/// whole nodes. Clones share the mock time.
 #[derive(Debug, Clone, Default)]
 pub struct SettableClock {
-    /// 0: the computer's.
+    /// The mock time, or 0 to use the system clock.
     time: Arc<AtomicU64>,
 }
 
 impl SettableClock {
-    /// Stands at so many seconds since 1970 from now on; 0 lets it follow the computer's clock again.
+    /// Freezes the clock at the Unix time `seconds`. 0 restores the system clock.
     pub fn set(&self, seconds: u64) {
         self.time.store(seconds, Ordering::Relaxed);
     }
 
-    /// The clock.
+    /// Returns a [`Clock`] that reads this clock.
     pub fn clock(&self) -> Clock {
         let time = Arc::clone(&self.time);
         Arc::new(move || match time.load(Ordering::Relaxed) {

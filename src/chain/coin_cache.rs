@@ -1,17 +1,18 @@
-//! Coins in memory, so that those made and spent while catching up are not read from the disk.
+//! In-memory UTXO cache, which saves disk reads for recently created coins during IBD.
 
 use std::collections::HashMap;
 
 use crate::primitives::{Coin, OutPoint, UtxoDiff};
 
-/// Coins of a generation at most: its table takes about 42 MB, and there are two. Tests see both come and go.
+/// Maximum coins per generation. Each of the two generations takes about 42 MB. Small in tests, so
+/// that they exercise eviction.
 const GENERATION: usize = if cfg!(test) { 8 } else { 450_000 };
 
-/// Some of the stored coins.
+/// A two-generation cache of a subset of the stored UTXO set.
 ///
 /// # Invariants
-/// A coin that is here is stored, and the same. So every change that is written is told to [`CoinCache::apply`], or the cache is
-/// cleared.
+/// Every cached coin equals the stored coin. After each commit, the caller must therefore pass the
+/// diff to [`CoinCache::apply`] or clear the cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
     young: HashMap<OutPoint, Coin>,
@@ -19,13 +20,12 @@ pub(super) struct CoinCache {
 }
 
 impl CoinCache {
-    /// A stored coin, if it is here.
     pub fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
         let found = self.young.get(outpoint);
         found.or_else(|| self.old.get(outpoint)).copied()
     }
 
-    /// Follows a change that was written.
+    /// Applies a committed UTXO diff.
     pub fn apply(&mut self, diff: &UtxoDiff) {
         for (outpoint, _) in diff.spent() {
             self.young.remove(outpoint);
@@ -35,13 +35,14 @@ impl CoinCache {
             if self.young.len() >= GENERATION {
                 self.old = std::mem::take(&mut self.young);
             }
-            // An older coin of the same outpoint would come back when the younger one is forgotten.
+            // Otherwise a stale coin with the same outpoint could resurface from the old
+            // generation.
             self.old.remove(outpoint);
             self.young.insert(*outpoint, *coin);
         }
     }
 
-    /// Forgets everything and gives the memory back.
+    /// Empties the cache and frees its memory.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
@@ -70,7 +71,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever happened to the set of coins, what the cache says is so.
+        /// After any sequence of UTXO changes, a cache hit returns the stored coin.
         #[test]
         fn a_cached_coin_is_the_stored_one(steps in prop::collection::vec((0_u8..40, any::<bool>()), 0..400)) {
             let mut stored: HashMap<OutPoint, Coin> = HashMap::new();

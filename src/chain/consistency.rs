@@ -1,7 +1,7 @@
-//! Whether the records of the tip agree, by a few look-ups; done at every opening.
+//! Quick consistency check of the database, run at every startup.
 //!
-//! Every commit changes all columns, so a column that lags behind or runs ahead shows at the tip: the effects of the last block
-//! are in each of them, and those of a next block in none.
+//! Every commit updates all column families, so one that is behind or ahead shows at the tip. A few
+//! lookups confirm that each has the tip block's effects and that the height index ends at the tip.
 
 use std::collections::HashMap;
 
@@ -10,33 +10,33 @@ use super::transition::touched_addresses;
 use crate::primitives::{Block, BlockHash, CoinStats, Work, coins_of};
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 
-/// The outcome of one look-up.
 type Check = Result<(), ChainError>;
 
-/// Checks that coin stats, height index, header, body, undo data and indexes belong to one tip, and that the chain is that of
-/// `genesis`. The stats of the coins that are stored.
+/// Checks that the UTXO set statistics, height index, header, body, undo data and indexes agree on
+/// one tip, and that the chain starts at `genesis`. Returns the UTXO set statistics.
 ///
 /// # Errors
-/// [`ChainError::Damaged`], which says what contradicts what; or the disk's.
+/// [`ChainError::Damaged`] describing the inconsistency, or a storage error.
 pub(super) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats, ChainError> {
     let stats = store
         .coin_stats()?
-        .ok_or_else(|| damaged("there are blocks, but no record of the coins"))?;
+        .ok_or_else(|| damaged("blocks are stored, but the UTXO set statistics are missing"))?;
     check_heights(store, genesis, &stats)?;
     let block = check_header_and_body(store, &stats)?;
     check_effects(store, &stats, &block)?;
     Ok(stats)
 }
 
-/// Checks that a database without headers is new, and not one that lost them. The stats of no coins.
+/// Checks that a database without headers is new, rather than one that lost its headers. Returns
+/// empty UTXO set statistics.
 pub(super) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
     match store.is_blank()? {
         true => Ok(CoinStats::EMPTY),
-        false => Err(damaged("there are blocks or coins, but no headers")),
+        false => Err(damaged("blocks or UTXOs are stored, but no headers")),
     }
 }
 
-/// All headers, lowest first, each of which follows from its parent.
+/// Loads all headers, sorted by height, and checks that each links to its parent.
 pub(super) fn linked_headers(
     store: &Store,
     genesis: &BlockHash,
@@ -47,7 +47,8 @@ pub(super) fn linked_headers(
     Ok(records)
 }
 
-/// Checks that every header but the first builds on a known one, one higher and with more work. Lowest first.
+/// Checks that every header except genesis has a known parent, the parent's height plus one, and
+/// more chainwork. `records` must be sorted by height.
 fn check_links(records: &[(BlockHash, HeaderRecord)], genesis: &BlockHash) -> Check {
     let mut known: HashMap<BlockHash, (u32, Work)> = HashMap::with_capacity(records.len());
     for (hash, record) in records {
@@ -57,7 +58,7 @@ fn check_links(records: &[(BlockHash, HeaderRecord)], genesis: &BlockHash) -> Ch
         });
         if hash != genesis && !fits {
             return Err(damaged(format!(
-                "the header {hash} at height {} does not follow from its parent {}",
+                "header {hash} at height {} does not connect to its parent {}",
                 record.height, record.header.prev_block
             )));
         }
@@ -70,18 +71,18 @@ fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Check
     let at = |height: u32| -> Result<Option<BlockHash>, StorageError> { store.hash_at(height) };
     if at(0)? != Some(*genesis) {
         return Err(damaged(
-            "the height index does not begin with the first block",
+            "the height index does not start with the genesis block",
         ));
     }
     if at(stats.height)? != Some(stats.tip) {
         return Err(damaged(format!(
-            "the height index and the coins disagree at height {}",
+            "the height index and the UTXO set disagree on the block at height {}",
             stats.height
         )));
     }
     match stats.height.checked_add(1).map(at).transpose()?.flatten() {
         Some(next) => Err(damaged(format!(
-            "the coins are those of height {}, the height index goes on with {next}",
+            "the UTXO set is at height {}, but the height index continues with block {next}",
             stats.height
         ))),
         None => Ok(()),
@@ -95,7 +96,7 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
         .ok_or_else(|| damaged(format!("the header of the tip {tip} is missing")))?;
     if record.height != stats.height || record.state != BodyState::Connected {
         return Err(damaged(format!(
-            "the tip {tip} is recorded as {:?} at height {}, the coins are those of height {}",
+            "the tip {tip} is recorded as {:?} at height {}, but the UTXO set is at height {}",
             record.state, record.height, stats.height
         )));
     }
@@ -104,11 +105,13 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
         .ok_or_else(|| damaged(format!("the body of the tip {tip} is missing")))?;
     match is_own_body(&block, &tip) {
         true => Ok(block),
-        false => Err(damaged(format!("the body of the tip {tip} is not its own"))),
+        false => Err(damaged(format!(
+            "the body of the tip {tip} does not match its header"
+        ))),
     }
 }
 
-/// Every column holds what the tip's block did.
+/// Checks that every column family reflects the tip block.
 fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
     let (tip, height) = (stats.tip, stats.height);
     let lacks = |what: &str| {
@@ -136,23 +139,23 @@ fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
             return lacks("the address history");
         }
     }
-    // Nothing can have spent the coinbase yet.
+    // The tip's coinbase outputs cannot have been spent yet.
     let coinbase = block.transactions.first().zip(txids.first());
     for (outpoint, coin) in coinbase
         .iter()
         .flat_map(|(tx, txid)| coins_of(tx, **txid, height, true))
     {
         if store.coins(&[outpoint])? != [Some(coin)] {
-            return lacks("a coin");
+            return lacks("a coinbase UTXO");
         }
         if store.address_coin(&coin.pubkey_hash, &outpoint)? != Some(coin) {
-            return lacks("a coin by address");
+            return lacks("an address index entry");
         }
     }
     Ok(())
 }
 
-/// Whether a stored body is the one that the header of `hash` commits to.
+/// Whether `block` has the hash `hash` and the transactions that its header commits to.
 pub(super) fn is_own_body(block: &Block, hash: &BlockHash) -> bool {
     let (root, mutated) = block.compute_merkle_root();
     block.hash() == *hash && root == block.header.merkle_root && !mutated

@@ -1,4 +1,5 @@
-//! Judging headers and blocks, and keeping the active chain the best one. Synchronous, with the time as an argument.
+//! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
+//! current time as an argument.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, RwLock};
@@ -16,57 +17,59 @@ use crate::consensus::{ChainSpec, CheckedBlock, Verdict};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 use crate::storage::{BodyState, Durability, HeaderRecord, Store};
 
-/// What became of a block that was taken.
+/// The result of accepting a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockAccepted {
-    /// It is the tip, or below the new tip.
+    /// The block is on the active chain: it is the new tip or an ancestor of it.
     NewTip {
-        /// Its height.
+        /// Height of the block.
         height: u32,
     },
-    /// It is on a branch with less work, or that came later, or whose bodies are not complete; or the node ends, and leaves a long
-    /// way there to its next start.
+    /// The block is stored but not active. Its branch has less work, lost a tie or lacks bodies, or
+    /// the node is shutting down and left the reorg to the next startup.
     SideBranch {
-        /// Its height.
+        /// Height of the block.
         height: u32,
     },
-    /// It was known.
+    /// The block was already stored.
     AlreadyKnown,
 }
 
-/// What became of headers that were taken.
+/// The result of accepting headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeadersAccepted {
-    /// How many of them were new.
+    /// Number of headers that were not known before.
     pub new: usize,
-    /// The best header now: hash, height, work of its chain.
+    /// Hash, height and chainwork of the best header afterwards.
     pub best: (BlockHash, u32, Work),
 }
 
-/// What is in the tree, but not on the disk yet. It goes there with the change of the active chain that it leads to.
+/// Block index changes that are not on disk yet. They are committed together with the tip change
+/// that they cause.
 pub(super) struct Pending {
-    /// A block that was just received.
+    /// The newly submitted block, if any.
     pub block: Option<CheckedBlock>,
-    /// The bytes of that block.
+    /// The serialization of `block`.
     pub raw: Vec<u8>,
-    /// The blocks whose records are to be written.
+    /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
-    /// Whether the block will be built on at once, see [`PreparedBlock::followed`].
+    /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
     pub followed: bool,
 }
 
-/// The single writer.
+/// The only writer of the block index and the database.
 pub(super) struct Engine {
     pub(super) shared: Arc<Shared>,
     pub(super) stats: CoinStats,
     pub(super) coins: CoinCache,
     pub(super) sync_writes: bool,
-    /// Blocks that were committed since the last synced commit.
+    /// Number of blocks committed since the last fsync.
     pub(super) unsynced: u32,
 }
 
 impl Engine {
-    /// Loads the tree, connects the first block where there is none, and finishes what a crash left undone.
+    /// Loads the block index, connects the genesis block in a new database, and completes any tip
+    /// change that a crash interrupted.
     pub fn open(
         store: Store,
         spec: Arc<ChainSpec>,
@@ -107,7 +110,7 @@ impl Engine {
             let tip = engine.stats.tip;
             if !engine.shared.tree_mut().restore_active(&tip) {
                 return Err(ChainError::Damaged(format!(
-                    "the blocks below the tip {tip} are not complete"
+                    "blocks below the tip {tip} are missing"
                 )));
             }
             engine.activate(None, now)?;
@@ -133,19 +136,20 @@ impl Engine {
             Err(TransitionError::Storage(error)) => return Err(error.into()),
             Err(TransitionError::Rule(_, rule)) => {
                 return Err(ChainError::Damaged(format!(
-                    "the spec's first block is invalid: {rule}"
+                    "the chain spec's genesis block is invalid: {rule}"
                 )));
             }
         }
         let done = transition.finish(&self.stats, &hash)?;
         shared.store.commit(done.batch, Durability::Synced)?;
-        // Every column has a sorted file from now on: a repair of RocksDB knows columns by these alone.
+        // Give every column family an SST file: RocksDB's repair finds column families only through
+        // their SST files.
         shared.store.flush()?;
         self.stats = done.stats;
         Ok(())
     }
 
-    /// Takes headers, each the child of a known one; stops at the first that is wrong.
+    /// Accepts headers in order, stopping at the first invalid one. Each needs a known parent.
     pub fn accept_headers(
         &mut self,
         headers: &[BlockHeader],
@@ -180,7 +184,7 @@ impl Engine {
             }
         }
         if new > 0 {
-            // Headers alone cost nothing to fetch again, so they are never worth a wait for the disk.
+            // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;
         }
         let best = {
@@ -194,7 +198,7 @@ impl Engine {
         outcome.map(|()| HeadersAccepted { new, best })
     }
 
-    /// Takes a block whose parent's header is known, and goes over to its chain if that is the best.
+    /// Accepts a block whose parent header is known, and activates its chain if that is the best.
     pub fn accept_block(
         &mut self,
         block: PreparedBlock,

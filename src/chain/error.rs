@@ -1,48 +1,48 @@
-//! What can go wrong: with a submitted block, and with opening the chain.
+//! Errors from submitting blocks and from opening the chain.
 
 use crate::consensus::{RuleError, Verdict};
 use crate::primitives::BlockHash;
 use crate::storage::StorageError;
 
-/// Why a header or block was not taken.
+/// The reason why a header, block or chain command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
-    /// It breaks a rule, for ever.
+    /// The block violates a consensus rule and is permanently invalid.
     #[error("invalid: {0}")]
     Invalid(RuleError),
-    /// The body is not the one that the header commits to. Nothing is known against the header.
-    #[error("the body does not belong to the header: {0}")]
+    /// The body is not the one that the header commits to. The header is not marked invalid.
+    #[error("block body does not match its header: {0}")]
     Mutated(RuleError),
-    /// Its time is too far ahead; it may be taken later.
-    #[error("the block's time {time} is ahead of the local clock (at most {limit} now)")]
+    /// The timestamp is too far in the future. The block may be accepted later.
+    #[error("block timestamp {time} is too far ahead of the local clock (current limit {limit})")]
     Future {
-        /// The header's time, in seconds since 1970.
+        /// The header's timestamp, in Unix seconds.
         time: u32,
-        /// The latest time accepted now.
+        /// The latest timestamp currently accepted.
         limit: u64,
     },
-    /// It was found invalid before.
-    #[error("block {0} was found invalid before")]
+    /// The block is already marked invalid.
+    #[error("block {0} is marked invalid")]
     KnownInvalid(BlockHash),
-    /// It builds on an invalid block.
-    #[error("the parent {0} is invalid")]
+    /// The block descends from an invalid block.
+    #[error("parent block {0} is invalid")]
     InvalidParent(BlockHash),
-    /// Its parent is not known.
-    #[error("the parent {0} is not known")]
+    /// The parent header is unknown.
+    #[error("parent block {0} is unknown")]
     UnknownParent(BlockHash),
-    /// The command names a block that is not known, or that it does not apply to.
-    #[error("block {0} is not known")]
+    /// The command names an unknown block, or tries to invalidate the genesis block.
+    #[error("block {0} is unknown")]
     UnknownBlock(BlockHash),
-    /// The chain is not running any more.
+    /// The chain thread has stopped.
     #[error("the chain is stopping")]
     Stopped,
-    /// Our own fault: the disk failed, and the node must end.
+    /// A local storage failure, unrelated to the block. The node must shut down.
     #[error("storage: {0}")]
     Storage(String),
 }
 
 impl SubmitError {
-    /// The name of the reason, as RPC answers give it.
+    /// The reject reason reported over RPC.
     pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::Invalid(rule) | Self::Mutated(rule) => rule.reject_reason(),
@@ -56,8 +56,8 @@ impl SubmitError {
         }
     }
 
-    /// Whether the block is at fault, or what it builds on: not its time alone, the disk, or a node that stops. Of a block made
-    /// here it means that the template must not be trusted.
+    /// Whether the block or its ancestry caused the error, rather than the clock, storage or a
+    /// shutdown. For a locally mined block, this means that the template cannot be trusted.
     pub const fn blames_block(&self) -> bool {
         match self {
             Self::Invalid(_)
@@ -87,25 +87,25 @@ impl From<StorageError> for SubmitError {
     }
 }
 
-/// Why a chain could not be opened.
+/// An error opening the chain.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainError {
-    /// The disk.
+    /// A storage error.
     #[error(transparent)]
     Storage(StorageError),
-    /// The data folder belongs to another network.
-    #[error("the data folder {path} belongs to another network; it differs in (folder / asked for):\n  {}\nuse another --datadir, or the --chain it was made with", .differences.join("\n  "))]
+    /// The data directory belongs to another network.
+    #[error("data directory {path} belongs to another network; differing fields (stored / requested):\n  {}\nuse another --datadir, or the --chain it was created with", .differences.join("\n  "))]
     OtherNetwork {
-        /// The database.
+        /// Path of the database.
         path: String,
-        /// The fields that differ, stored and asked for.
+        /// The differing chain spec fields, each with its stored and requested value.
         differences: Vec<String>,
     },
     /// The stored records contradict each other.
-    #[error("the stored chain is damaged: {0}")]
+    #[error("the stored chain is corrupt: {0}")]
     Damaged(String),
-    /// A thread could not be started.
-    #[error("the chain's thread could not be started: {0}")]
+    /// A thread could not be spawned.
+    #[error("cannot start a chain thread: {0}")]
     Thread(std::io::Error),
 }
 

@@ -1,7 +1,7 @@
-//! The one stream of everything that happens in the node: typed, numbered, resumable.
+//! The node-wide event log: a typed, numbered, resumable stream of chain, mempool and peer events.
 //!
-//! The log keeps the latest events within limits of number and memory. A reader that falls behind is told so and goes on with
-//! the oldest event that is left; it never slows the writer.
+//! The log is a ring buffer bounded by event count and memory. A subscriber that falls behind gets
+//! [`Lagged`] and resumes at the oldest retained event. Subscribers never slow down publishers.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,156 +10,159 @@ use tokio::sync::watch;
 
 use crate::primitives::{Amount, Block, BlockHash, Encode, Transaction, Txid};
 
-/// Events that are kept at most; a slower reader misses some.
+/// Maximum number of retained events. A subscriber that lags further misses events.
 const MAX_EVENTS: usize = 8_192;
-/// So many transactions that leave the mempool count as one event: they keep nothing alive, and the largest block has 20,000.
+/// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
+/// transaction data, and a full block can cause 20,000 of them.
 const REMOVED_AS_ONE: usize = 4;
-/// Bytes of blocks and transactions that kept events hold at most.
+/// Maximum serialized size of the blocks and transactions held by retained events.
 const MAX_BYTES: usize = 32 << 20;
 
-/// Anything that happens.
+/// An event from any component of the node.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The chain changed or refused something.
+    /// The chain changed, or a block was rejected.
     Chain(ChainEvent),
     /// The mempool changed.
     Mempool(MempoolEvent),
-    /// The connections changed.
+    /// A peer connected or disconnected.
     Peer(PeerEvent),
 }
 
-/// What happens to the chain.
+/// A change of the active chain or the block index.
 #[derive(Debug, Clone)]
 pub enum ChainEvent {
-    /// A block became part of the active chain.
+    /// A block was connected to the active chain.
     Connected {
-        /// Its hash.
+        /// Hash of the block.
         hash: BlockHash,
-        /// Its height.
+        /// Height of the block.
         height: u32,
         /// The block.
         block: Arc<Block>,
     },
-    /// A block is no longer part of the active chain.
+    /// A block was disconnected from the active chain.
     Disconnected {
-        /// Its hash.
+        /// Hash of the block.
         hash: BlockHash,
-        /// The height it had.
+        /// Height of the block.
         height: u32,
         /// The block.
         block: Arc<Block>,
     },
-    /// The active chain went over to another branch; follows the events of its blocks.
+    /// A reorg completed. Published after its `Disconnected` and `Connected` events.
     Reorg {
-        /// The last block that both branches share.
+        /// The last block common to both branches.
         fork: BlockHash,
-        /// Its height.
+        /// Height of the fork point.
         fork_height: u32,
-        /// The tip that was left.
+        /// The tip before the reorg.
         old_tip: BlockHash,
-        /// The tip that was reached.
+        /// The tip after the reorg.
         new_tip: BlockHash,
-        /// How many blocks were disconnected.
+        /// Number of blocks disconnected.
         disconnected: u32,
-        /// How many blocks were connected.
+        /// Number of blocks connected.
         connected: u32,
     },
-    /// The tip is another one; the last event of each change.
+    /// The tip changed. Always the last event of a tip change.
     TipChanged {
-        /// The new tip.
+        /// Hash of the new tip.
         hash: BlockHash,
-        /// Its height.
+        /// Height of the new tip.
         height: u32,
     },
-    /// A heavier chain of headers is known.
+    /// The best header chain gained work.
     HeadersAdvanced {
         /// The height of the best header.
         height: u32,
     },
-    /// A block was refused for ever.
+    /// A block was rejected as permanently invalid.
     Rejected {
-        /// Its hash.
+        /// Hash of the block.
         hash: BlockHash,
-        /// Why.
+        /// The reject reason, followed by a description.
         reason: String,
     },
 }
 
-/// What happens to the mempool.
+/// A change of the mempool.
 #[derive(Debug, Clone)]
 pub enum MempoolEvent {
-    /// A transaction was taken.
+    /// A transaction was accepted into the mempool.
     Added {
         /// The transaction.
         tx: Arc<Transaction>,
-        /// Its id.
+        /// The transaction's ID.
         txid: Txid,
-        /// Its fee.
+        /// The fee that the transaction pays.
         fee: Amount,
-        /// Whether it was made here and not by a peer.
+        /// Whether the transaction was submitted locally rather than received from a peer.
         local: bool,
-        /// Whether peers are still to be told of it: it was made here, or it waited for what it spends.
+        /// Whether the transaction still has to be relayed to peers: it is local, or it was an
+        /// orphan.
         relay: bool,
     },
-    /// A transaction left.
+    /// A transaction was removed from the mempool.
     Removed {
-        /// Its id.
+        /// The transaction's ID.
         txid: Txid,
-        /// Why.
+        /// The reason for the removal.
         reason: RemovalReason,
     },
 }
 
-/// Why a transaction left the mempool.
+/// The reason why a transaction was removed from the mempool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemovalReason {
-    /// It is in a block.
+    /// Included in a block.
     Confirmed,
-    /// A block spends what it spends.
+    /// Conflicts with a transaction in a block.
     Conflict,
-    /// Another one spends the same coins and pays more.
+    /// Replaced by a conflicting transaction with a higher fee (RBF).
     Replaced,
-    /// The mempool was full.
+    /// Evicted because the mempool was full.
     Evicted,
-    /// It waited too long.
+    /// Exceeded the mempool expiry time.
     Expired,
-    /// A reorg made it invalid.
+    /// No longer valid after a reorg.
     Reorg,
 }
 
-/// What happens to the connections.
+/// A change of the peer connections.
 #[derive(Debug, Clone)]
 pub enum PeerEvent {
-    /// A peer of this network said hello.
+    /// A peer of this network completed the status handshake.
     Connected {
-        /// Its id.
+        /// The libp2p peer ID.
         peer: String,
-        /// Its address.
+        /// The peer's address.
         address: String,
-        /// Whether it dialled us.
+        /// Whether the peer initiated the connection.
         inbound: bool,
     },
-    /// A peer is gone.
+    /// A peer disconnected.
     Disconnected {
-        /// Its id.
+        /// The libp2p peer ID.
         peer: String,
-        /// Why, as far as we know.
+        /// The reason, as far as it is known.
         reason: String,
     },
 }
 
-/// The reader was too slow: these events are gone. The next call goes on with the oldest that is left.
+/// The subscriber fell behind and events were dropped. The next read resumes at the oldest retained
+/// event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{missed} events were missed")]
 pub struct Lagged {
-    /// How many.
+    /// Number of events missed.
     pub missed: u64,
 }
 
 struct Kept {
     event: Arc<Event>,
     bytes: usize,
-    /// What it counts, in parts of an event.
+    /// Cost towards the count limit: 1 for a mempool removal, `REMOVALS_PER_EVENT` otherwise.
     parts: usize,
 }
 
@@ -168,7 +171,7 @@ struct Ring {
     kept: VecDeque<Kept>,
     bytes: usize,
     parts: usize,
-    /// The number of the next event; the kept ones are those directly below.
+    /// Sequence number of the next event. The retained events immediately precede it.
     next: u64,
 }
 
@@ -205,11 +208,11 @@ impl Ring {
     }
 }
 
-/// The log of events. Clones share it.
+/// The event log. Clones share the same log.
 #[derive(Clone)]
 pub struct EventLog {
     ring: Arc<Mutex<Ring>>,
-    /// The number of the next event, to wake readers.
+    /// Sequence number of the next event, used to wake subscribers.
     next: watch::Sender<u64>,
 }
 
@@ -224,11 +227,11 @@ impl Default for EventLog {
 
 impl EventLog {
     fn ring(&self) -> MutexGuard<'_, Ring> {
-        // Each change of the ring is a push or a pop; it is whole after any panic.
+        // Poisoning is harmless: the ring changes only by pushes and pops.
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Appends an event and wakes the readers.
+    /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
         let next = {
             let mut ring = self.ring();
@@ -238,8 +241,10 @@ impl EventLog {
         self.next.send_replace(next);
     }
 
-    /// Appends events, however many, and wakes the readers once. `own` is the reader of whoever publishes them: it passes over
-    /// them if it has read all that came before, or it would miss some of its own.
+    /// Appends any number of events and wakes the subscribers once.
+    ///
+    /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
+    /// large batch does not make the publisher lag behind its own events.
     pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
         let next = {
             let mut ring = self.ring();
@@ -255,13 +260,13 @@ impl EventLog {
         self.next.send_replace(next);
     }
 
-    /// A reader of what happens from now on.
+    /// Subscribes to all future events.
     pub fn subscribe(&self) -> EventReader {
         let next = self.ring().next;
         self.subscribe_from(next)
     }
 
-    /// A reader that begins with event number `from`; with the next one if there are not so many yet.
+    /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
     pub fn subscribe_from(&self, from: u64) -> EventReader {
         EventReader {
             next: from.min(self.ring().next),
@@ -270,13 +275,13 @@ impl EventLog {
         }
     }
 
-    /// The number that the next event will have.
+    /// The sequence number of the next event.
     pub fn next_number(&self) -> u64 {
         self.ring().next
     }
 }
 
-/// How many bytes of chain data an event keeps alive.
+/// Serialized size of the block or transaction that an event holds.
 fn weight(event: &Event) -> usize {
     match event {
         Event::Chain(
@@ -287,7 +292,7 @@ fn weight(event: &Event) -> usize {
     }
 }
 
-/// A position in the log.
+/// A subscription: a cursor into the [`EventLog`].
 pub struct EventReader {
     log: EventLog,
     next: u64,
@@ -295,13 +300,14 @@ pub struct EventReader {
 }
 
 impl EventReader {
-    /// The next event and its number; waits for it.
+    /// Waits for the next event and returns it with its sequence number.
     ///
     /// # Errors
-    /// [`Lagged`] where the next event is not kept any more; the call after goes on behind the gap.
+    /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
     pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
         loop {
-            // Marked before the look, so that an event in between wakes the wait below.
+            // Mark before checking, so that an event published in between still wakes the wait
+            // below.
             self.wake.mark_unchanged();
             if let Some(found) = self.try_next() {
                 return found;
@@ -312,7 +318,7 @@ impl EventReader {
         }
     }
 
-    /// The next event and its number, if it has happened.
+    /// Returns the next event and its sequence number, if it has been published.
     pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
         let ring = self.log.ring();
         let first = ring.first();
@@ -337,8 +343,9 @@ mod tests {
         Event::Chain(ChainEvent::HeadersAdvanced { height })
     }
 
-    /// The mempool tells of each payment that a block takes out, and is a reader as well: after a block of more payments than
-    /// events are kept it believed to have missed some, and judged everything anew.
+    /// The mempool both subscribes to the log and publishes one event per confirmed transaction. A
+    /// block with more transactions than the log retains must not make it lag, because it would
+    /// then revalidate all its entries.
     #[test]
     fn who_publishes_many_events_misses_none() {
         let log = EventLog::default();
@@ -349,7 +356,10 @@ mod tests {
         assert!(matches!(other.try_next(), Some(Err(Lagged { missed: 1 }))));
         log.publish(event(1));
         log.publish_all([event(2)], &mut own);
-        assert!(own.try_next().is_some(), "it has not read that one");
+        assert!(
+            own.try_next().is_some(),
+            "an earlier unread event must not be skipped"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! How the rest of the node talks to the chain's thread: commands, each with a one-shot reply.
+//! [`ChainHandle`]: sends commands to the chain thread, each with a one-shot response channel.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,27 +17,27 @@ use crate::primitives::{Block, BlockHash, BlockHeader};
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;
 
-/// What the thread can be asked.
+/// A request to the chain thread.
 pub(super) enum Command {
-    /// A block; whether its sender goes on without the answer.
+    /// A block, and whether the submitter sends another without waiting for the response.
     Block(Box<PreparedBlock>, bool, Reply<BlockAccepted>),
     Headers(Vec<BlockHeader>, Reply<HeadersAccepted>),
     Invalidate(BlockHash, Reply<()>),
     Reconsider(BlockHash, Reply<()>),
     Prefer(BlockHash, Reply<()>),
     Sync(Reply<()>),
-    /// Panic, for tests of what happens then.
+    /// Panics the thread, to test failure handling.
     #[cfg(test)]
     Panic,
-    /// Whether blocks are not on the disk yet, for tests.
+    /// Queries whether any committed block is not fsynced yet, for tests.
     #[cfg(test)]
     HasUnsynced(Reply<bool>),
     Stop,
 }
 
-/// Submits to the chain and reads from it. Clones share it.
+/// A cloneable handle for submitting blocks and commands to the chain and reading its state.
 ///
-/// Every call has a twin `…_blocking` for OS threads; the plain one is for async tasks.
+/// The async methods are for tokio tasks. Their `…_blocking` variants are for OS threads.
 #[derive(Clone)]
 pub struct ChainHandle {
     reader: ChainReader,
@@ -47,26 +47,26 @@ pub struct ChainHandle {
     clock: Clock,
 }
 
-/// The answer to a block that was sent.
+/// The future result of a block queued with [`ChainHandle::send_block`].
 #[derive(Debug)]
 pub struct BlockAnswer(oneshot::Receiver<Result<BlockAccepted, SubmitError>>);
 
 impl BlockAnswer {
-    /// Waits for it.
+    /// Waits for the validation result.
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub async fn wait(self) -> Result<BlockAccepted, SubmitError> {
         self.0.await.map_err(|_| SubmitError::Stopped)?
     }
 
-    /// The same for OS threads.
+    /// Blocking variant of [`Self::wait`].
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn wait_blocking(self) -> Result<BlockAccepted, SubmitError> {
         self.0.blocking_recv().map_err(|_| SubmitError::Stopped)?
     }
@@ -77,7 +77,7 @@ macro_rules! command {
         $(#[$doc])*
         ///
         /// # Errors
-        /// [`SubmitError`].
+        /// A [`SubmitError`] on rejection, storage failure or shutdown.
         pub async fn $name(&self, $argument: $type) -> Result<$answer, SubmitError> {
             let (reply, answer) = oneshot::channel();
             let command = Command::$variant($argument.into(), reply);
@@ -85,13 +85,13 @@ macro_rules! command {
             answer.await.map_err(|_| SubmitError::Stopped)?
         }
 
-        /// The same for OS threads.
+        /// Blocking variant of the async method of the same name.
         ///
         /// # Errors
-        /// [`SubmitError`].
+        /// A [`SubmitError`] on rejection, storage failure or shutdown.
         ///
         /// # Panics
-        /// On a thread of an async executor.
+        /// Panics if called from an async runtime.
         pub fn $blocking(&self, $argument: $type) -> Result<$answer, SubmitError> {
             self.ask_blocking(|reply| Command::$variant($argument.into(), reply))
         }
@@ -122,10 +122,10 @@ impl ChainHandle {
         answer.blocking_recv().map_err(|_| SubmitError::Stopped)?
     }
 
-    /// Takes a block whose parent's header is known.
+    /// Validates and stores a block whose parent header is known.
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub async fn submit_block(
         &self,
         block: impl Into<Arc<Block>> + Send,
@@ -138,13 +138,13 @@ impl ChainHandle {
         answer.await.map_err(|_| SubmitError::Stopped)?
     }
 
-    /// The same for OS threads.
+    /// Blocking variant of [`Self::submit_block`].
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn submit_block_blocking(
         &self,
         block: impl Into<Arc<Block>>,
@@ -153,14 +153,14 @@ impl ChainHandle {
         self.ask_blocking(|reply| Command::Block(block, false, reply))
     }
 
-    /// The same for a block on which the caller makes the next one at once: only the last of them, handed in by
-    /// [`submit_block_blocking`](Self::submit_block_blocking), waits for the disk, and with it all.
+    /// Like [`Self::submit_block_blocking`], but may skip the fsync. Use it when another block
+    /// follows immediately: submitting the last block normally fsyncs all of them.
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn submit_followed_block_blocking(
         &self,
         block: impl Into<Arc<Block>>,
@@ -169,20 +169,21 @@ impl ChainHandle {
         self.ask_blocking(|reply| Command::Block(block, false, reply))
     }
 
-    /// Waits until every block that was taken is on the disk, for whoever handed in
-    /// [followed](Self::submit_followed_block_blocking) ones and has no last one.
+    /// Fsyncs all accepted blocks. Needed if a series of [`Self::submit_unsynced_block_blocking`]
+    /// calls does not end with a normal submission.
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn sync_blocking(&self) -> Result<(), SubmitError> {
         self.ask_blocking(Command::Sync)
     }
 
-    /// Takes one of several blocks, in order, that are under way at once; the answer is asked for later. `more` says that another
-    /// one follows at once: then the chain may hold the answer back for some milliseconds, to write more blocks at once.
+    /// Queues a block without waiting for its result, so that consecutive blocks can be pipelined.
+    /// `more` means that another block follows immediately; the chain may then delay the result by
+    /// some milliseconds to commit more blocks in one batch.
     ///
     /// # Errors
     /// [`SubmitError::Stopped`].
@@ -198,13 +199,13 @@ impl ChainHandle {
         Ok(BlockAnswer(answer))
     }
 
-    /// The same for OS threads, of a prepared block that others follow.
+    /// Blocking variant of [`Self::send_block`] for a prepared block, with `more` set.
     ///
     /// # Errors
     /// [`SubmitError::Stopped`].
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn send_block_blocking(&self, block: PreparedBlock) -> Result<BlockAnswer, SubmitError> {
         let (reply, answer) = oneshot::channel();
         let command = Command::Block(Box::new(block), true, reply);
@@ -214,90 +215,93 @@ impl ChainHandle {
     }
 
     command! {
-        /// Takes headers, each the child of a known one, in order.
+        /// Validates and stores headers in order. Each needs a known parent.
         submit_headers, submit_headers_blocking, headers: Vec<BlockHeader> => Headers -> HeadersAccepted
     }
     command! {
-        /// Treats a block as invalid from now on.
+        /// Marks a block invalid (`invalidateblock`).
         invalidate_block, invalidate_block_blocking, hash: BlockHash => Invalidate -> ()
     }
     command! {
-        /// Takes back that a block, its ancestors or its descendants are invalid.
+        /// Clears the invalid flag of a block, its ancestors and its descendants
+        /// (`reconsiderblock`).
         reconsider_block, reconsider_block_blocking, hash: BlockHash => Reconsider -> ()
     }
     command! {
-        /// Prefers a block to all others of equal work.
+        /// Prefers a block to all others of equal work (`preciousblock`).
         prefer_block, prefer_block_blocking, hash: BlockHash => Prefer -> ()
     }
 
-    /// Whether a header obeys the rules, so that its block may be relayed. Changes nothing, and does not wait for the chain's
-    /// thread.
+    /// Validates a header without storing it, to decide whether its block may be relayed. Does not
+    /// wait for the chain thread.
     ///
     /// # Errors
-    /// [`SubmitError`].
+    /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub fn check_header(&self, header: &BlockHeader) -> Result<(), SubmitError> {
         self.reader.check_header(header, self.now())
     }
 
-    /// The time by which the chain judges, in seconds since 1970.
+    /// The Unix time used for validation, in seconds.
     pub fn now(&self) -> u64 {
         (self.clock)()
     }
 
-    /// What is known of the chain.
+    /// Read access to the chain.
     pub const fn reader(&self) -> &ChainReader {
         &self.reader
     }
 
-    /// The stream of everything that happens in the node.
+    /// The node-wide event log.
     pub fn events(&self) -> &EventLog {
         &self.shared.events
     }
 
-    /// A reader of what happens from now on.
+    /// Subscribes to all future events.
     pub fn subscribe(&self) -> EventReader {
         self.shared.events.subscribe()
     }
 
-    /// Which transactions had their scripts verified.
+    /// The cache of transactions whose scripts have been verified.
     pub fn signature_cache(&self) -> &Arc<SignatureCache> {
         &self.shared.signatures
     }
 
-    /// Changes to a text when the chain's thread ends with an error; the node must then stop.
+    /// A watch channel that receives the error message if the chain thread fails. The node must
+    /// then shut down.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
         self.failure.clone()
     }
 
-    /// Makes the thread panic, for tests of what happens then.
+    /// Panics the chain thread, to test failure handling.
     #[cfg(test)]
     pub(crate) async fn panic_on_its_thread(&self) {
         let _ = self.commands.send(Command::Panic).await;
     }
 
-    /// Whether blocks were taken that are not on the disk yet.
+    /// Whether any accepted block is not fsynced yet.
     #[cfg(test)]
     pub(crate) fn has_unsynced_blocking(&self) -> bool {
         self.ask_blocking(Command::HasUnsynced)
-            .expect("the chain runs")
+            .expect("the chain thread is running")
     }
 
-    /// Says that the node is ending. Work that is under way is finished but for a reorganisation or other change of the active chain
-    /// by several blocks, which the next start makes good: it may take longer than a shutdown.
+    /// Signals that the node is shutting down. Work in progress is completed, except reorgs and
+    /// other multi-block tip changes: they could outlast the shutdown, so the next startup
+    /// completes them.
     pub fn begin_end(&self) {
         self.shared.is_ending.store(true, Ordering::Relaxed);
     }
 
-    /// Asks the thread to finish its work and end.
+    /// Asks the chain thread to finish its queued work and exit.
     pub async fn stop(&self) {
-        // An error means that it has ended already.
+        // An error means that the thread has already exited.
         let _ = self.commands.send(Command::Stop).await;
     }
 
-    /// The same for OS threads.
+    /// Blocking variant of [`Self::stop`].
     ///
     /// # Panics
-    /// On a thread of an async executor.
+    /// Panics if called from an async runtime.
     pub fn stop_blocking(&self) {
         let _ = self.commands.blocking_send(Command::Stop);
     }

@@ -1,4 +1,4 @@
-//! A look at a database that changes nothing, works beside a running node, and goes on where things are broken.
+//! Read-only inspection of a database. It works next to a running node and tolerates corruption.
 
 use std::path::Path;
 
@@ -9,25 +9,25 @@ use crate::consensus::ChainSpec;
 use crate::primitives::CoinStats;
 use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store};
 
-/// What a look at a database showed.
+/// The findings of [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inspection {
-    /// The coins at the tip, if the records of the tip agree.
+    /// The UTXO set statistics, if the tip's records are consistent.
     pub stats: Option<CoinStats>,
-    /// How they do not.
+    /// A description of the inconsistency, if they are not.
     pub contradiction: Option<String>,
-    /// The columns that were read through, with what was found.
+    /// The scan result for each column family that was scanned.
     pub columns: Vec<(&'static str, Scan)>,
 }
 
 impl Inspection {
-    /// Columns of which a part cannot be read.
+    /// The column families that are partly unreadable.
     pub fn unreadable(&self) -> impl Iterator<Item = &(&'static str, Scan)> {
         self.columns.iter().filter(|(_, scan)| scan.unreadable > 0)
     }
 
-    /// Columns that were read whole and have another number of rows than the record of the coins asks for: name, found, expected.
-    /// A row that is lost has no checksum to tell of it.
+    /// The fully readable column families whose entry count disagrees with the UTXO set statistics,
+    /// as `(name, found, expected)`. Checksums cannot detect a lost entry.
     pub fn miscounted(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         self.columns.iter().filter_map(|(column, scan)| {
             let stats = self.stats?;
@@ -42,12 +42,15 @@ impl Inspection {
     }
 }
 
-/// Opens the database in `path` for reading and checks that it is of `spec`, that the records of its tip agree, and, with
-/// `read_all`, that headers are linked and every row is what was written; `progress` is told each column. None where there was
-/// never a block: whoever makes the database is still at it, or was killed, and opening it goes on.
+/// Opens the database in `path` read-only, and checks that it belongs to `spec` and that the tip's
+/// records are consistent. With `read_all`, also checks the header links and every entry's
+/// checksum, calling `progress` for each column family.
+///
+/// Returns `None` if no block was ever stored: the database is still being created, or its creation
+/// was interrupted and resumes at the next startup.
 ///
 /// # Errors
-/// Why it cannot be opened: [`StorageError::Database`], a newer or older schema, or another network.
+/// [`StorageError::Database`], a newer or older schema, or a database of another network.
 pub fn inspect(
     path: &Path,
     spec: &ChainSpec,
@@ -85,15 +88,15 @@ pub fn inspect(
     }))
 }
 
-/// The spec, as TOML, of the network that the database in `path` is of.
+/// Returns the chain spec (TOML) stored in the database in `path`.
 ///
 /// # Errors
-/// Why it cannot be opened, or that it does not say.
+/// Fails if the database cannot be opened or has no chain spec.
 pub fn stored_spec(path: &Path) -> Result<String, ChainError> {
     let identity = Store::open_read_only(path)?.identity()?;
     identity
         .spec
-        .ok_or_else(|| ChainError::Damaged("it does not say of which network it is".into()))
+        .ok_or_else(|| ChainError::Damaged("the chain spec is missing".into()))
 }
 
 fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), ChainError> {
@@ -101,9 +104,7 @@ fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), Ch
     let (path_buf, known) = (path.to_owned(), SCHEMA_VERSION);
     match identity.schema {
         None if store.is_blank()? => Ok(()),
-        None => Err(ChainError::Damaged(
-            "it does not say which schema it has".into(),
-        )),
+        None => Err(ChainError::Damaged("the schema version is missing".into())),
         Some(found) if found > known => Err(ChainError::Storage(StorageError::NewerSchema {
             path: path_buf,
             found,

@@ -1,29 +1,25 @@
-//! The engine: the one place where rules and disk meet, and the single writer of both.
+//! Chain state: fork choice, block connection and disconnection, and initial block download (IBD).
 //!
-//! [`open`] starts the OS thread `chain`, which owns the engine until [`ChainHandle::stop`]. Others hold a [`ChainHandle`] to
-//! submit headers and blocks, a [`ChainReader`] for everything that is known, and an [`EventReader`] for what happens.
+//! [`open`] spawns the OS thread `chain`, the only writer of the block index and the database,
+//! which runs until [`ChainHandle::stop`]. Other components submit headers and blocks through a
+//! [`ChainHandle`], query through a [`ChainReader`], and subscribe to [`crate::events`].
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `tree` | every known header, and which chain of them is the best (no I/O) |
-//! | `shared` | what the engine and its readers share, and how a header is judged by it |
-//! | `engine` | taking headers and blocks by all rules |
-//! | `activation` | going over to the best chain |
-//! | `transition` | connecting and disconnecting blocks: a batch from one tip to another |
-//! | `catch_up` | many old blocks in one batch |
-//! | `coin_cache` | coins in memory while catching up |
-//! | `scripts`, `signature_cache` | the threads that verify scripts, and what they need not verify again |
-//! | `prepared` | a block with the work done that needs no chain |
-//! | `proposal` | whether a block would be taken, but for its proof of work |
-//! | `writer`, `handle` | the thread and its commands |
-//! | `clock` | where the time comes from |
-//! | `reader` | questions that many tasks ask at once |
-//! | `events` | the numbered stream of everything that happens in the node |
-//! | `consistency` | whether the records of the tip agree, at every opening |
-//! | `suspicion` | whether a block is wrong, or our own store |
-//! | `audit`, `row_sum`, `revalidate` | everything that follows from the blocks, compared with what is stored |
-//! | `reindex` | the chain built anew from stored bodies and headers |
-//! | `inspect` | a look at a database that changes nothing |
+//! | `block_index` | all known headers and fork choice, without I/O |
+//! | `state` | state shared by the engine and its readers |
+//! | `engine` | header and block acceptance |
+//! | `activation` | moving the tip to the best chain; fsync policy |
+//! | `connect` | building a write batch of block disconnects and connects |
+//! | `ibd`, `coin_cache` | batched block connection and the UTXO cache during IBD |
+//! | `script_pool`, `signature_cache` | parallel script verification and its cache |
+//! | `prepared` | decoding and context-free checks off the chain thread |
+//! | `proposal` | BIP23 block proposals |
+//! | `writer`, `handle` | the chain thread and its commands |
+//! | `reader` | concurrent queries |
+//! | `clock` | the time source |
+//! | `verify` | detection of database corruption |
+//! | `reindex` | rebuilding the database from stored blocks |
 
 mod activation;
 mod audit;

@@ -1,13 +1,15 @@
-//! A block on its way to the chain's thread, with the work that needs no chain done beforehand.
+//! Block preprocessing that needs no chain state and can run off the chain thread.
 
 use std::sync::Arc;
 
 use crate::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_in_isolation};
 use crate::primitives::{Block, BlockHash, DecodeError, Encode};
 
-/// A block, its hash, and as far as it is known already: its bytes, and how it obeys the rules that need no context.
+/// A block with its hash and, once computed, its serialization and the result of its context-free
+/// checks.
 ///
-/// Whoever has blocks in a row prepares them on a thread of its own, so that the chain's thread does not decode and hash.
+/// Bulk importers prepare blocks on their own thread, so that the chain thread does not have to
+/// decode and hash them.
 #[derive(Debug, Clone)]
 pub struct PreparedBlock {
     block: Arc<Block>,
@@ -18,7 +20,7 @@ pub struct PreparedBlock {
 }
 
 impl PreparedBlock {
-    /// A block of which nothing is known: everything is left to the chain's thread, which checks the proof of work first.
+    /// Wraps an unchecked block. The chain thread does all checks, starting with the proof of work.
     pub fn received(block: Arc<Block>) -> Self {
         Self {
             hash: block.hash(),
@@ -29,8 +31,8 @@ impl PreparedBlock {
         }
     }
 
-    /// The same block, on which the sender makes the next as soon as it is taken: on its way to the disk it need not be waited
-    /// for, because the wait for the last of them covers it.
+    /// Allows the chain to skip the fsync for this block. Use it when another block follows
+    /// immediately: the last block's fsync covers the earlier ones.
     #[must_use]
     pub fn followed(self) -> Self {
         Self {
@@ -39,10 +41,11 @@ impl PreparedBlock {
         }
     }
 
-    /// Decodes a block, hashes it, and applies the rules that need no context. The bytes are kept for the disk.
+    /// Decodes and hashes a block and runs the context-free checks. Keeps `raw` for storage.
     ///
     /// # Errors
-    /// Bytes that are no block. A broken rule is told by the chain, which judges the header first.
+    /// Fails only if the bytes do not decode. A rule violation is reported on submission, after the
+    /// header has been validated.
     pub fn decode(spec: &ChainSpec, raw: Vec<u8>) -> Result<Self, DecodeError> {
         let (block, txids) = Block::from_bytes_hashed(&raw)?;
         let (block, hash) = (Arc::new(block), block_hash(&raw));
@@ -61,22 +64,22 @@ impl PreparedBlock {
         &self.block
     }
 
-    /// Its encoded size, if its bytes are here.
+    /// The serialized size, or 0 if the serialization is not cached.
     pub fn raw_len(&self) -> usize {
         self.raw.as_ref().map_or(0, Vec::len)
     }
 
-    /// The hash of its header.
+    /// The block hash.
     pub const fn hash(&self) -> BlockHash {
         self.hash
     }
 
-    /// Whether another one will be built on it at once.
+    /// Whether [`Self::defer_sync`] was called.
     pub(super) const fn is_followed(&self) -> bool {
         self.followed
     }
 
-    /// The block, if it obeys the rules that need no context; they are applied once.
+    /// Runs the context-free checks, or returns their cached result.
     pub(super) fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
         let (block, hash) = (&self.block, self.hash);
         let checked = self.checked.get_or_insert_with(|| {
@@ -86,13 +89,13 @@ impl PreparedBlock {
         checked.clone()
     }
 
-    /// Its consensus bytes, made once.
+    /// The consensus serialization, computed on first use.
     pub(super) fn raw(&mut self) -> &[u8] {
         let block = &self.block;
         self.raw.get_or_insert_with(|| block.to_bytes())
     }
 
-    /// The same for the last time.
+    /// Consumes the block and returns its consensus serialization.
     pub(super) fn into_raw(self) -> Vec<u8> {
         let block = self.block;
         self.raw.unwrap_or_else(|| block.to_bytes())

@@ -1,7 +1,7 @@
-//! Whether a block would be taken as the next one, but for its proof of work: what miners ask before they hash (BIP23).
+//! BIP23 block proposals: validates a block on top of the tip, except for its proof of work.
 //!
-//! Answered from memory and disk on the caller's own thread, beside the single writer. The coins that are read belong to one tip:
-//! where the tip moves meanwhile, the answer is that the block is not on it.
+//! Validation runs on the caller's thread, concurrently with the chain thread. If the tip changes
+//! while the UTXOs are read, the proposal fails with [`ProposalError::NotOnTip`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,31 +16,31 @@ use crate::consensus::{
 use crate::primitives::{Block, BlockHash, Coin, OutPoint};
 use crate::storage::{BodyState, StorageError};
 
-/// Why a proposed block would not become the tip.
+/// The reason why a block proposal was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposalError {
-    /// It is in the active chain.
-    #[error("the block is known")]
+    /// The block is already known and fully validated.
+    #[error("the block is already known")]
     Duplicate,
-    /// It is known and was found invalid, or builds on such a block.
+    /// The block is already known, and it or an ancestor is invalid.
     #[error("the block is known to be invalid")]
     DuplicateInvalid,
-    /// It is known and not judged in full.
-    #[error("the block is known and was not judged in full")]
+    /// The block is already known but not fully validated.
+    #[error("the block is already known but not fully validated")]
     DuplicateInconclusive,
-    /// It does not build on the tip.
+    /// The block's parent is not the tip.
     #[error("the block does not build on the tip")]
     NotOnTip,
-    /// It breaks a rule.
+    /// The block violates a consensus rule.
     #[error(transparent)]
     Rule(#[from] RuleError),
-    /// Our own fault: the disk failed.
+    /// A local storage failure, unrelated to the block.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
 impl ProposalError {
-    /// The name of the reason, as RPC answers give it (BIP22, and Bitcoin Core's `getblocktemplate`).
+    /// The BIP22 reject reason, as returned by Bitcoin Core's `getblocktemplate`.
     pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::Duplicate => "duplicate",
@@ -54,8 +54,8 @@ impl ProposalError {
 }
 
 impl ChainReader {
-    /// Applies every rule to a block on the tip except that its hash meets the target. `now` is in seconds since 1970.
-    /// May take as long as the verification of a block; changes nothing.
+    /// Checks all consensus rules except proof of work for a block on top of the tip. `now` is the
+    /// Unix time in seconds. Changes nothing, but can take as long as connecting the block.
     ///
     /// # Errors
     /// [`ProposalError`].
@@ -92,7 +92,7 @@ impl Shared {
         self.connect_proposal(&checked, &context, &coins)
     }
 
-    /// The coins that a block spends, if they are those of `tip`.
+    /// Reads the coins that a block spends. Fails unless the UTXO set is at `tip` throughout.
     fn coins_of_tip(
         &self,
         block: &CheckedBlock,
@@ -108,8 +108,8 @@ impl Shared {
         }
         let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
         let coins = self.store.coins(&outpoints)?;
-        // One batch changes coins and stats at once, so the same tip after means the same tip between, unless the chain went and
-        // came back.
+        // Coins and statistics are committed atomically, so an unchanged tip means a consistent
+        // read. The counters catch a reorg away from the tip and back.
         if !is_stored_tip()? || self.tree().moves() != moves {
             return Err(ProposalError::NotOnTip);
         }

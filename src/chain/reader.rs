@@ -1,7 +1,7 @@
-//! Questions about the chain, answered from memory and disk by any number of tasks at once.
+//! [`ChainReader`]: concurrent read access to the block index and the database.
 //!
-//! Answers that come from the tree of headers are quick and never wait for the disk. Those that return a `Result` read the disk:
-//! on an async executor they belong into `spawn_blocking`.
+//! Block index queries are fast and never touch the disk. Methods that return a [`StorageError`]
+//! read the disk, so async callers must use `spawn_blocking`.
 
 use std::sync::Arc;
 
@@ -15,64 +15,64 @@ use crate::primitives::{
 };
 use crate::storage::{BodyState, HistoryRow, StorageError, Store};
 
-/// Dense hashes at the end of a locator, before the steps double.
+/// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
 
-/// The end of the active chain.
+/// The tip of the active chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tip {
-    /// Its hash.
+    /// The block hash.
     pub hash: BlockHash,
-    /// Its height.
+    /// The block height.
     pub height: u32,
-    /// Its header.
+    /// The block header.
     pub header: BlockHeader,
-    /// The work of the chain.
+    /// Cumulative work of the chain.
     pub chainwork: Work,
-    /// The median time of it and the ten blocks before.
+    /// Median time past: the median timestamp of this block and its ten predecessors.
     pub median_time_past: u32,
 }
 
-/// What is known of a header.
+/// A block index entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderInfo {
-    /// Its hash.
+    /// The block hash.
     pub hash: BlockHash,
     /// The header.
     pub header: BlockHeader,
-    /// Its height.
+    /// The block height.
     pub height: u32,
-    /// The work of its chain up to and including it.
+    /// Cumulative work up to and including this block.
     pub chainwork: Work,
-    /// How far the block has come.
+    /// The block's validation status.
     pub state: BodyState,
-    /// Whether it or an ancestor is invalid.
+    /// Whether the block or one of its ancestors is invalid.
     pub is_invalid: bool,
-    /// Whether it is in the active chain.
+    /// Whether the block is on the active chain.
     pub in_active_chain: bool,
-    /// The median time of it and the ten blocks before.
+    /// Median time past: the median timestamp of this block and its ten predecessors.
     pub median_time_past: u32,
-    /// How many transactions it has, if its body is stored.
+    /// Number of transactions, if the body is stored.
     pub tx_count: Option<u32>,
 }
 
-/// A transaction of the active chain and where it is.
+/// A confirmed transaction and its location in the active chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxLocation {
     /// The transaction.
     pub tx: Transaction,
-    /// The hash of its block.
+    /// Hash of the containing block.
     pub block: BlockHash,
-    /// The height of its block.
+    /// Height of the containing block.
     pub height: u32,
-    /// Its place in the block.
+    /// Index of the transaction in the block.
     pub index: u32,
 }
 
-/// Every coin, in the order of the outpoints.
+/// An iterator over the UTXO set, ordered by outpoint.
 pub type AllCoins<'a> = Box<dyn Iterator<Item = Result<(OutPoint, Coin), StorageError>> + 'a>;
 
-/// A view of the chain. Clones share it.
+/// A cloneable, read-only view of the chain.
 #[derive(Clone)]
 pub struct ChainReader {
     shared: Arc<Shared>,
@@ -96,7 +96,7 @@ impl ChainReader {
         &self.shared.spec
     }
 
-    /// The end of the active chain.
+    /// The tip of the active chain.
     pub fn tip(&self) -> Tip {
         let tree = self.shared.tree();
         let (hash, record) = tree.tip();
@@ -109,14 +109,14 @@ impl ChainReader {
         }
     }
 
-    /// How often the active chain has changed since it was opened: equal before and after a row of questions, all were of one
-    /// chain.
+    /// Number of tip updates since startup. If it is equal before and after a series of queries,
+    /// they all saw the same chain.
     pub fn moves(&self) -> u64 {
         self.shared.tree().moves().0
     }
 
-    /// How often blocks have left the active chain since it was opened: equal before and after a row of questions, it has only
-    /// grown meanwhile.
+    /// Number of tip updates since startup that disconnected blocks. If it is equal before and
+    /// after a series of queries, the chain only grew in between.
     pub fn retreats(&self) -> u64 {
         self.shared.tree().moves().1
     }
@@ -125,10 +125,10 @@ impl ChainReader {
     pub fn best_header(&self) -> HeaderInfo {
         let hash = self.shared.tree().best_header().0;
         self.header_info(&hash)
-            .expect("headers are never forgotten")
+            .expect("headers are never removed from the block index")
     }
 
-    /// What is known of a header.
+    /// Looks up a header in the block index.
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let tree = self.shared.tree();
         let record = tree.get(hash)?;
@@ -145,12 +145,13 @@ impl ChainReader {
         })
     }
 
-    /// The chain of headers that ends in a known one, to judge others after it without storing them.
+    /// Returns a [`HeaderChain`] ending at a known header, for validating its successors without
+    /// storing them.
     pub fn header_chain(&self, hash: &BlockHash) -> Option<HeaderChain> {
         self.shared.tree().header_chain(hash)
     }
 
-    /// How many headers are known.
+    /// Number of headers in the block index.
     pub fn header_count(&self) -> usize {
         self.shared.tree().len()
     }
@@ -160,44 +161,45 @@ impl ChainReader {
         self.shared.tree().active_at(height)
     }
 
-    /// The hash of the block at a height of the chain that ends in a known header; `None` above that.
+    /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
     pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
         self.shared.tree().ancestor(hash, height)
     }
 
-    /// The median time of the active chain's block at a height and the ten before it; 0 above the tip.
+    /// Median time past of the active chain's block at `height`, or 0 above the tip.
     pub fn median_time_at(&self, height: u32) -> u32 {
         let tree = self.shared.tree();
         tree.active_at(height)
             .map_or(0, |hash| tree.median_time_past(&hash))
     }
 
-    /// How many transactions the active chain has up to and including a height; 0 above the tip.
+    /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
+    /// the tip.
     pub fn transactions_up_to(&self, height: u32) -> u64 {
         let tree = self.shared.tree();
         tree.active_at(height)
             .map_or(0, |hash| tree.transactions_up_to(&hash))
     }
 
-    /// What the rules need to know of the tip, for the block after it.
+    /// The context for validating a child of the tip.
     pub fn parent_context(&self) -> ParentContext {
         let tree = self.shared.tree();
         tree.parent_context(&tree.tip().0)
-            .expect("the tip is in the tree")
+            .expect("the tip is in the block index")
     }
 
-    /// The ends of all branches, the highest first.
+    /// All chain tips, highest first (`getchaintips`).
     pub fn tips(&self) -> Vec<ChainTip> {
         self.tips_from(0)
     }
 
-    /// The same without the branches that end below height `lowest`, which cost nothing then.
+    /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
     pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
         self.shared.tree().tips(lowest)
     }
 
-    /// Hashes of the active chain from the tip down, dense at first, then in doubling steps, ending with the first block: with
-    /// it a peer finds the last block that we share.
+    /// A block locator for the active chain: hashes from the tip back to the genesis block,
+    /// consecutive at first and then in doubling steps. A peer uses it to find the fork point.
     pub fn locator(&self) -> Vec<BlockHash> {
         let tree = self.shared.tree();
         let mut locator = Vec::new();
@@ -216,7 +218,8 @@ impl ChainReader {
         locator
     }
 
-    /// The active chain's headers after the first hash of `locator` that is in it, up to and including `stop`, `max` at most.
+    /// Serves a headers request: up to `max` active-chain headers after the first `locator` hash on
+    /// the active chain, up to and including `stop`.
     pub fn headers_after(
         &self,
         locator: &[BlockHash],
@@ -241,64 +244,65 @@ impl ChainReader {
         headers
     }
 
-    /// Blocks of the chain that ends in a known header whose bodies are missing, lowest first, `max` at most.
+    /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
     pub fn missing_blocks_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
         self.shared.tree().missing_bodies_towards(hash, max)
     }
 
-    /// Everything about a header except the blocks after it, at the time `now` (seconds since 1970): whether its block may be
-    /// relayed. Answered from memory.
+    /// Validates a header without storing it, to decide whether its block may be relayed. `now` is
+    /// the Unix time in seconds. Does not touch the disk.
     ///
     /// # Errors
-    /// [`SubmitError`]: what [`submit_headers`](super::ChainHandle::submit_headers) would say.
+    /// The error that [`submit_headers`](super::ChainHandle::submit_headers) would return.
     pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         self.shared.check_header(header, now)
     }
 
-    /// A block.
+    /// Reads a block.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn block(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
         self.store().body(hash)
     }
 
-    /// The consensus bytes of a block.
+    /// Reads a block's consensus serialization.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn raw_block(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.store().raw_body(hash)
     }
 
-    /// The coins that a block of the active chain spent, in block order.
+    /// Reads the undo data of an active-chain block: the coins that it spent, in block order.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn undo(&self, hash: &BlockHash) -> Result<Option<BlockUndo>, StorageError> {
         self.store().undo(hash)
     }
 
-    /// Coins by outpoint, in one read; the answer has the order of the question.
+    /// Looks up UTXOs in one batched read. The results are in the order of `outpoints`.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
         self.store().coins(outpoints)
     }
 
-    /// The coins of an address.
+    /// Reads the UTXOs of an address.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
         self.store().address_coins(hash)
     }
 
-    /// The transactions of the active chain that touch an address, from a height on: height, place in the block, id; oldest first.
+    /// Reads the confirmed transactions of an address from height `from` on, oldest first, as
+    /// `(height, index in block, txid)`.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_history(
         &self,
         hash: &PubkeyHash,
@@ -307,18 +311,19 @@ impl ChainReader {
         self.store().history_since(hash, from, usize::MAX)
     }
 
-    /// Whether any transaction of the active chain touches an address.
+    /// Whether any confirmed transaction pays to or spends from an address.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
         Ok(!self.store().history_since(hash, 0, 1)?.is_empty())
     }
 
-    /// Of that history, newest first, at most `count` transactions before a height and place in its block, or the newest.
+    /// Reads a page of an address's history, newest first: up to `count` transactions before the
+    /// position `(height, index in block)`, or the newest ones if `before` is `None`.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn history_before(
         &self,
         hash: &PubkeyHash,
@@ -328,18 +333,19 @@ impl ChainReader {
         self.store().history_before(hash, before, count)
     }
 
-    /// How many transactions that history has. Reads all of them.
+    /// Counts the transactions in an address's history by scanning all of them.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         self.store().history_len(hash)
     }
 
-    /// How many coins an address has, and the sum of their base units. Reads all of them and keeps none.
+    /// Returns the number of an address's UTXOs and their total in satoshis. Scans them in constant
+    /// memory.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
         let mut coins = self.store().each_address_coin(hash);
         coins.try_fold((0, 0), |(count, sum), coin| {
@@ -348,10 +354,10 @@ impl ChainReader {
         })
     }
 
-    /// A transaction of the active chain.
+    /// Looks up a confirmed transaction.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<TxLocation>, StorageError> {
         let Some(record) = self.store().transaction(txid)? else {
             return Ok(None);
@@ -373,14 +379,15 @@ impl ChainReader {
         }))
     }
 
-    /// Every coin, and the stats of just this set, whatever blocks come while it is read.
+    /// Returns an iterator over a snapshot of the UTXO set, with the statistics of that snapshot.
+    /// Blocks connected later do not affect it.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
         loop {
-            // What an iterator reads is the state at its making. Equal stats before and after would not do: the chain may have gone
-            // to another branch and back.
+            // A RocksDB iterator sees the state at its creation. Compare sequence numbers rather
+            // than statistics, which would miss a reorg away from the tip and back.
             let store = self.store();
             let before = store.sequence();
             let stats = self.coin_stats()?;
@@ -391,15 +398,15 @@ impl ChainReader {
         }
     }
 
-    /// Bytes of memory in the database's buffers and cache. Does not touch the disk.
+    /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.
     pub fn database_memory(&self) -> u64 {
         self.store().memory()
     }
 
-    /// The stats of the stored coins.
+    /// Reads the UTXO set statistics.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn coin_stats(&self) -> Result<CoinStats, StorageError> {
         Ok(self.store().coin_stats()?.unwrap_or(CoinStats::EMPTY))
     }

@@ -1,14 +1,16 @@
-//! A chain built anew from the bodies and headers of a database that may be damaged.
+//! Reindexing: rebuilds the chain from the headers and bodies of a possibly corrupt database.
 //!
-//! Bodies and headers are known by their hashes, so each tells by itself whether it is whole; all else follows from them. They
-//! are read past whatever cannot be read, and given to a fresh engine in another folder, which judges everything again:
-//! proof of work, every rule, every signature. What was marked invalid before, by hand or through damage, is judged anew too.
+//! Headers and bodies can be verified by their hashes, and all other data derives from them. They
+//! are read, skipping unreadable ranges, and fed to a new engine in another directory. That engine
+//! validates everything again, including proof of work and signatures. Blocks that were marked
+//! invalid, manually or because of corruption, are revalidated too.
 //!
 //! # Invariants
-//! - The source is not changed.
-//! - The target is a sound chain at any moment: whoever is interrupted calls again with the same folders, and what is there
-//!   already is not done twice.
-//! - The result does not depend on interruptions: the source's active chain comes first, so that it wins its ties again.
+//! - The source database is not modified.
+//! - The target is always a consistent chain. An interrupted reindex resumes when it is called
+//!   again with the same directories, and skips the blocks already stored.
+//! - Interruptions do not affect the result. The source's active chain is imported first, so that
+//!   it wins its ties again.
 
 mod known;
 
@@ -29,46 +31,48 @@ use crate::primitives::{BlockHash, BlockHeader, CoinStats, unix_now};
 use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
 use known::Known;
 
-/// Headers that are taken in one batch.
+/// Number of headers accepted per write batch.
 const HEADERS_AT_ONCE: usize = 500;
 
-/// Which blocks are taken over.
+/// Selects the blocks to import from the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Blocks {
-    /// All that are stored, side branches too.
+    /// All indexed blocks, including side branches.
     All,
-    /// Those too that nothing tells of but their own rows: whole files of the database may be lost.
+    /// Also bodies that no index refers to, found by a full scan. For databases that may have lost
+    /// whole files.
     Found,
-    /// The active chain.
+    /// Only the active chain.
     Active,
 }
 
-/// What a reindex did.
+/// Summary of a completed reindex.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reindexed {
-    /// The coins at the new tip.
+    /// UTXO set statistics at the new tip.
     pub stats: CoinStats,
-    /// The height that the source's index or its coins ended at, if it could be read.
+    /// The source's tip height according to its height index or UTXO set statistics, if readable.
     pub old_height: Option<u32>,
-    /// Blocks that are stored now.
+    /// Number of blocks in the new database.
     pub blocks: u64,
-    /// Blocks whose bodies should be there and are missing or damaged.
+    /// Number of blocks whose stored bodies are missing or corrupt.
     pub damaged: u64,
-    /// Blocks that break a rule.
+    /// Number of blocks that violate a consensus rule.
     pub invalid: u64,
-    /// Good blocks that were left out, because a block below them is missing.
+    /// Number of intact blocks skipped because an ancestor is missing.
     pub above_gap: u64,
-    /// Places of the source that could not be read.
+    /// Number of unreadable key ranges in the source.
     pub unreadable: u64,
 }
 
 impl Reindexed {
-    /// Whether the source had no block at all.
+    /// Whether the source contained no blocks.
     pub fn has_nothing(&self) -> bool {
         self.blocks == 0 && self.old_height.is_none()
     }
 
-    /// Whether everything that was stored is stored again, and no block of the best chain was refused.
+    /// Whether all stored blocks were recovered and the new chain is at least as high as the old
+    /// one.
     pub fn is_complete(&self) -> bool {
         let is_whole = self.damaged == 0 && self.above_gap == 0 && self.unreadable == 0;
         is_whole && self.old_height.is_none_or(|old| old <= self.stats.height)
@@ -78,28 +82,31 @@ impl Reindexed {
 /// How a reindex ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// All blocks were looked at.
+    /// All blocks were processed.
     Done(Reindexed),
-    /// `progress` said to stop; what was done is on the disk.
+    /// The progress callback cancelled the reindex. The work done so far is on disk.
     Stopped,
 }
 
-/// Is told how many of how many blocks are done, and says whether to go on.
+/// Progress callback. Receives the number of blocks done and the total, and returns `false` to
+/// cancel.
 pub type Progress<'p> = dyn FnMut(u64, u64) -> bool + 'p;
 
-/// Which of the two databases made a reindex fail.
+/// A reindex failure, by the database that caused it.
 #[derive(Debug, thiserror::Error)]
 pub enum ReindexError {
-    /// The old one: it cannot be opened, or is another network's or a newer program's.
+    /// The source cannot be opened, belongs to another network or has a newer schema.
     #[error(transparent)]
     Source(ChainError),
-    /// The new one.
-    #[error("the new database: {0}")]
+    /// The target cannot be opened or written.
+    #[error("cannot build the new database: {0}")]
     Target(ChainError),
 }
 
-/// Builds the chain of the database in `source` in the folder `target`, where an interrupted reindex may have begun. With
-/// `repair` the source is put together from what RocksDB finds in its folder, which changes it: it must be a copy.
+/// Rebuilds the chain stored in `source` in the directory `target`, resuming an interrupted reindex
+/// if there is one.
+///
+/// With `repair`, RocksDB's repair runs on the source first. That modifies it, so pass a copy.
 ///
 /// # Errors
 /// [`ReindexError`].
@@ -128,8 +135,8 @@ pub fn reindex(
     Ok(outcome)
 }
 
-/// Refuses another network's blocks. A source that does not know whose it is any more may be this one's: only blocks that lead to
-/// the first block of `spec` are taken.
+/// Rejects a source of another network or with a newer schema. A source that lost its identity is
+/// allowed, because only descendants of `spec`'s genesis block are imported.
 fn check_source(source: &Store, spec: &ChainSpec) -> Result<(), ChainError> {
     let Ok(identity) = source.identity() else {
         return Ok(());
@@ -151,10 +158,10 @@ fn check_source(source: &Store, spec: &ChainSpec) -> Result<(), ChainError> {
     Ok(())
 }
 
-/// Builds the chain of `source` in the database `target`.
+/// Imports the blocks of `source` into `target`.
 ///
 /// # Errors
-/// A failure of the target's disk. What is wrong with the source is counted in the outcome.
+/// Fails on a storage error in the target. Problems with the source are counted in the outcome.
 pub(super) fn rebuild(
     source: &Store,
     target: Store,
@@ -163,7 +170,7 @@ pub(super) fn rebuild(
     progress: &mut Progress<'_>,
 ) -> Result<(Outcome, Engine), ChainError> {
     let known = Known::read(source, &spec.genesis_block().header, blocks);
-    // Blocks that were taken once are not refused because this computer's clock went back since.
+    // Do not reject previously accepted blocks because the system clock has since gone back.
     let now = unix_now().max(u64::from(known.latest_time));
     let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false, now)?;
     for headers in known.parents_first.chunks(HEADERS_AT_ONCE) {
@@ -213,14 +220,15 @@ pub(super) fn rebuild(
     Ok((outcome, engine))
 }
 
-/// Takes headers; one that is refused costs only itself and those above it.
+/// Imports headers. An invalid header excludes only itself and its descendants.
 fn take_headers(engine: &mut Engine, headers: &[BlockHeader], now: u64) -> Result<(), ChainError> {
     let mut take = |headers: &[BlockHeader]| match engine.accept_headers(headers, now) {
         Ok(_) => Ok(true),
         Err(SubmitError::Storage(error)) => Err(ChainError::Damaged(error)),
         Err(_) => Ok(false),
     };
-    // It stops at the first bad one. Then each is taken by itself; those before it are known and pass quickly.
+    // A batch stops at its first invalid header, so retry one at a time. Headers that were already
+    // accepted pass quickly.
     if !take(headers)? {
         for header in headers {
             take(std::slice::from_ref(header))?;
@@ -229,25 +237,25 @@ fn take_headers(engine: &mut Engine, headers: &[BlockHeader], now: u64) -> Resul
     Ok(())
 }
 
-/// Bodies on their way into the new database: many at once where they can be, as in an import.
+/// Imports block bodies into the new database, batched through the IBD pipeline where possible.
 struct Rebuilding<'a> {
     source: &'a Store,
     known: &'a Known,
     engine: Engine,
     catch_up: CatchUp<'a>,
-    /// What becomes of the blocks that are collected.
+    /// Pending results of the staged blocks.
     answers: VecDeque<oneshot::Receiver<Result<BlockAccepted, SubmitError>>>,
     now: u64,
     done: Reindexed,
 }
 
 impl Rebuilding<'_> {
-    /// Takes a body, unless an earlier run did.
+    /// Imports a block, unless an earlier run already did.
     fn take(&mut self, hash: &BlockHash) -> Result<(), ChainError> {
         let known = &self.known.headers[hash];
         let is_next = self.catch_up.last() == Some(known.header.prev_block);
         if !is_next {
-            // The tree tells the rest only of what is written.
+            // The block index lookups below reflect only committed blocks.
             self.settle()?;
         }
         let (state, is_linked) = {
@@ -269,14 +277,15 @@ impl Rebuilding<'_> {
             Some(BodyState::HeaderOnly) | None => {}
         }
         if !is_linked {
-            // Connecting a long chain at once, when the gap is filled, would cost the same again.
+            // Skip it: connecting a long chain once the gap is filled would cost as much again.
             self.done.above_gap += 1;
             return Ok(());
         }
         let spec = &self.engine.shared().spec;
         let raw = self.source.salvage_body(known.height, hash);
         let Some(block) = raw.and_then(|raw| PreparedBlock::decode(spec, raw).ok()) else {
-            // A block that was refused for its body alone was never stored.
+            // Not corruption if the block is marked invalid: a body rejected on arrival is never
+            // stored.
             let was_refused = known.state == BodyState::Invalid;
             self.done.damaged += u64::from(!was_refused);
             return Ok(());
@@ -300,14 +309,14 @@ impl Rebuilding<'_> {
         Ok(())
     }
 
-    /// Writes what is collected.
+    /// Commits the staged blocks and counts their results.
     fn settle(&mut self) -> Result<(), ChainError> {
         let written = self.catch_up.settle(&mut self.engine, self.now);
         written.map_err(failure)?;
         self.hear()
     }
 
-    /// Counts the blocks that were written.
+    /// Counts the results that have arrived so far.
     fn hear(&mut self) -> Result<(), ChainError> {
         while let Some(Ok(outcome)) = self.answers.front_mut().map(|answer| answer.try_recv()) {
             self.answers.pop_front();

@@ -1,4 +1,5 @@
-//! Every rule of every block of the active chain applied again, and the outcome compared row by row with what is stored.
+//! Full revalidation: replays the active chain under all consensus rules and compares the result
+//! with the database, entry by entry.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,28 +10,28 @@ use super::reindex::{Blocks, Outcome, Progress, rebuild};
 use crate::primitives::{BlockHash, CoinStats};
 use crate::storage::{Difference, Store};
 
-/// Differences that are told in full.
+/// Maximum number of differences reported in detail.
 const MAX_DIFFERENCES: usize = 20;
 
-/// What validating the active chain anew gave.
+/// The result of revalidating the active chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revalidation {
-    /// The tip that is stored.
+    /// The stored tip.
     pub tip: BlockHash,
-    /// The coins that valid blocks lead to.
+    /// UTXO set statistics after replaying the valid blocks.
     pub validated: CoinStats,
-    /// Blocks that break a rule.
+    /// Number of blocks that violate a consensus rule.
     pub invalid: u64,
-    /// Blocks whose bodies are missing or damaged, and those above them.
+    /// Number of blocks with a missing or corrupt body, plus their descendants.
     pub missing: u64,
-    /// The first rows that differ from those that the blocks lead to.
+    /// The first entries that differ from the replayed state.
     pub differences: Vec<Difference>,
-    /// How many there are.
+    /// Total number of differing entries.
     pub difference_count: u64,
 }
 
 impl Revalidation {
-    /// Whether every block is valid and every row is right.
+    /// Whether every block is valid and every entry matches.
     pub fn is_sound(&self) -> bool {
         self.tip == self.validated.tip
             && self.invalid == 0
@@ -40,11 +41,12 @@ impl Revalidation {
 }
 
 impl ChainReader {
-    /// Builds the active chain anew in the empty folder `scratch`, from nothing but the stored headers and bodies, and compares.
-    /// `None` if `progress` said to stop. The caller removes the folder.
+    /// Rebuilds the active chain from the stored headers and bodies in the empty directory
+    /// `scratch`, and compares the two databases. Returns `None` if `progress` cancelled. The
+    /// caller removes the directory.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails if the database cannot be read or written.
     pub fn revalidate(
         &self,
         scratch: &Path,

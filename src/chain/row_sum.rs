@@ -1,12 +1,14 @@
-//! Sets of rows compared without holding them: their number and the sum of their hashes.
+//! Order-independent digests, for comparing column families in constant memory.
 
 use ruint::aliases::U256;
 
 use crate::primitives::{Coin, Encode, OutPoint, PubkeyHash, sha256};
 use crate::storage::HistoryRow;
 
-/// How many rows a set has, and the sum of their SHA-256 modulo 2^256: equal sets have equal sums in any order. Rows can be taken
-/// out again. It finds damage; like the digest of the coins it is no commitment against somebody who chooses the rows.
+/// A digest of a set of entries: their count and the sum of their SHA-256 hashes modulo 2^256.
+///
+/// Entries can be added and removed in any order. Like the UTXO set digest, it detects corruption
+/// but is not secure against an attacker who chooses the entries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowSum {
     rows: i64,
@@ -14,18 +16,18 @@ pub struct RowSum {
 }
 
 impl RowSum {
-    /// How many rows were added and not taken out.
+    /// Number of entries added minus the number removed.
     pub const fn rows(&self) -> i64 {
         self.rows
     }
 
-    /// Adds a row, given in pieces of fixed length.
+    /// Adds an entry, given as fixed-length parts.
     pub fn add(&mut self, row: &[&[u8]]) {
         self.rows += 1;
         self.sum = self.sum.wrapping_add(hash(row));
     }
 
-    /// Takes a row out.
+    /// Removes an entry.
     pub fn remove(&mut self, row: &[&[u8]]) {
         self.rows -= 1;
         self.sum = self.sum.wrapping_sub(hash(row));
@@ -36,7 +38,7 @@ fn hash(row: &[&[u8]]) -> U256 {
     U256::from_be_bytes(sha256(&row.concat()))
 }
 
-/// The row of a coin by address.
+/// Serializes an `address_coins` entry for hashing.
 pub(super) fn address_coin_row(owner: &PubkeyHash, outpoint: &OutPoint, coin: &Coin) -> Vec<u8> {
     let mut row = owner.as_bytes().to_vec();
     outpoint.encode(&mut row);
@@ -47,7 +49,7 @@ pub(super) fn address_coin_row(owner: &PubkeyHash, outpoint: &OutPoint, coin: &C
     row
 }
 
-/// The row of an address's history.
+/// Serializes an `address_history` entry for hashing.
 pub(super) fn history_row(owner: &PubkeyHash, row: &HistoryRow) -> Vec<u8> {
     let (height, index, txid) = row;
     [

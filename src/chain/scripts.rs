@@ -1,7 +1,9 @@
-//! The threads that verify scripts: as many as the machine has cores, for all blocks, outside of every lock.
+//! Parallel script verification (Bitcoin Core's `CCheckQueue`): one thread per core, shared by all
+//! blocks, with no lock held while verifying.
 //!
-//! A block's checks are split by input, so that one transaction with thousands of inputs keeps all cores busy, and the writer
-//! goes on with the next block meanwhile. [`ScriptPool`] starts the threads `scripts-…`; they end when it is dropped.
+//! A block's checks are split by input, so even a single transaction with thousands of inputs uses
+//! all cores. The chain thread continues with the next block meanwhile. [`ScriptPool`] spawns the
+//! threads `scripts-…`, which exit when it is dropped.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -13,19 +15,19 @@ use crate::consensus::{RuleError, ScriptChecks, SharedScriptChecks};
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::primitives::Block;
 
-/// Inputs that a thread takes at once: about a millisecond of work, against less than a microsecond for taking them.
+/// Inputs that a worker claims at once: about 1 ms of work, against under 1 µs to claim it.
 const PIECE: usize = 16;
 
-/// The scripts of one transaction.
+/// The script checks of one transaction.
 struct Check {
-    /// Its place in the block.
+    /// Index of the transaction in the block.
     index: usize,
     scripts: SharedScriptChecks,
-    /// How many inputs the checks before this one have.
+    /// Total number of inputs in the job's earlier checks.
     before: usize,
 }
 
-/// The scripts of one block.
+/// The script checks of one block.
 struct Job {
     block: Arc<Block>,
     checks: Vec<Check>,
@@ -35,20 +37,20 @@ struct Job {
 }
 
 struct Progress {
-    /// Pieces that are not verified yet.
+    /// Number of chunks not verified yet.
     left: usize,
-    /// The first input in block order whose script fails, whatever was verified first.
+    /// The earliest failure in block order, regardless of the order of verification.
     worst: Option<(usize, RuleError)>,
-    /// What stopped a thread that verified a piece.
+    /// The payload of a worker's panic.
     panic: Option<Box<dyn Any + Send>>,
 }
 
-/// The verification of a block's scripts, which is under way.
+/// A handle to a block's script verification in progress.
 pub(super) struct PendingScripts(Arc<Job>);
 
 #[derive(Default)]
 struct Queue {
-    /// Jobs and the piece of each that is taken next.
+    /// Queued jobs, each with the index of its next unclaimed chunk.
     jobs: VecDeque<(Arc<Job>, usize)>,
     closed: bool,
 }
@@ -59,14 +61,14 @@ struct Board {
     changed: Condvar,
 }
 
-/// The running threads.
+/// The script verification threads.
 pub(super) struct ScriptPool {
     board: Arc<Board>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl ScriptPool {
-    /// Starts a thread a core.
+    /// Spawns one thread per core.
     pub fn start() -> std::io::Result<Self> {
         let mut pool = Self {
             board: Arc::default(),
@@ -87,7 +89,8 @@ impl ScriptPool {
         Ok(pool)
     }
 
-    /// Verifies scripts of `block`: transactions by their place, and the checks of each. `None` where there are none.
+    /// Queues the script checks of `block`, each paired with its transaction's index. Returns
+    /// `None` if there is nothing to verify.
     pub fn verify(
         &self,
         block: &Arc<Block>,
@@ -131,7 +134,7 @@ impl Drop for ScriptPool {
         self.board.lock().closed = true;
         self.board.changed.notify_all();
         for thread in self.threads.drain(..) {
-            // A panic inside a piece is caught there and told to whoever waits for it.
+            // Workers catch panics, and `PendingScripts::wait` rethrows them.
             let _ = thread.join();
         }
     }
@@ -139,11 +142,11 @@ impl Drop for ScriptPool {
 
 impl Board {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        // Each change is a push, a pop or a count: whole after any panic.
+        // Poisoning is harmless: the queue changes only by a push, a pop or an increment.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next piece, oldest job first; waits for one. `None` at the end.
+    /// Waits for the next chunk, oldest job first. Returns `None` once the pool is closed.
     fn take(&self) -> Option<(Arc<Job>, usize)> {
         let mut queue = self.lock();
         loop {
@@ -194,7 +197,7 @@ impl Job {
         }
     }
 
-    /// The first of the inputs `first..end`, counted over all checks, whose script fails.
+    /// Verifies the inputs `first..end`, numbered across all checks, and returns the first failure.
     fn verify_inputs(&self, first: usize, end: usize) -> Option<(usize, RuleError)> {
         // The last check that begins at or before the first input.
         let from = self.checks.partition_point(|check| check.before <= first) - 1;
@@ -212,13 +215,13 @@ impl Job {
 }
 
 impl PendingScripts {
-    /// Waits for the end. May be asked again.
+    /// Waits for verification to finish. May be called repeatedly.
     ///
     /// # Errors
-    /// The first rule in block order that is broken.
+    /// The first script failure in block order.
     ///
     /// # Panics
-    /// With the panic of a thread that verified a piece.
+    /// Rethrows the panic of a worker thread.
     pub fn wait(&self) -> Result<(), RuleError> {
         let mut progress = self.0.lock();
         while progress.left > 0 {
@@ -235,7 +238,7 @@ impl PendingScripts {
         }
     }
 
-    /// The places in the block of the transactions whose scripts these are.
+    /// The indexes in the block of the transactions being verified.
     pub fn transactions(&self) -> impl Iterator<Item = usize> {
         self.0.checks.iter().map(|check| check.index)
     }
@@ -247,7 +250,7 @@ mod tests {
     use crate::chain::testing::{TestChain, key_hash, pay};
     use crate::primitives::{Amount, Coin, Encode, OutPoint, Transaction, Txid};
 
-    /// A payment of so many coins of the first key.
+    /// A transaction that spends `inputs` coins of key 1.
     fn payment(inputs: usize) -> Transaction {
         let coins: Vec<OutPoint> = (0..)
             .take(inputs)
@@ -259,19 +262,20 @@ mod tests {
         pay(1, &coins, &[(2, 5)])
     }
 
-    /// What its scripts hash where what comes before an input is hashed once for all: the transaction with empty input scripts and
-    /// the hash type up to the last script; and, for each input, its script's stand-in (26 bytes) and what follows.
+    /// Bytes hashed for the signature hashes of `tx` if the common prefix is hashed only once: the
+    /// transaction with empty input scripts up to the last script, plus, for each input, its script
+    /// code (26 bytes) and the rest of the transaction with the hash type.
     fn least_bytes(tx: &Transaction) -> usize {
         let scripts: usize = tx.inputs.iter().map(|it| it.script_sig.encoded_len()).sum();
         let blank = tx.encoded_len() - scripts + tx.inputs.len() + 4;
-        // Version and the number of inputs; then outpoint (36), empty script (1) and sequence (4) of each.
+        // Version and input count; then outpoint (36), empty script (1) and sequence (4) per input.
         let script_at = |input: usize| 4 + 1 + 41 * input + 36;
         let each = |input: usize| 26 + blank - script_at(input) - 1;
         script_at(tx.inputs.len() - 1) + (0..tx.inputs.len()).map(each).sum::<usize>()
     }
 
-    /// B23: however many threads take parts of a transaction, they share what its inputs have in common (CVE-2013-2292). The count
-    /// of hashed bytes decides, so that the test needs no clock.
+    /// B23: threads that verify parts of one transaction share its sighash midstates
+    /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
     #[test]
     fn b23_parts_of_a_transaction_share_what_is_hashed_once() {
         let chain = TestChain::new();
@@ -292,7 +296,7 @@ mod tests {
         assert_eq!(pending.wait(), Ok(()));
         let hashed = pending.0.checks.iter().map(|it| it.scripts.hashed_bytes());
         let [_, large, _, other] = payments.each_ref().map(least_bytes);
-        // The small ones are in one piece, and share nothing.
+        // The small transactions fit in one chunk and do not use the shared cache.
         assert_eq!(hashed.collect::<Vec<_>>(), [0, large, 0, other]);
     }
 }

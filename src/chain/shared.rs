@@ -1,4 +1,5 @@
-//! What the engine and its readers share: the tree, the database and the events, and how a header or a body is judged by them.
+//! State shared by the engine and its readers, and the header and body checks that depend on the
+//! block index.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -16,7 +17,7 @@ use crate::consensus::{
 use crate::primitives::{BlockHash, BlockHeader, Work};
 use crate::storage::{BodyState, HeaderRecord, Store};
 
-/// What the engine and its readers share.
+/// The block index, database, event log and caches of an open chain.
 pub(super) struct Shared {
     pub spec: Arc<ChainSpec>,
     pub store: Store,
@@ -24,12 +25,12 @@ pub(super) struct Shared {
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
-    /// The node is ending: no long way to another tip is begun or gone on with.
+    /// Set at shutdown: multi-block tip changes are then neither started nor continued.
     pub is_ending: AtomicBool,
 }
 
 impl Shared {
-    /// Readers hold this for look-ups only, never across a wait or a disk read.
+    /// Readers must hold this lock only for lookups, never while waiting or reading the disk.
     pub fn tree(&self) -> RwLockReadGuard<'_, BlockTree> {
         self.tree.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,7 +39,7 @@ impl Shared {
         self.tree.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Everything about a header except the blocks after it: whether it may be relayed. Changes nothing.
+    /// Validates a header without storing it, to decide whether its block may be relayed.
     pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         let hash = header.hash();
         let tree = self.tree();
@@ -56,7 +57,8 @@ impl Shared {
         now: u64,
     ) -> Result<HeaderRecord, SubmitError> {
         let spec = &self.spec;
-        // The proof of work first: it makes every later step too costly to be abused.
+        // Check the proof of work first, so that reaching the later checks is costly for an
+        // attacker.
         check_header_in_isolation(spec, header, hash)?;
         let parent = header.prev_block;
         let context = tree
@@ -72,7 +74,7 @@ impl Shared {
         header_record(spec, header, &context, parent_work)
     }
 
-    /// The rules of a body that need no coins. Its header was judged.
+    /// Runs the block checks that do not need the UTXO set. The header must be validated already.
     pub fn check_body(
         &self,
         tree: &BlockTree,
@@ -80,13 +82,13 @@ impl Shared {
     ) -> Result<CheckedBlock, RuleError> {
         let checked = block.check(&self.spec)?;
         let context = tree.parent_context(&block.block().header.prev_block);
-        let context = context.expect("the header was judged, so its parent is known");
+        let context = context.expect("the parent of a validated header is known");
         check_block_in_parent_context(&checked, context.height + 1, context.median_time_past)?;
         Ok(checked)
     }
 }
 
-/// A known header is fine, invalid, or a descendant of an invalid one.
+/// Fails if a known header is marked invalid or descends from an invalid block.
 pub(super) fn known_header(tree: &BlockTree, hash: &BlockHash) -> Result<(), SubmitError> {
     match tree.get(hash) {
         Some(record) if record.state == BodyState::Invalid => Err(SubmitError::KnownInvalid(*hash)),
@@ -97,7 +99,7 @@ pub(super) fn known_header(tree: &BlockTree, hash: &BlockHash) -> Result<(), Sub
     }
 }
 
-/// The record of a header that obeys the rules.
+/// Builds the block index record of a valid header.
 fn header_record(
     spec: &ChainSpec,
     header: &BlockHeader,

@@ -1,15 +1,18 @@
-//! Which transactions had their scripts verified, so that no signature is checked twice between mempool and block.
+//! Cache of transactions with verified scripts, so that signatures checked by the mempool are not
+//! checked again in a block.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 
 use crate::primitives::Txid;
 
-/// Transactions of a generation at most: about 12 MB, and there are two. A mempool of 300 MB fits. What is forgotten is simply
-/// checked again. Tests see both come and go.
+/// Maximum txids per generation. Each of the two generations takes about 12 MB, enough for a 300 MB
+/// mempool. An evicted transaction is verified again. Small in tests, so that they exercise
+/// eviction.
 const GENERATION: usize = if cfg!(test) { 8 } else { 200_000 };
 
-/// A set of transaction ids. An id commits to the scripts and to the coins they spend, so it alone is the key.
+/// The txids of transactions with verified scripts. A txid commits to the input scripts and the
+/// spent outputs, so it suffices as the key.
 #[derive(Debug, Default)]
 pub struct SignatureCache {
     verified: Mutex<Generations>,
@@ -28,12 +31,12 @@ impl SignatureCache {
         verified.young.contains(txid) || verified.old.contains(txid)
     }
 
-    /// Remembers that the scripts of this transaction were verified.
+    /// Records that the scripts of this transaction were verified.
     pub fn insert(&self, txid: Txid) {
         self.extend(std::iter::once(txid));
     }
 
-    /// The same for many.
+    /// Records several verified transactions.
     pub fn extend(&self, txids: impl Iterator<Item = Txid>) {
         let mut verified = self.lock();
         for txid in txids {
@@ -45,7 +48,7 @@ impl SignatureCache {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Generations> {
-        // Sets of ids are whole after any panic: an insertion, or that a generation grows old, are their only changes.
+        // Poisoning is harmless: the sets change only by an insertion or a generation swap.
         self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

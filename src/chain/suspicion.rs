@@ -1,9 +1,9 @@
-//! Whether a block breaks a rule, or our own store lost what the block builds on.
+//! Rules out local corruption before a block is marked invalid.
 //!
-//! A block that fails when it is connected is remembered as invalid for ever. If the cause is a coin that our disk lost or bent,
-//! an honest block would be condemned and the node would leave the network's chain for good. So what the block was judged
-//! by is looked up a second time where it is stored independently: the body against its header, each coin against the
-//! transaction that made it.
+//! A block that fails to connect is marked invalid permanently. If the real cause is a lost or
+//! corrupt UTXO in the local database, the node would reject a valid block and fork off the
+//! network. So the data used for validation is first compared with an independent copy: the body
+//! with its header, and each coin with the transaction that created it.
 
 use std::collections::HashSet;
 
@@ -13,28 +13,28 @@ use crate::consensus::RuleError;
 use crate::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
 use crate::storage::{StorageError, Store};
 
-/// Bytes of bodies that are read for one bad block, all its inputs together. Whoever mines a bad block chooses what it spends, so
-/// without the limit one block of many inputs could keep every node reading for hours; where the limit does not suffice, the block
-/// counts as invalid.
+/// Maximum bytes of block bodies read per failed block, across all its inputs. The miner of an
+/// invalid block chooses its inputs, so without a limit one block could keep every node reading for
+/// hours. If the limit is reached, the block is treated as invalid.
 const MAX_READ_BYTES: usize = 64 << 20;
-/// Rows of address histories that are read for it.
+/// Maximum address history entries read per failed block.
 const MAX_ROWS: usize = 10_000;
 
-/// What may still be read.
+/// Cross-checks coins within the remaining read budget.
 struct Search<'s> {
     store: &'s Store,
     tree: &'s BlockTree,
-    /// The blocks that would have left the active chain before.
+    /// The blocks disconnected before the failed block was connected.
     disconnected: &'s [BlockHash],
     bytes: usize,
     rows: usize,
 }
 
-/// Says why our own store is at fault for the failure of the block `bad`, which breaks `rule` and would be connected after the
-/// blocks of `disconnected` have left the active chain. Nothing is said against the store where it tells one story.
+/// Checks whether local corruption explains why block `bad` violated `rule`, after the blocks in
+/// `disconnected` were disconnected. Returns `Ok` if no inconsistency is found.
 ///
 /// # Errors
-/// [`StorageError::Damaged`] where it contradicts itself; a failure of the disk.
+/// [`StorageError::Damaged`] if the database contradicts itself, or a read error.
 pub(super) fn check_own_store(
     store: &Store,
     tree: &BlockTree,
@@ -69,7 +69,7 @@ pub(super) fn check_own_store(
     let own: HashSet<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
     let spenders = block.transactions.iter().skip(1);
     let inputs = spenders.flat_map(|tx| &tx.inputs);
-    // The coin that the rule names comes first, while all may still be read.
+    // Check the coin named in the error first, while the whole budget is available.
     let named = match rule {
         RuleError::MissingCoin { outpoint } => Some(*outpoint),
         _ => None,
@@ -91,7 +91,7 @@ impl Search<'_> {
         self.bytes == 0 || self.rows == 0
     }
 
-    /// A body of the active chain.
+    /// Reads the body of an active-chain block and charges it to the budget.
     fn body(&mut self, hash: &BlockHash) -> Result<Block, StorageError> {
         let missing = || damaged("bodies", hash, "the body is missing");
         let body = self.store.body(hash)?.ok_or_else(missing)?;
@@ -109,23 +109,26 @@ impl Search<'_> {
         };
         match (stored, made) {
             (Some(stored), Some((made, _))) if stored != made => {
-                at_fault("the coin is not the one that its transaction made")
+                at_fault("the UTXO differs from the transaction output that created it")
             }
-            (Some(_), None) => at_fault("no block of the active chain made the coin"),
+            (Some(_), None) => {
+                at_fault("the UTXO was not created by any block of the active chain")
+            }
             (Some(_), Some(_)) => Ok(()),
             (None, Some((_, block))) if self.disconnected.contains(&block) => Ok(()),
             (None, Some((made, _))) => match self.may_be_spent(outpoint, &made)? {
                 true => Ok(()),
                 false => at_fault(
-                    "the coin is missing, although the active chain made it and never spent it",
+                    "the UTXO is missing, although the active chain created it and never spent it",
                 ),
             },
-            // Neither a coin nor a transaction: the block spends what never was.
+            // Neither the coin nor its transaction exists: the block spends a nonexistent output.
             (None, None) => Ok(()),
         }
     }
 
-    /// The coin as its transaction in the active chain made it, and the block.
+    /// Rebuilds a coin from the active-chain transaction that created it. Also returns that
+    /// transaction's block hash.
     fn made_by(&mut self, outpoint: &OutPoint) -> Result<Option<(Coin, BlockHash)>, StorageError> {
         let Some(place) = self.store.transaction(&outpoint.txid)? else {
             return Ok(None);
@@ -148,10 +151,11 @@ impl Search<'_> {
         Ok(made.map(|(_, coin)| (coin, place.block)))
     }
 
-    /// Whether a later transaction of the active chain spends a coin, or may do so as far as was searched. Every one that does is
-    /// in the history of the coin's address.
+    /// Whether the active chain spends a coin, or the budget ran out before that was ruled out. Any
+    /// spending transaction appears in the history of the coin's address.
     fn may_be_spent(&mut self, outpoint: &OutPoint, coin: &Coin) -> Result<bool, StorageError> {
-        // One batch takes a coin out of both columns. This look-up tells where the history is too long to be read: a miner's.
+        // A spend removes the coin from the UTXO set and the address index atomically. This lookup
+        // therefore works even if the history is too long to scan, as a miner's may be.
         if self
             .store
             .address_coin(&coin.pubkey_hash, outpoint)?
@@ -182,7 +186,8 @@ impl Search<'_> {
         Ok(self.rows == 0)
     }
 
-    /// Whether the undo data of a block has a coin as it was made: it would be given back with the block's end.
+    /// Checks that a block's undo data holds the coin as it was created, since disconnecting the
+    /// block restores it from there.
     fn check_given_back(
         &self,
         hash: &BlockHash,
@@ -199,7 +204,7 @@ impl Search<'_> {
             false => Err(damaged(
                 "undo",
                 hash,
-                "the coin that it gives back is not the one that was spent",
+                "the undo data restores a different coin than the block spent",
             )),
         }
     }

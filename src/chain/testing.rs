@@ -1,4 +1,5 @@
-//! A chain in a temporary folder with trivial proof of work, and blocks made to order; for the tests of every module.
+//! Test support for all modules: a chain with trivial proof of work in a temporary directory, and
+//! block builders.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,10 +16,10 @@ use crate::primitives::{
     Transaction, TxIn, TxOut,
 };
 
-/// The time that test chains begin at: a day after regtest's first block.
+/// Initial mock time: one day after the regtest genesis block.
 const START: u64 = 1_296_688_602 + 86_400;
 
-/// A running chain. Its thread ends and its folder goes when it is dropped.
+/// A running chain. Dropping it stops its thread and deletes its directory.
 pub(crate) struct TestChain {
     running: Option<(ChainHandle, ChainWriter)>,
     pub clock: Arc<AtomicU64>,
@@ -28,7 +29,7 @@ pub(crate) struct TestChain {
 }
 
 impl TestChain {
-    /// Regtest with spendable coinbases after one block.
+    /// Regtest with a coinbase maturity of 1.
     pub fn new() -> Self {
         Self::with_spec(ChainSpec {
             name: "unit".into(),
@@ -67,7 +68,7 @@ impl TestChain {
         }
     }
 
-    /// The failure of the disk that ended the thread.
+    /// Returns the storage error that terminated the chain thread.
     pub fn failure(mut self) -> String {
         let (handle, writer) = self.running.take().unwrap();
         handle.stop_blocking();
@@ -75,14 +76,14 @@ impl TestChain {
         writer.join().unwrap_err().to_string()
     }
 
-    /// Waits for the disk from now on, as outside of tests.
+    /// Restarts the chain with fsync enabled, as in production.
     pub fn syncing(mut self) -> Self {
         self.sync_writes = true;
         self.restart();
         self
     }
 
-    /// Stops the thread and opens the folder again. Clones of the old handle must be gone.
+    /// Stops and reopens the chain. All clones of the old handle must have been dropped.
     pub fn restart(&mut self) {
         self.stop();
         self.start();
@@ -92,7 +93,7 @@ impl TestChain {
         &self.running.as_ref().unwrap().0
     }
 
-    /// Its clock, for whoever is to have the same time.
+    /// The chain's mock clock, for components that must share its time.
     pub fn as_clock(&self) -> Clock {
         let clock = Arc::clone(&self.clock);
         Arc::new(move || clock.load(Ordering::Relaxed))
@@ -122,7 +123,7 @@ impl TestChain {
         self.block_with(parent, transactions, salt, |_| {})
     }
 
-    /// The same with `change` applied before merkle root and proof of work are made.
+    /// Like [`Self::block_on`], but applies `change` before computing the merkle root and nonce.
     pub fn block_with(
         &self,
         parent: BlockHash,
@@ -173,7 +174,7 @@ fn child_of(
         }],
         lock_time: 0,
     };
-    // Test chains do not retarget, so the parent's base is all that the rule reads.
+    // Test chains do not retarget, so the difficulty rule reads only the parent's base target.
     let context = crate::consensus::ParentContext {
         hash: parent.hash,
         height: parent.height,
@@ -203,17 +204,17 @@ pub(crate) fn solve(header: &mut BlockHeader) {
     }
 }
 
-/// The secret key of a small number.
+/// A deterministic secret key: the byte `number` repeated.
 pub(crate) fn key(number: u8) -> SecretKey {
     SecretKey::from_bytes(&[number; 32]).unwrap()
 }
 
-/// Its hash.
+/// The public key hash of [`key`]`(number)`.
 pub(crate) fn key_hash(number: u8) -> PubkeyHash {
     key(number).public_key().pubkey_hash()
 }
 
-/// The coin that a block's coinbase makes.
+/// The outpoint of a block's first coinbase output.
 pub(crate) fn coinbase_coin(block: &Block) -> OutPoint {
     OutPoint {
         txid: block.transactions[0].txid(),
@@ -221,7 +222,7 @@ pub(crate) fn coinbase_coin(block: &Block) -> OutPoint {
     }
 }
 
-/// A signed payment of coins of [`key`]`(from)`.
+/// A signed transaction that spends coins of [`key`]`(from)` to `(key number, satoshis)` outputs.
 pub(crate) fn pay(from: u8, coins: &[OutPoint], outputs: &[(u8, u64)]) -> Transaction {
     let input = |coin: &OutPoint| TxIn {
         previous_output: *coin,

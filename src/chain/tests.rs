@@ -1,4 +1,4 @@
-//! Laws of the engine, each fork drawn.
+//! Tests of the chain engine. Name prefixes refer to the failure scenarios in `tests/faults.md`.
 
 mod blocks;
 mod catch_up;
@@ -19,7 +19,7 @@ use super::*;
 use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Decode, Encode, Txid, UncheckedAmount};
 
-/// Everything on the disk that depends on the active chain alone.
+/// All database entries that depend only on the active chain.
 fn active_state(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     let mut rows = chain.reader().store().dump();
     rows.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
@@ -41,7 +41,8 @@ fn assert_sound(chain: &TestChain) {
     assert_eq!(reader.transactions_up_to(height), count);
 }
 
-/// The pages of an address's history, newest first, are the history backwards.
+/// Asserts that paging through an address's history, newest first, yields the full history in
+/// reverse.
 fn assert_pages_are_the_history(chain: &TestChain) {
     for number in 1..=3 {
         let owner = key_hash(number);
@@ -74,7 +75,7 @@ fn assert_pages_are_the_history(chain: &TestChain) {
     }
 }
 
-/// A branch of `len` empty blocks on `parent`, whose headers are given to the chain so that each can be built on.
+/// Builds `len` empty blocks on `parent` and submits only their headers.
 fn branch(chain: &TestChain, mut parent: BlockHash, len: u32, salt: u32) -> Vec<Block> {
     (0..len)
         .map(|_| {
@@ -91,7 +92,7 @@ fn branch(chain: &TestChain, mut parent: BlockHash, len: u32, salt: u32) -> Vec<
 
 /// ```text
 /// 0 ── a1 ── a2            active
-///  └── b1 ── b2 ── b3      heavier, received later
+///  └── b1 ── b2 ── b3      more work, received later
 /// ```
 #[test]
 fn a_heavier_branch_wins_and_equal_work_does_not() {
@@ -110,7 +111,7 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     assert_eq!(
         tip(&chain),
         a[1].hash(),
-        "the first received of equal work stays"
+        "on equal work, the first received chain stays active"
     );
     let mut events = chain.handle().subscribe();
     assert_eq!(chain.submit(&b[2]), Ok(BlockAccepted::NewTip { height: 3 }));
@@ -137,14 +138,14 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     assert_eq!(names, ["-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]);
 }
 
-/// The state after a reorg is the state of a chain that only ever saw the winning branch.
+/// The state after a reorg equals that of a node that only ever saw the winning branch.
 #[test]
 fn state_depends_on_the_active_chain_alone() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let fork = tip(&chain);
     let coin = coinbase_coin(&base[0]);
-    // Both branches confirm the same payment, at different heights.
+    // Both branches confirm the same transaction, at different heights.
     let payment = pay(1, &[coin], &[(2, 10 * COIN), (1, 40 * COIN)]);
     let a1 = chain.block_on(fork, vec![payment.clone()], 1);
     chain.submit(&a1).unwrap();
@@ -166,7 +167,7 @@ fn state_depends_on_the_active_chain_alone() {
         .submit_headers_blocking(vec![b2.header])
         .unwrap();
     let b3 = chain.block_on(b2.hash(), Vec::new(), 2);
-    // The bodies arrive last first: a branch costs nothing until it is complete.
+    // The bodies arrive in reverse order. The branch is not connected until it is complete.
     chain
         .handle()
         .submit_headers_blocking(vec![b3.header])
@@ -177,8 +178,11 @@ fn state_depends_on_the_active_chain_alone() {
         [(4, b[0].hash()), (5, b2.hash()), (6, b3.hash())]
     );
     assert_eq!(towards(b2.hash()), [(4, b[0].hash()), (5, b2.hash())]);
-    assert!(towards(a2.hash()).is_empty(), "all of that branch is here");
-    // A header is checked without the writer, and without being taken.
+    assert!(
+        towards(a2.hash()).is_empty(),
+        "all bodies of this branch are stored"
+    );
+    // `check_header` does not store the header.
     let next = chain.block_on(b3.hash(), Vec::new(), 3).header;
     assert_eq!(chain.handle().check_header(&next), Ok(()));
     assert_eq!(chain.reader().header_info(&next.hash()), None);
@@ -208,10 +212,10 @@ fn state_depends_on_the_active_chain_alone() {
     assert_pages_are_the_history(&chain);
 }
 
-/// B19: the last block of a heavier branch is invalid.
+/// B19: the last block of a branch with more work is invalid.
 /// ```text
 /// 0 ── a1 ── a2 ── a3
-///  └── b1 ── b2 ── b3 ── b4 (pays itself too much)
+///  └── b1 ── b2 ── b3 ── b4 (coinbase overpays)
 /// ```
 #[test]
 fn b19_a_heavier_invalid_branch_changes_nothing() {
@@ -236,7 +240,7 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
     );
     assert_eq!(tip(&chain), a[2].hash());
     assert_eq!(active_state(&chain), before);
-    // B20: again, and a child of it.
+    // B20: resubmit the invalid block, then submit a child of it.
     assert_eq!(chain.submit(&b4), Err(SubmitError::KnownInvalid(b4.hash())));
     let mut child = chain.block_on(b4.hash(), Vec::new(), 1);
     solve(&mut child.header);
@@ -247,7 +251,8 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
     assert_sound(&chain);
 }
 
-/// B1: an altered copy is refused without a word against the hash; the honest body is taken after it.
+/// B1: a mutated block does not get its hash marked invalid, so the genuine body is accepted
+/// afterwards.
 #[test]
 fn b01_a_mutated_body_never_marks_the_hash() {
     let chain = TestChain::new();
@@ -276,7 +281,7 @@ fn b01_a_mutated_body_never_marks_the_hash() {
     );
 }
 
-/// H3: a block from the future is refused now and taken when its time has come.
+/// H3: a block with a future timestamp is rejected, then accepted once the clock catches up.
 #[test]
 fn h03_a_future_block_is_taken_later() {
     let chain = TestChain::new();
@@ -311,7 +316,8 @@ fn an_unknown_parent_is_told_apart() {
     assert_eq!(chain.reader().header_count(), 1);
 }
 
-/// B2, B3, B10, B12 and the contextual rules: one fault each, nothing changed.
+/// B2, B3, B10, B12 and the contextual rules: each block violates one rule and leaves the state
+/// unchanged.
 #[test]
 fn single_faults_are_named_and_change_nothing() {
     let chain = TestChain::new();
@@ -375,7 +381,7 @@ fn single_faults_are_named_and_change_nothing() {
         assert_eq!(refused.reject_reason(), reason, "{refused}");
         assert_eq!(active_state(&chain), before);
     }
-    // B11: a child after its parent is fine.
+    // B11: a transaction may spend an earlier one in the same block.
     let (parent, child) = parent_and_child;
     let block = chain.block_on(fork, vec![parent, child], 200);
     assert_eq!(
@@ -410,7 +416,7 @@ fn b09_coinbases_mature() {
     assert_eq!(chain.submit(&ripe), Ok(BlockAccepted::NewTip { height: 4 }));
 }
 
-/// The same blocks in any order, headers first, end in the same state.
+/// After the headers, bodies in any order lead to the same state.
 #[test]
 fn any_order_of_bodies_ends_in_one_state() {
     let source = TestChain::new();

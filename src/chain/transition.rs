@@ -1,6 +1,7 @@
-//! The way from the active tip to another block, or a part of it: disconnect, connect, and one batch for all of it.
+//! Block connection and disconnection, collected into one atomic write batch (Bitcoin Core's
+//! `ActivateBestChainStep`).
 //!
-//! Connecting and disconnecting stand side by side, and each is the inverse of the other on every column.
+//! Disconnecting a block is the exact inverse of connecting it in every derived column family.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -15,22 +16,24 @@ use crate::primitives::{
 };
 use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 
-/// Bytes of connected blocks whose scripts are being verified; beyond, the oldest is waited for.
+/// Maximum total size of connected blocks with script verification in flight. Above it, connection
+/// waits for the oldest block.
 const UNVERIFIED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 16 << 20 };
-/// Bytes of moved blocks that are kept for the events about them. Those of a deeper reorg are read again, so that its depth costs
-/// time and not memory. Tests keep a few small blocks, so that they see both ways.
+/// Maximum total size of blocks cached for their events. A deeper reorg reads the rest from disk
+/// again, so depth costs time rather than memory. Small in tests, to cover both paths.
 const KEPT_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
-/// A transition that takes this many bytes, rows and coins together, is written before the next one goes on: some thirty full
-/// blocks, or thousands of small ones. Until it is written it takes this memory about four times. Tests see both ways.
+/// Size (write batch plus UTXO diff) at which an update is committed and a new one begins: about
+/// thirty full blocks, or thousands of small ones. Peak memory is about four times this. Small in
+/// tests, to cover multi-batch changes.
 const FULL_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
-/// What a coin in a difference takes, about.
+/// Approximate memory used per coin in a UTXO diff.
 pub(super) const COIN_BYTES: usize = 150;
 
-/// Why a transition stops.
+/// The reason why a block could not be connected.
 pub(super) enum TransitionError {
-    /// A block on the way breaks a rule.
+    /// The named block violates a consensus rule.
     Rule(BlockHash, RuleError),
-    /// The disk.
+    /// A storage error.
     Storage(StorageError),
 }
 
@@ -40,7 +43,8 @@ impl From<StorageError> for TransitionError {
     }
 }
 
-/// A change of the active chain that is being put together. Nothing is written before [`Transition::finish`].
+/// A series of block disconnects and connects under construction. Nothing is written until the
+/// caller commits the batch from [`ChainUpdate::finish`].
 pub(super) struct Transition<'s, 't> {
     shared: &'s Shared,
     tree: &'t BlockTree,
@@ -53,25 +57,25 @@ pub(super) struct Transition<'s, 't> {
     kept_bytes: usize,
 }
 
-/// A transition that is ready to be written.
+/// A [`ChainUpdate`] that is ready to commit.
 pub(super) struct Finished<'s> {
     pub batch: Batch<'s>,
     pub diff: UtxoDiff,
     pub stats: CoinStats,
-    /// The blocks that were moved, unless there are too many of them to be kept.
+    /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
     pub kept: HashMap<BlockHash, Arc<Block>>,
 }
 
-/// Where the coins that a block spends are looked up: in changes that are not written yet, then in memory, then on the disk.
+/// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
 pub(super) struct Coins<'a> {
-    /// The changes, the latest first.
+    /// Uncommitted diffs, newest first.
     pub changes: &'a [&'a UtxoDiff],
     pub cache: &'a CoinCache,
     pub store: &'a Store,
 }
 
 impl Coins<'_> {
-    /// Everything the block may spend, with one read of the disk.
+    /// Fetches the coins that the block spends, with one batched database read.
     fn fetch(&self, block: &CheckedBlock) -> Result<HashMap<OutPoint, Coin>, StorageError> {
         let mut found = HashMap::new();
         let mut missing = Vec::new();
@@ -92,15 +96,16 @@ impl Coins<'_> {
     }
 }
 
-/// What connecting a block does, and what is still to be verified.
+/// The effects of connecting a block, pending script verification.
 pub(super) struct Judged {
     pub diff: UtxoDiff,
     pub undo: BlockUndo,
-    /// Nothing may be written before they are verified.
+    /// Must succeed before the effects are committed.
     pub scripts: Option<PendingScripts>,
 }
 
-/// Applies all rules that need coins to a block of `height` on top of `coins`; its scripts are verified meanwhile.
+/// Checks the UTXO-dependent rules for a block at `height` and starts verifying its scripts in the
+/// background.
 pub(super) fn judge(
     shared: &Shared,
     tree: &BlockTree,
@@ -128,7 +133,7 @@ pub(super) fn judge(
     })
 }
 
-/// Puts the rows of a connected block into a batch, except its coins.
+/// Adds a connected block's database entries to the batch, except its UTXO changes.
 pub(super) fn put_connected(
     batch: &mut Batch<'_>,
     block: &CheckedBlock,
@@ -147,7 +152,7 @@ pub(super) fn put_connected(
     batch.put_header(&hash, &connected);
 }
 
-/// Remembers which scripts of a block were verified.
+/// Adds a block's verified transactions to the signature cache.
 pub(super) fn remember_verified(
     shared: &Shared,
     block: &CheckedBlock,
@@ -186,25 +191,25 @@ impl<'s, 't> Transition<'s, 't> {
         }
     }
 
-    /// What will be written.
+    /// The write batch under construction.
     pub const fn batch(&mut self) -> &mut Batch<'s> {
         &mut self.batch
     }
 
-    /// Whether it is to be written before more is added.
+    /// Whether the update must be committed before more blocks are added.
     pub fn is_full(&self) -> bool {
         let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
         self.batch.size() + coins * COIN_BYTES >= FULL_BYTES
     }
 
-    /// Takes the block that is the tip now out of the active chain.
+    /// Disconnects the current tip.
     pub fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
         let store = &self.shared.store;
         let block = stored_block(store, hash)?;
         let undo = store.undo(hash)?.ok_or_else(|| missing("undo", hash))?;
         let height = self.height_of(hash);
         self.disconnect_coins(&block, &undo, height)
-            .ok_or_else(|| missing("undo data that fits", hash))?;
+            .ok_or_else(|| missing("undo data matching the block", hash))?;
         self.batch.delete_active(hash, height, block.txids());
         for (address, index) in touched_addresses(block.block(), &undo) {
             self.batch.delete_history(&address, height, index);
@@ -213,8 +218,8 @@ impl<'s, 't> Transition<'s, 't> {
         Ok(())
     }
 
-    /// Last transaction first: removes the coins it made, gives back the coins it spent. `None` where the undo data has another
-    /// length than the block asks for.
+    /// Removes the coins that a block created and restores those that it spent, last transaction
+    /// first. Returns `None` if the length of the undo data does not match the block's inputs.
     fn disconnect_coins(
         &mut self,
         block: &CheckedBlock,
@@ -236,7 +241,8 @@ impl<'s, 't> Transition<'s, 't> {
         spent.next().is_none().then_some(())
     }
 
-    /// Appends a block to the active chain, after all rules but its scripts, which [`Transition::verify`] waits for.
+    /// Connects a block after checking all rules except scripts. [`ChainUpdate::verify`] waits for
+    /// those.
     pub fn connect(
         &mut self,
         hash: &BlockHash,
@@ -255,7 +261,7 @@ impl<'s, 't> Transition<'s, 't> {
         let judged = match judge(self.shared, self.tree, &block, height, &coins) {
             Ok(judged) => judged,
             Err(error) => {
-                // A script of an earlier block that fails comes first.
+                // A script failure in an earlier block takes precedence.
                 self.verify()?;
                 return Err(error);
             }
@@ -302,7 +308,8 @@ impl<'s, 't> Transition<'s, 't> {
         }
     }
 
-    /// Completes the batch: the coins, and the stats that describe them at `tip`. The caller has called [`Transition::verify`].
+    /// Adds the UTXO changes and the UTXO set statistics at `tip` to the batch.
+    /// [`ChainUpdate::verify`] must have succeeded.
     pub fn finish(
         mut self,
         before: &CoinStats,
@@ -310,7 +317,7 @@ impl<'s, 't> Transition<'s, 't> {
     ) -> Result<Finished<'s>, StorageError> {
         let stats = before
             .after(&self.diff, *tip, self.height_of(tip))
-            .ok_or_else(|| missing("coin stats that fit", tip))?;
+            .ok_or_else(|| missing("a consistent UTXO statistics record", tip))?;
         self.batch.apply(&self.diff, &stats);
         Ok(Finished {
             batch: self.batch,
@@ -333,7 +340,7 @@ pub(super) fn missing(what: &str, hash: &BlockHash) -> StorageError {
     }
 }
 
-/// A block that is known to be stored.
+/// Reads a block that must be stored. A missing body is reported as corruption.
 pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlock, StorageError> {
     let (block, txids, length) = store
         .body_hashed(hash)?
@@ -341,7 +348,8 @@ pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlo
     Ok(CheckedBlock::hashed(Arc::new(block), *hash, txids, length))
 }
 
-/// The addresses that each transaction of a block pays or spends from, each pair once, with the transaction's place.
+/// The distinct `(address, transaction index)` pairs for all addresses that a block's transactions
+/// pay to or spend from.
 pub(super) fn touched_addresses(block: &Block, undo: &BlockUndo) -> Vec<(PubkeyHash, u32)> {
     let mut spent = undo.spent.iter();
     let mut touched = Vec::new();

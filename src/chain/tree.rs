@@ -1,9 +1,11 @@
-//! Every known header, and which chain of them is the best. No I/O, no clock: the engine tells it what happened.
+//! The in-memory block index: the tree of all known headers, and fork choice. It uses no I/O and no
+//! clock; the engine reports changes to it.
 //!
 //! # Invariants
-//! - Every entry's parent is an entry, except the first block's.
-//! - `active[h]` is an ancestor of `active[h + 1]`; the same holds for `best_headers`.
-//! - A candidate is a block whose whole chain of bodies is known and which has no invalid ancestor; the active tip is one.
+//! - The parent of every entry except the genesis block is an entry.
+//! - `active[h]` is the parent of `active[h + 1]`; the same holds for `best_headers`.
+//! - A tip candidate (Bitcoin Core's `setBlockIndexCandidates`) is a block that, like all its
+//!   ancestors, has a stored body and is not invalid. The active tip is a candidate.
 
 mod ancestry;
 mod marks;
@@ -17,20 +19,21 @@ use crate::storage::{BodyState, HeaderRecord};
 
 pub use tips::{ChainTip, TipStatus};
 
-/// The order in which chains are preferred: most work, then first received.
+/// Fork choice order: most work, then first received.
 type Rank = (Work, Reverse<u64>, BlockHash);
 
 struct Entry {
     record: HeaderRecord,
-    /// Without room for more: nearly every block has one, and entries stay for ever.
+    /// A boxed slice, to avoid spare capacity: most blocks have one child, and entries are never
+    /// freed.
     children: Box<[BlockHash]>,
-    /// An ancestor is invalid.
+    /// Whether an ancestor is invalid (`BLOCK_FAILED_CHILD`).
     bad_ancestor: bool,
-    /// The place of its body among those that came since the tree was made.
+    /// Arrival order of the block's body since startup; 0 if it was stored before.
     arrival: u64,
-    /// The median time of it and the ten before it.
+    /// Median time past of the block.
     median_time: u32,
-    /// The number of transactions in it and all blocks before it, where their bodies are known.
+    /// Cumulative transaction count up to this block, valid once all those bodies are stored.
     transactions: u64,
 }
 
@@ -51,30 +54,30 @@ impl Entry {
     }
 }
 
-/// The tree of headers.
+/// The tree of all known headers.
 pub(super) struct BlockTree {
-    /// Boxed, because a table of millions keeps up to half its places empty.
+    /// Entries are boxed, because a hash map leaves up to half of its millions of slots empty.
     entries: HashMap<BlockHash, Box<Entry>>,
     /// The active chain by height.
     active: Vec<BlockHash>,
     /// The valid chain of headers with the most work, by height; bodies may be missing.
     best_headers: Vec<BlockHash>,
     candidates: BTreeSet<Rank>,
-    /// The ends of all valid chains of headers: valid entries without a valid child.
+    /// Tips of all valid header chains: valid entries without a valid child.
     header_tips: BTreeSet<(Work, BlockHash)>,
-    /// Entries without a child, the highest first.
+    /// Entries without children, highest first.
     leaves: BTreeSet<(Reverse<u32>, BlockHash)>,
     next_received: u64,
     next_arrival: u64,
-    /// How often the active chain has changed.
+    /// Number of updates of the active chain.
     moves: u64,
-    /// How often blocks have left it.
+    /// Number of those updates that disconnected blocks.
     retreats: u64,
 }
 
 impl BlockTree {
-    /// The tree of stored headers, the first block first and every parent before its children. [`BlockTree::restore_active`] comes
-    /// next, where there are others than the first.
+    /// Builds the index from stored headers, which must be ordered parents first. If there is more
+    /// than the genesis block, call [`BlockIndex::restore_active`] next.
     pub fn new(genesis: BlockHash, records: Vec<(BlockHash, HeaderRecord)>) -> Self {
         let mut tree = Self {
             entries: HashMap::with_capacity(records.len()),
@@ -84,7 +87,7 @@ impl BlockTree {
             header_tips: BTreeSet::new(),
             leaves: BTreeSet::new(),
             next_received: 0,
-            // What was there before comes first.
+            // Bodies stored before startup have arrival 0 and sort first.
             next_arrival: 1,
             moves: 0,
             retreats: 0,
@@ -95,7 +98,7 @@ impl BlockTree {
         tree
     }
 
-    /// Adds a header, whose parent is known.
+    /// Adds a header whose parent is known.
     pub fn insert(&mut self, hash: BlockHash, record: HeaderRecord) {
         self.add(hash, record);
         self.choose_best_headers();
@@ -108,7 +111,8 @@ impl BlockTree {
             entry.add_child(hash);
             self.leaves.remove(&(Reverse(entry.record.height), parent));
             (bad_ancestor, transactions) = (entry.is_bad(), entry.transactions);
-            // A bad block is marked at once; a kill may come before the body below it, which led to it, is written.
+            // An invalid flag is committed immediately, so a crash can leave a block recorded as
+            // received although its parent's body was never written.
             record.received = record.received.filter(|_| entry.record.received.is_some());
         }
         if let Some(received) = record.received {
@@ -134,7 +138,7 @@ impl BlockTree {
         self.consider(&hash);
     }
 
-    /// Makes a block a candidate if it is one, and takes it out if it is none any more.
+    /// Adds a block to the tip candidates or removes it, according to its current state.
     fn consider(&mut self, hash: &BlockHash) {
         if let Some(entry) = self.entries.get(hash)
             && let Some(received) = entry.record.received
@@ -147,7 +151,8 @@ impl BlockTree {
         }
     }
 
-    /// How many blocks of `chain` lie at or below the fork with `hash`, and the blocks from there to `hash`, upwards.
+    /// Returns the number of blocks that `chain` shares with the chain ending at `hash`, and the
+    /// blocks after the fork point up to `hash`, lowest first.
     fn path_to(&self, chain: &[BlockHash], hash: &BlockHash) -> (usize, Vec<BlockHash>) {
         let mut path = Vec::new();
         let mut at = *hash;
@@ -168,17 +173,19 @@ impl BlockTree {
         self.entries.get(hash).map(|entry| &entry.record)
     }
 
-    /// How often the active chain has changed since the tree was made, and how often blocks have left it by that.
+    /// The number of updates of the active chain since startup, and how many of them disconnected
+    /// blocks.
     pub const fn moves(&self) -> (u64, u64) {
         (self.moves, self.retreats)
     }
 
-    /// The number that the next block whose chain is complete will be received as.
+    /// The sequence number (Bitcoin Core's `nSequenceId`) for the next block whose body and
+    /// ancestors' bodies are all stored.
     pub const fn next_received(&self) -> u64 {
         self.next_received
     }
 
-    /// Whether only the header of a block is known, nothing against it, and no body of a child.
+    /// Whether a block is header-only, is not invalid, and has no child with a stored body.
     pub fn is_plain(&self, hash: &BlockHash) -> bool {
         self.entries.get(hash).is_some_and(|entry| {
             entry.record.state == BodyState::HeaderOnly
@@ -209,8 +216,14 @@ impl BlockTree {
     }
 
     fn end_of(&self, chain: &[BlockHash]) -> (BlockHash, &HeaderRecord) {
-        let hash = *chain.last().expect("a chain holds the first block");
-        (hash, self.get(&hash).expect("a chain's blocks are entries"))
+        let hash = *chain
+            .last()
+            .expect("every chain contains the genesis block");
+        (
+            hash,
+            self.get(&hash)
+                .expect("every block of a chain is in the index"),
+        )
     }
 
     pub fn active_at(&self, height: u32) -> Option<BlockHash> {
@@ -222,13 +235,13 @@ impl BlockTree {
             .is_some_and(|record| self.active_at(record.height) == Some(*hash))
     }
 
-    /// The best candidate.
+    /// The tip candidate with the most work; ties go to the first received.
     pub fn best_candidate(&self) -> Option<BlockHash> {
         self.candidates.last().map(|(_, _, hash)| *hash)
     }
 
-    /// The way from the active tip to `target`: blocks to disconnect (downwards), blocks to connect (upwards), and the height of
-    /// the block that both share.
+    /// The path from the active tip to `target`: the blocks to disconnect (highest first), the
+    /// blocks to connect (lowest first), and the height of the fork point.
     pub fn route(&self, target: &BlockHash) -> (Vec<BlockHash>, Vec<BlockHash>, u32) {
         let (shared, connect) = self.path_to(&self.active, target);
         let disconnect = self.active[shared..].iter().rev().copied().collect();
@@ -236,7 +249,7 @@ impl BlockTree {
         (disconnect, connect, fork_height)
     }
 
-    /// Follows a route, or the first part of one, that was written to the disk.
+    /// Updates the active chain after a route, or its first part, has been committed.
     pub fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
         let shared = fork_height as usize + 1;
         self.moves += 1;
@@ -248,20 +261,23 @@ impl BlockTree {
                 entry.record.state = BodyState::Connected;
             }
         }
-        // On the way to the best chain the tip may be any block, one that was declared invalid too.
+        // Prune only at the end of a tip change: an intermediate tip may be any block, even one
+        // marked invalid.
         if self.best_candidate() == Some(self.tip().0) {
             self.prune_candidates();
         }
     }
 
-    /// Candidates with less work than the best can never win by themselves; they are found again when the tip falls.
+    /// Drops candidates with less work than the tip. They can win only if an active block is
+    /// invalidated, which adds them back.
     fn prune_candidates(&mut self) {
         let work = self.tip().1.chainwork;
         let least = (work, Reverse(u64::MAX), BlockHash::ZERO);
         self.candidates = self.candidates.split_off(&least);
     }
 
-    /// Makes the stored chain that ends in `tip` the active one, when opening. False where it is broken.
+    /// Restores the active chain from the stored `tip` at startup. Returns `false` if the chain is
+    /// disconnected from genesis or lacks a body.
     pub fn restore_active(&mut self, tip: &BlockHash) -> bool {
         let (shared, path) = self.path_to(&self.active, tip);
         if shared == 0 || !path.iter().all(|hash| self.has_body(hash)) {
@@ -270,15 +286,18 @@ impl BlockTree {
         self.active.truncate(shared);
         self.active.extend(path);
         self.prune_candidates();
-        // Once: one after the other, the headers of two long branches of equal work would go from one to the other at every height.
+        // Choose once, after loading. Choosing per header would switch between two long branches of
+        // equal work at every height.
         self.choose_best_headers();
         true
     }
 
-    /// Records that a body is stored. Returns the blocks whose whole chain is known now, in the order of their reception.
+    /// Records that a body is stored. Returns the blocks that now have a complete chain of bodies,
+    /// in sequence number order.
     ///
-    /// Where one body completes several branches, they count as received height by height, and those after one parent in the
-    /// order in which their own bodies came (Bitcoin Core, `ReceivedBlockTransactions`).
+    /// If one body completes several branches, their blocks are numbered height by height, and
+    /// siblings in the order in which their bodies arrived (Bitcoin Core's
+    /// `ReceivedBlockTransactions`).
     pub fn body_stored(&mut self, hash: &BlockHash, tx_count: u32) -> Vec<BlockHash> {
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.record.state = BodyState::Stored;
@@ -289,7 +308,8 @@ impl BlockTree {
         self.link(hash)
     }
 
-    /// Counts a block as received, and those after it whose bodies wait, if its whole chain of bodies is known.
+    /// Assigns sequence numbers to a block and its stored descendants, if all its ancestors' bodies
+    /// are stored. Returns the blocks that got one.
     fn link(&mut self, hash: &BlockHash) -> Vec<BlockHash> {
         let mut linked = Vec::new();
         let mut queue = VecDeque::from([*hash]);
@@ -318,8 +338,11 @@ impl BlockTree {
         linked
     }
 
-    /// Prefers a block to all others of equal work, as if it had been received first (Bitcoin Core, `PreciousBlock`): those
-    /// before it move one place back. Returns it and them; none where it is no candidate, has another's work, or is the first.
+    /// Makes a block win all ties, as if it had been received first (Bitcoin Core's
+    /// `PreciousBlock`). Candidates that were ahead of it move back one position.
+    ///
+    /// Returns the blocks whose sequence number changed. The list is empty if the block is not a
+    /// candidate, has less work than the best one, or is the best already.
     pub fn prefer(&mut self, hash: &BlockHash) -> Vec<BlockHash> {
         let rank = self.get(hash).and_then(|record| {
             let received = record.received?;
@@ -331,7 +354,8 @@ impl BlockTree {
         if rank == best || rank.0 != best.0 || !self.candidates.contains(&rank) {
             return Vec::new();
         }
-        // The first comes last, so it gives its place to the preferred one.
+        // `moved` is sorted worst first, so the rotation gives the best sequence number to the
+        // preferred block.
         let moved: Vec<Rank> = self.candidates.split_off(&rank).into_iter().collect();
         let mut places: Vec<u64> = moved.iter().map(|(_, place, _)| place.0).collect();
         places.rotate_right(1);
@@ -344,7 +368,7 @@ impl BlockTree {
         moved.into_iter().map(|(_, _, hash)| hash).collect()
     }
 
-    /// Finds the best of the header tips, unless the best headers end in one that is as good.
+    /// Updates the best header chain, unless the current one is valid and has the most work.
     fn choose_best_headers(&mut self) {
         let Some((work, highest)) = self.header_tips.last().copied() else {
             return;
@@ -353,7 +377,7 @@ impl BlockTree {
         if !self.is_bad(&current) && record.chainwork >= work {
             return;
         }
-        // Between headers of equal work, the active chain's stays the best, so that nothing is fetched for a tie.
+        // On equal work, prefer the active chain, so that no blocks are downloaded for a tie.
         let (tip, active) = self.tip();
         let best = match active.chainwork >= work && !self.is_bad(&tip) {
             true => tip,
@@ -364,12 +388,13 @@ impl BlockTree {
         self.best_headers.extend(path);
     }
 
-    /// Blocks of the chain that ends in `hash` whose bodies are missing, lowest first, `max` at most. Quick for all that lies on
-    /// the best header chain; a branch costs its length.
+    /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first. Fast
+    /// on the best header chain; linear in the length of any other branch.
     pub fn missing_bodies_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
         let (shared, branch) = self.path_to(&self.best_headers, hash);
         let shared = &self.best_headers[..shared];
-        // Whole chains are known from the first block up, so the first gap is found by bisection.
+        // Blocks with a complete chain of bodies form a prefix, so binary search finds the first
+        // gap.
         let linked = shared.partition_point(|hash| {
             self.get(hash)
                 .is_some_and(|record| record.received.is_some())

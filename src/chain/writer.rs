@@ -1,7 +1,8 @@
-//! The thread `chain`: owns the engine, takes one command after the other.
+//! The `chain` thread, which owns the engine and processes commands in order.
 //!
-//! [`open`] starts it. It ends after [`ChainHandle::stop`], when the last handle is dropped, or with the first error of the
-//! disk: nothing is retried, because whether a failed write reached the disk is known only after a restart.
+//! [`open`] spawns it. It exits after [`ChainHandle::stop`], when the last handle is dropped, or on
+//! the first storage error. Writes are never retried, because only a restart reveals whether a
+//! failed write reached the disk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,20 +22,21 @@ use crate::consensus::ChainSpec;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::storage::{StorageError, Store};
 
-/// Commands that wait at most; senders beyond wait themselves.
+/// Capacity of the command queue. Senders wait when it is full.
 const QUEUE: usize = 64;
 
-/// How long collected blocks wait for the next one, if their sender announced more.
+/// How long staged blocks wait for the next block, if the submitter announced one.
 const PATIENCE: Duration = Duration::from_millis(20);
-/// How long nothing must come until what is written and not synced is synced: a power cut takes no more than this time.
+/// Idle time after which unsynced commits are fsynced. Bounds how long an idle node can lose them
+/// to a power failure.
 const SYNC_AFTER: Duration = Duration::from_millis(200);
 
-/// How a chain is opened.
+/// Options for [`open`].
 #[derive(Clone)]
 pub struct ChainOptions {
-    /// Whether a commit at the tip waits for the disk. Only tests that never lose power may say no.
+    /// Whether commits at the tip are fsynced. Disable only in tests.
     pub sync_writes: bool,
-    /// Where the time comes from.
+    /// The time source for validation.
     pub clock: Clock,
 }
 
@@ -47,25 +49,25 @@ impl Default for ChainOptions {
     }
 }
 
-/// The disk failed, which ended the chain's thread; the text says how.
+/// The storage error that terminated the chain thread.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct WriterFailure(String);
 
-/// The running thread.
-#[must_use = "the chain's thread must be joined, or its errors are lost"]
+/// The join handle of the chain thread.
+#[must_use = "the chain thread must be joined, or its errors are lost"]
 pub struct ChainWriter {
     thread: JoinHandle<Result<(), WriterFailure>>,
 }
 
 impl ChainWriter {
-    /// Waits until the thread has ended and everything is on the disk.
+    /// Waits until the thread has exited and flushed the database.
     ///
     /// # Errors
-    /// What ended it, if not a stop.
+    /// The storage error that terminated the thread, if any.
     ///
     /// # Panics
-    /// With the thread's panic, if it panicked.
+    /// Rethrows the thread's panic.
     pub fn join(self) -> Result<(), WriterFailure> {
         match self.thread.join() {
             Ok(result) => result,
@@ -74,10 +76,10 @@ impl ChainWriter {
     }
 }
 
-/// Opens the chain in the folder `path`, or makes a new one, and starts its thread.
+/// Opens or creates the chain database in the directory `path` and spawns the chain thread.
 ///
 /// # Errors
-/// [`ChainError`]: the folder is in use, of another schema or network, or damaged.
+/// Fails if the database is locked, is corrupt, or has another schema or network.
 pub fn open(
     path: &Path,
     spec: ChainSpec,
@@ -107,16 +109,14 @@ pub fn open(
     ))
 }
 
-/// Tells field by field how the folder's network differs.
+/// Converts a storage error, adding the differing chain spec fields to a network mismatch.
 pub(super) fn explain(error: StorageError, path: &Path, spec: &ChainSpec) -> ChainError {
     let StorageError::OtherNetwork { stored_spec, .. } = &error else {
         return ChainError::Storage(error);
     };
     let differences = match ChainSpec::from_toml(stored_spec) {
         Ok(stored) => stored.differences(spec),
-        Err(unreadable) => vec![format!(
-            "the folder's own spec cannot be read: {unreadable}"
-        )],
+        Err(unreadable) => vec![format!("cannot parse the stored chain spec: {unreadable}")],
     };
     ChainError::OtherNetwork {
         path: path.display().to_string(),
@@ -143,7 +143,8 @@ fn run(
             (false, false) => next_within(&mut queue, Duration::ZERO),
         };
         let now = clock();
-        // All but blocks see the chain as it is, so what is collected is written before.
+        // Commit staged blocks before any command that is not staged, so that it sees the current
+        // chain.
         let command = match next {
             Next::Command(Command::Block(block, more, reply)) => {
                 more_comes = more;
@@ -205,7 +206,7 @@ fn run(
         .map_err(|error| WriterFailure(error.to_string()))
 }
 
-/// Waits for the disk, if there is anything to wait for.
+/// Fsyncs if there are unsynced commits.
 fn synced(engine: &mut Engine) -> Result<(), SubmitError> {
     match engine.has_unsynced() {
         true => engine.sync().map_err(SubmitError::from),
@@ -213,12 +214,12 @@ fn synced(engine: &mut Engine) -> Result<(), SubmitError> {
     }
 }
 
-/// What the queue brings.
+/// The result of waiting on the command queue.
 enum Next {
     Command(Command),
-    /// Nothing for a while.
+    /// The timeout expired.
     Nothing,
-    /// All senders are gone.
+    /// All senders were dropped.
     End,
 }
 
@@ -228,7 +229,7 @@ impl From<Option<Command>> for Next {
     }
 }
 
-/// Wakes a thread that is parked.
+/// A waker that unparks a thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -237,7 +238,7 @@ impl Wake for Unpark {
     }
 }
 
-/// The next command, if it comes soon. Outside of a runtime, tokio's queue has no wait with a limit.
+/// Receives a command with a timeout, which tokio's channel does not offer outside a runtime.
 fn next_within(queue: &mut mpsc::Receiver<Command>, patience: Duration) -> Next {
     let start = Instant::now();
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
@@ -252,7 +253,8 @@ fn next_within(queue: &mut mpsc::Receiver<Command>, patience: Duration) -> Next 
     }
 }
 
-/// Sends an answer; returns the failure of the disk, if it is one. Nobody may be waiting any more, which is fine.
+/// Sends a response, ignoring a dropped receiver. Returns the message if the result is a storage
+/// error.
 fn answer<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
     let failure = match &result {
         Err(SubmitError::Storage(failure)) => Some(failure.clone()),

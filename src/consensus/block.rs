@@ -1,4 +1,4 @@
-//! Rules of a block: alone, after its parent, and connected to the coins.
+//! Block rules: context-free checks, contextual checks, and connection to the UTXO set.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use crate::primitives::{
     UtxoView, coins_of, merkle_root,
 };
 
-/// The encoded size of a transaction that could pass for an inner node of the merkle tree.
+/// Serialized size at which a transaction could be mistaken for an inner merkle tree node.
 const INNER_NODE_LEN: usize = 64;
 
-/// A block that obeys every rule that needs no context, with the hashes that were computed on the way.
+/// A block that passed the context-free checks, with its cached hash, txids and size.
 #[derive(Debug, Clone)]
 pub struct CheckedBlock {
     block: Arc<Block>,
@@ -33,42 +33,42 @@ impl CheckedBlock {
         &self.block
     }
 
-    /// The hash of its header.
+    /// The block hash.
     pub const fn hash(&self) -> BlockHash {
         self.hash
     }
 
-    /// The ids of its transactions, in block order.
+    /// The txids, in block order.
     pub fn txids(&self) -> &[Txid] {
         &self.txids
     }
 
-    /// Its encoded size in bytes.
+    /// The serialized size in bytes.
     pub const fn encoded_len(&self) -> usize {
         self.encoded_len
     }
 
-    /// Every coin that its transactions spend.
+    /// The outpoints spent by the block's non-coinbase transactions.
     pub fn spent_outpoints(&self) -> impl Iterator<Item = OutPoint> {
         let transactions = self.block.transactions.iter();
         let spenders = transactions.filter(|tx| !tx.is_coinbase());
         spenders.flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
     }
 
-    /// The first transaction, if it is the coinbase that a block must begin with.
+    /// The first transaction, if it is a coinbase.
     fn coinbase(&self) -> Option<&Transaction> {
         let first = self.block.transactions.first();
         first.filter(|tx| tx.is_coinbase())
     }
 
-    /// Wraps a block that was checked before it was stored.
+    /// Wraps a block without checking it, for blocks that were checked before they were stored.
     pub fn trusted(block: Arc<Block>, hash: BlockHash) -> Self {
         let txids = block.transactions.iter().map(Transaction::txid).collect();
         let encoded_len = block.encoded_len();
         Self::hashed(block, hash, txids, encoded_len)
     }
 
-    /// The same with what was computed before: its hash, the ids of all its transactions, and its encoded size.
+    /// Like [`Self::trusted`], with the txids and serialized size already computed.
     pub const fn hashed(
         block: Arc<Block>,
         hash: BlockHash,
@@ -84,13 +84,14 @@ impl CheckedBlock {
     }
 }
 
-/// The rules that a body meets or breaks wherever it is (Bitcoin Core, `CheckBlock`). The caller has checked the header.
+/// Context-free block checks (Bitcoin Core's `CheckBlock`). The caller must have checked the
+/// header.
 ///
-/// The first checks say whether the body is the one that the header commits to; only after them does an error speak about the
-/// block and not about one altered copy of it.
+/// The merkle commitment is checked first. Only then does a failure prove that the block is
+/// invalid, rather than that this copy was mutated.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_block_in_isolation(
     spec: &ChainSpec,
     block: Arc<Block>,
@@ -99,10 +100,10 @@ pub fn check_block_in_isolation(
     check_hashed_block_in_isolation(spec, CheckedBlock::trusted(block, hash))
 }
 
-/// The same for a block whose hashes were computed before.
+/// Like [`check_block_context_free`], for a block whose hashes are already computed.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_hashed_block_in_isolation(
     spec: &ChainSpec,
     checked: CheckedBlock,
@@ -127,7 +128,7 @@ fn check_commitment(checked: &CheckedBlock) -> Result<(), RuleError> {
     if mutated {
         broken(RuleError::MerkleTreeMutated)?;
     }
-    // No valid transaction is that short: a P2PKH output, an input and the frame alone take 85 bytes.
+    // No valid transaction is this short: one input and one P2PKH output already need 85 bytes.
     let inner_node = |tx: &Transaction| tx.encoded_len() == INNER_NODE_LEN;
     match checked.block.transactions.iter().position(inner_node) {
         Some(index) => broken(RuleError::SixtyFourByteTransaction { index }),
@@ -154,8 +155,8 @@ fn check_coinbase_is_first(checked: &CheckedBlock) -> Result<(), RuleError> {
     }
 }
 
-/// Legacy signature operations: one for each P2PKH output, none in the pushes of input scripts. A coinbase script is free bytes,
-/// so its operations are counted as Bitcoin Core counts them.
+/// Enforces the legacy sigop limit. Each P2PKH output counts as one, and push-only input scripts as
+/// none. The coinbase script is arbitrary bytes, so it is counted as Bitcoin Core does.
 fn check_sigops(spec: &ChainSpec, block: &Block) -> Result<(), RuleError> {
     let outputs: usize = block.transactions.iter().map(|tx| tx.outputs.len()).sum();
     let coinbase = block.transactions.first().map_or(0, coinbase_sigops);
@@ -169,8 +170,8 @@ fn check_sigops(spec: &ChainSpec, block: &Block) -> Result<(), RuleError> {
     })
 }
 
-/// The signature operations that Bitcoin Core counts in a coinbase's script (`CScript::GetSigOpCount(false)`): 1 for
-/// `OP_CHECKSIG` and its verifying form, 20 for `OP_CHECKMULTISIG` and its, up to the first push that is cut off.
+/// Counts the sigops in a coinbase script like `CScript::GetSigOpCount(false)`: 1 for
+/// `OP_CHECKSIG(VERIFY)` and 20 for `OP_CHECKMULTISIG(VERIFY)`, stopping at a truncated push.
 fn coinbase_sigops(coinbase: &Transaction) -> usize {
     let Some(input) = coinbase.inputs.first() else {
         return 0;
@@ -205,10 +206,11 @@ fn coinbase_sigops(coinbase: &Transaction) -> usize {
     count
 }
 
-/// The rules of a body in its place (Bitcoin Core, `ContextualCheckBlock`): BIP34's height and BIP113's lock times.
+/// Contextual block checks (Bitcoin Core's `ContextualCheckBlock`): the BIP34 height and BIP113
+/// lock times.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_block_in_parent_context(
     block: &CheckedBlock,
     height: u32,
@@ -231,9 +233,10 @@ pub fn check_block_in_parent_context(
     Ok(())
 }
 
-/// The push of a height as Bitcoin Core's `CScript() << height` writes it: the shortest form, `OP_1` to `OP_16` for small ones.
+/// The BIP34 height push, as Bitcoin Core's `CScript() << height` encodes it: minimal, with `OP_1`
+/// to `OP_16` for small heights.
 pub fn height_push(height: u32) -> Vec<u8> {
-    /// The opcode that pushes nothing, followed by `OP_1` at 0x51.
+    /// The opcode that pushes 1. `OP_2` to `OP_16` follow it.
     const OP_1: u8 = 0x51;
     match u8::try_from(height) {
         Ok(0) => return vec![0],
@@ -244,7 +247,7 @@ pub fn height_push(height: u32) -> Vec<u8> {
     while number.last() == Some(&0) {
         number.pop();
     }
-    // The top bit is the sign: a number that would set it takes one more byte.
+    // The top bit is the sign bit, so a number that sets it needs an extra zero byte.
     if number.last().is_some_and(|top| top & 0x80 != 0) {
         number.push(0);
     }
@@ -253,30 +256,31 @@ pub fn height_push(height: u32) -> Vec<u8> {
     number
 }
 
-/// Where a block is connected.
+/// The chain context in which a block is connected.
 pub struct ConnectContext<'a> {
-    /// Its height.
+    /// Height of the block.
     pub height: u32,
-    /// The median time of its parent and the ten blocks before.
+    /// Median time past of the block's parent.
     pub median_time_past: u32,
-    /// The same of the block at a height of its chain.
+    /// Returns the median time past of the block's ancestor at a given height.
     pub median_time_at: &'a dyn Fn(u32) -> u32,
 }
 
-/// What connecting a block does.
+/// The effects of connecting a block.
 #[derive(Debug)]
 pub struct BlockEffect<'a> {
-    /// The change of the coins.
+    /// The changes to the UTXO set.
     pub diff: UtxoDiff,
-    /// What undoes it.
+    /// The undo data.
     pub undo: BlockUndo,
     /// The sum of the fees.
     pub fees: Amount,
-    /// What is still to be verified before the effect may be used: the scripts of each transaction, with its place.
+    /// Script checks that must pass before the effects are applied, each with its transaction's
+    /// index in the block.
     pub script_checks: Vec<(usize, ScriptChecks<'a>)>,
 }
 
-/// The coins of the block being connected, over those of its parent.
+/// The parent's UTXO set with the changes of the block so far applied on top.
 struct Overlay<'v, V> {
     diff: &'v UtxoDiff,
     below: &'v V,
@@ -288,16 +292,16 @@ impl<V: UtxoView> UtxoView for Overlay<'_, V> {
     }
 }
 
-/// Connects a block to the coins of its parent (Bitcoin Core, `ConnectBlock`).
+/// Connects a block to its parent's UTXO set (Bitcoin Core's `ConnectBlock`).
 ///
-/// `view` answers for every coin in [`CheckedBlock::spent_outpoints`]. `is_verified` says which transactions had their scripts
-/// verified before; theirs are left out of the checks that remain.
+/// `view` must cover every outpoint in [`CheckedBlock::spent_outpoints`]. Transactions for which
+/// `is_verified` returns true are left out of the returned script checks.
 ///
-/// BIP30 (no two unspent transactions with one id) holds by construction: every coinbase but the first block's begins with its
-/// height, so no two are equal, and then no two transactions are.
+/// BIP30 (no duplicate of an unspent txid) holds by construction: every coinbase after genesis
+/// starts with its height, so coinbases are unique, and therefore all transactions are.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn connect_block<'a>(
     spec: &ChainSpec,
     block: &'a CheckedBlock,
@@ -350,13 +354,13 @@ pub fn connect_block<'a>(
     })
 }
 
-/// Fees stay in the range of money, and so does what a coinbase may take.
+/// Adds a fee to a total, which must not exceed `MAX_MONEY`.
 fn add_fee(sum: Amount, fee: Amount) -> Result<Amount, RuleError> {
     let sum = sum.checked_add(fee).ok_or(RuleError::FeeSum);
     required(sum, || Amount::MAX)
 }
 
-/// A coinbase takes at most the subsidy and the fees.
+/// The coinbase may claim at most the subsidy plus the fees.
 fn check_coinbase_amount(
     spec: &ChainSpec,
     block: &CheckedBlock,
@@ -378,7 +382,7 @@ fn check_coinbase_amount(
 mod tests {
     use super::*;
 
-    // B8: the forms that Bitcoin Core's `CScript << int64_t` writes.
+    // B8: the encodings produced by Bitcoin Core's `CScript << int64_t`.
     #[test]
     fn b08_heights_are_pushed_in_the_shortest_form() {
         for (height, push) in [
@@ -411,7 +415,7 @@ mod tests {
         assert_eq!(
             count(&[0xac, 5, 0xac]),
             1,
-            "nothing counts after a push that is cut off"
+            "counting stops at a truncated push"
         );
         assert_eq!(count(&[76, 1, 0xac, 0xac]), 1);
         assert_eq!(count(&[77, 1, 0, 0xac, 0xac]), 1);

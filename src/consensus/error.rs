@@ -1,4 +1,4 @@
-//! What a block or transaction can break: one variant a rule.
+//! Consensus rule violations, with one variant per rule.
 
 use strum::VariantNames;
 
@@ -7,22 +7,22 @@ use crate::primitives::{
     Amount, AmountError, CompactTarget, MerkleRoot, OutPoint, PubkeyHash, TargetError,
 };
 
-/// A broken rule, with what was expected and what was found.
+/// A violated consensus rule, with the expected and actual values.
 #[derive(
     Debug, Clone, PartialEq, Eq, thiserror::Error, strum::IntoStaticStr, strum::VariantNames,
 )]
 pub enum RuleError {
     // Headers
-    /// The compact target is not a target.
-    #[error("the compact target {bits} is not valid: {reason}")]
+    /// The compact target is negative, zero or overflows.
+    #[error("invalid compact target {bits}: {reason}")]
     TargetInvalid {
         /// The header's bits.
         bits: CompactTarget,
-        /// What is wrong with them.
+        /// The reason why the bits are invalid.
         reason: TargetError,
     },
     /// The target is easier than the network allows.
-    #[error("the target {found} is easier than the limit {limit}")]
+    #[error("target {found} is easier than the proof-of-work limit {limit}")]
     TargetAboveLimit {
         /// The header's bits.
         found: CompactTarget,
@@ -30,245 +30,247 @@ pub enum RuleError {
         limit: CompactTarget,
     },
     /// The hash does not meet the header's own target.
-    #[error("the hash does not meet the target {bits}")]
+    #[error("block hash does not meet the target {bits}")]
     HighHash {
         /// The header's bits.
         bits: CompactTarget,
     },
-    /// Another target than the retarget rule demands.
-    #[error("the target is {found}, the retarget rule demands {expected}")]
+    /// The target differs from the one that the difficulty adjustment requires.
+    #[error("incorrect target {found}, expected {expected}")]
     WrongBits {
-        /// What the rule demands.
+        /// The required bits.
         expected: CompactTarget,
         /// The header's bits.
         found: CompactTarget,
     },
-    /// Not later than the median of the last 11 blocks.
-    #[error("the time {time} is not after the median of the blocks before it ({median})")]
+    /// The timestamp is not after the median time past.
+    #[error("timestamp {time} is not after the median time past {median}")]
     TimeTooOld {
-        /// The header's time, in seconds since 1970.
+        /// The header's timestamp, in Unix seconds.
         time: u32,
-        /// The median it must exceed.
+        /// The parent's median time past.
         median: u32,
     },
-    /// Too far ahead of the local clock. The same header may be right later.
-    #[error(
-        "the time {time} is more than the allowed drift ahead of the local clock (at most {limit})"
-    )]
+    /// The timestamp is too far ahead of the local clock. The header may become valid later.
+    #[error("timestamp {time} is too far ahead of the local clock (current limit {limit})")]
     TimeTooNew {
-        /// The header's time, in seconds since 1970.
+        /// The header's timestamp, in Unix seconds.
         time: u32,
-        /// The latest time accepted now.
+        /// The latest timestamp currently accepted.
         limit: u64,
     },
-    /// A version that BIP34, BIP65 and BIP66 retired.
-    #[error("the block version is {0}, at least 4 is required")]
+    /// The block version is obsolete under BIP34, BIP65 and BIP66.
+    #[error("block version {0} is obsolete, at least 4 is required")]
     VersionTooOld(i32),
 
-    // The body as a whole
+    // Block bodies
     /// The transactions are not the ones the header commits to.
-    #[error("the merkle root is {found}, the header commits to {expected}")]
+    #[error("merkle root mismatch: computed {found}, the header has {expected}")]
     MerkleRootMismatch {
-        /// The header's root.
+        /// The merkle root in the header.
         expected: MerkleRoot,
-        /// The root of the transactions.
+        /// The merkle root computed from the transactions.
         found: MerkleRoot,
     },
-    /// The list of transactions repeats its tail (CVE-2012-2459).
-    #[error("the transaction list is an altered copy with the same merkle root")]
+    /// The transaction list duplicates its last transactions (CVE-2012-2459).
+    #[error("mutated merkle tree: the transaction list contains duplicates")]
     MerkleTreeMutated,
     /// A transaction of 64 bytes can be mistaken for two nodes of the merkle tree (CVE-2017-12842).
-    #[error("transaction {index} has 64 bytes, like an inner node of the merkle tree")]
+    #[error("transaction {index} is 64 bytes long, like an inner merkle tree node")]
     SixtyFourByteTransaction {
-        /// Its place in the block.
+        /// Index of the transaction in the block.
         index: usize,
     },
-    /// Larger than the network allows.
-    #[error("the block has {found} bytes, at most {limit} are allowed")]
+    /// The block exceeds the size limit.
+    #[error("block size is {found} bytes, limit {limit}")]
     BlockTooLarge {
-        /// The encoded size in bytes.
+        /// The serialized size in bytes.
         found: usize,
         /// The network's limit.
         limit: u32,
     },
-    /// More signature operations than the network allows.
-    #[error("the block has {found} signature operations, at most {limit} are allowed")]
+    /// The block exceeds the sigop limit.
+    #[error("block has {found} signature operations, limit {limit}")]
     TooManySigops {
-        /// How many there are.
+        /// The block's sigop count.
         found: usize,
         /// The network's limit.
         limit: u32,
     },
-    /// No transaction, or the first is not a coinbase.
+    /// The block is empty, or its first transaction is not a coinbase.
     #[error("the first transaction is not a coinbase")]
     CoinbaseMissing,
-    /// A coinbase after the first transaction.
+    /// A transaction other than the first is a coinbase.
     #[error("transaction {index} is a second coinbase")]
     CoinbaseNotFirst {
-        /// Its place in the block.
+        /// Index of the transaction in the block.
         index: usize,
     },
     /// The coinbase does not begin with the block's height (BIP34).
-    #[error("the coinbase does not begin with the push of height {height}")]
+    #[error("the coinbase script does not start with the block height {height}")]
     CoinbaseHeight {
         /// The block's height.
         height: u32,
     },
-    /// The coinbase takes more than subsidy and fees.
-    #[error("the coinbase pays {paid}, subsidy and fees are {allowed}")]
+    /// The coinbase claims more than the subsidy plus fees.
+    #[error("the coinbase pays {paid}, but subsidy plus fees are {allowed}")]
     CoinbaseAmount {
-        /// The sum of its outputs.
+        /// The total of the coinbase outputs.
         paid: Amount,
-        /// Subsidy and fees.
+        /// The subsidy plus fees.
         allowed: Amount,
     },
 
-    // Transactions alone
-    /// A version other than 1 and 2.
-    #[error("the transaction version is {0}, expected 1 or 2")]
+    // Transactions, context-free
+    /// The transaction version is neither 1 nor 2.
+    #[error("unsupported transaction version {0}, expected 1 or 2")]
     TransactionVersion(i32),
-    /// No inputs.
+    /// The transaction has no inputs.
     #[error("the transaction has no inputs")]
     NoInputs,
-    /// No outputs.
+    /// The transaction has no outputs.
     #[error("the transaction has no outputs")]
     NoOutputs,
-    /// Larger than a block may be, or than a million bytes.
-    #[error("the transaction has {found} bytes, at most {limit} are allowed")]
+    /// The transaction exceeds the block size limit or 1,000,000 bytes.
+    #[error("transaction size is {found} bytes, limit {limit}")]
     TransactionTooLarge {
-        /// The encoded size in bytes.
+        /// The serialized size in bytes.
         found: usize,
-        /// The lower of the two.
+        /// The lower of the two limits.
         limit: u32,
     },
-    /// An output above the supply.
+    /// An output value exceeds `MAX_MONEY`.
     #[error("output {index}: {reason}")]
     OutputValue {
-        /// The output's place.
+        /// Index of the output.
         index: usize,
-        /// What is wrong with it.
+        /// The reason why the value is invalid.
         reason: AmountError,
     },
-    /// The outputs together are above the supply.
-    #[error("the outputs together are more money than can exist")]
+    /// The total output value exceeds `MAX_MONEY`.
+    #[error("the total output value exceeds the maximum supply")]
     OutputSum,
-    /// An output that is not P2PKH.
-    #[error("output {index} is not pay-to-public-key-hash, the only form on this chain")]
+    /// An output script is not P2PKH.
+    #[error("output {index} is not pay-to-public-key-hash, the only supported script type")]
     OutputScript {
-        /// The output's place.
+        /// Index of the output.
         index: usize,
     },
-    /// One coin twice (CVE-2018-17144).
+    /// The transaction spends the same outpoint twice (CVE-2018-17144).
     #[error("{outpoint} is spent twice in one transaction")]
     DuplicateInput {
-        /// The coin.
+        /// The spent outpoint.
         outpoint: OutPoint,
     },
-    /// A coinbase script outside 2 to 100 bytes.
+    /// The coinbase script is not 2 to 100 bytes long.
     #[error("the coinbase script has {found} bytes, expected 2 to 100")]
     CoinbaseScriptLength {
-        /// Its length in bytes.
+        /// The script length in bytes.
         found: usize,
     },
-    /// The null reference in a transaction that is not a coinbase.
-    #[error("input {index} refers to no output")]
+    /// A non-coinbase transaction has a null outpoint.
+    #[error("input {index} has a null outpoint")]
     NullInput {
-        /// The input's place.
+        /// Index of the input.
         index: usize,
     },
 
-    // Transactions in their place
+    // Transactions, contextual
     /// The lock time has not passed (BIP113).
     #[error("the transaction's lock time {lock_time} has not passed")]
     NotFinal {
-        /// The lock time, a height or a time.
+        /// The lock time: a block height or a Unix time.
         lock_time: u32,
     },
-    /// A relative lock has not passed (BIP68).
-    #[error("the relative lock of input {index} has not passed")]
+    /// A relative lock time has not passed (BIP68).
+    #[error("the relative lock time of input {index} has not passed")]
     SequenceLock {
-        /// The input's place.
+        /// Index of the input.
         index: usize,
     },
-    /// A coin that does not exist or is already spent.
+    /// An input is missing from the UTXO set.
     #[error("{outpoint} does not exist or is already spent")]
     MissingCoin {
-        /// The coin.
+        /// The spent outpoint.
         outpoint: OutPoint,
     },
-    /// A coinbase spent too early.
-    #[error("{outpoint} comes from a coinbase {depth} blocks deep, {maturity} are required")]
+    /// The transaction spends an immature coinbase output.
+    #[error("{outpoint} is an immature coinbase output: depth {depth}, required {maturity}")]
     ImmatureCoinbase {
-        /// The coin.
+        /// The spent outpoint.
         outpoint: OutPoint,
-        /// How many blocks after the coinbase this one is.
+        /// The spending height minus the coinbase height.
         depth: u32,
-        /// How many are required.
+        /// The required depth.
         maturity: u32,
     },
-    /// The inputs together are above the supply.
-    #[error("the inputs together are more money than can exist")]
+    /// The total input value exceeds `MAX_MONEY`.
+    #[error("the total input value exceeds the maximum supply")]
     InputSum,
-    /// More goes out than comes in.
-    #[error("the outputs ({outputs}) are more than the inputs ({inputs})")]
+    /// The total output value exceeds the total input value.
+    #[error("the output value ({outputs}) exceeds the input value ({inputs})")]
     InputsBelowOutputs {
         /// The sum of the inputs.
         inputs: Amount,
         /// The sum of the outputs.
         outputs: Amount,
     },
-    /// The fees of a block are above the supply.
-    #[error("the fees together are more money than can exist")]
+    /// The block's fees, with or without the subsidy, exceed `MAX_MONEY`.
+    #[error("the total fees exceed the maximum supply")]
     FeeSum,
 
     // Scripts
-    /// An input script of another form.
-    #[error("the script of input {index} is not valid: {reason}")]
+    /// An input script is not a canonical P2PKH `scriptSig`.
+    #[error("invalid script in input {index}: {reason}")]
     InputScript {
-        /// The input's place.
+        /// Index of the input.
         index: usize,
-        /// What is wrong with it.
+        /// The reason why the script is invalid.
         reason: ScriptSigError,
     },
-    /// A key other than the one the coin pays to.
-    #[error("the key of input {index} hashes to {found}, the coin pays to {expected}")]
+    /// The public key does not match the key hash of the spent output.
+    #[error(
+        "the public key of input {index} hashes to {found}, but the spent output pays to {expected}"
+    )]
     WrongKey {
-        /// The input's place.
+        /// Index of the input.
         index: usize,
-        /// The hash in the coin.
+        /// The key hash in the spent output.
         expected: PubkeyHash,
-        /// The hash of the key.
+        /// The hash of the supplied public key.
         found: PubkeyHash,
     },
-    /// The signature does not sign this transaction.
-    #[error("the signature of input {index} is wrong")]
+    /// Signature verification failed.
+    #[error("invalid signature in input {index}")]
     BadSignature {
-        /// The input's place.
+        /// Index of the input.
         index: usize,
     },
 }
 
-/// What a broken rule says about the header's hash.
+/// Classifies a rule violation by whether the block hash may be marked invalid (a subset of Bitcoin
+/// Core's `BlockValidationResult`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The block of this hash is invalid for ever.
+    /// The block is permanently invalid.
     Invalid,
-    /// This body is not the one of the hash; the honest body may still come, so the hash must not be remembered as invalid.
+    /// The body does not match the header. The genuine body may still arrive, so the hash must not
+    /// be marked invalid.
     Mutated,
-    /// Not now: the same block may be right later.
+    /// The timestamp is too far in the future. The block may become valid later.
     Future,
 }
 
 impl RuleError {
-    /// The names of all rules, which are those of the variants.
+    /// The variant names of all rules.
     pub const NAMES: &'static [&'static str] = Self::VARIANTS;
 
-    /// The name of the rule: that of the variant.
+    /// The variant name of this rule.
     pub fn name(&self) -> &'static str {
         self.into()
     }
 
-    /// What the error says about the hash of the block it was found in.
+    /// Whether this violation makes the block permanently invalid.
     pub const fn verdict(&self) -> Verdict {
         match self {
             Self::MerkleRootMismatch { .. }
@@ -310,7 +312,7 @@ impl RuleError {
         }
     }
 
-    /// The short name of the rule: Bitcoin Core's reject reason where Core has the rule.
+    /// The reject reason. It matches Bitcoin Core's wherever Core has the same rule.
     pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::TargetInvalid { .. } | Self::TargetAboveLimit { .. } | Self::HighHash { .. } => {

@@ -1,4 +1,4 @@
-//! The first block of a network, built from its spec; a new network is made by finding one.
+//! Building a network's genesis block from its chain spec, and mining one for a new network.
 
 use crate::primitives::{
     Amount, Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
@@ -7,17 +7,17 @@ use crate::primitives::{
 
 use super::spec::{ChainSpec, GenesisPayout};
 
-/// The pushes before the message in Bitcoin's first coinbase: 486604799 (`1d00ffff`) and 4.
+/// The pushes before the message in Bitcoin's genesis coinbase: 486604799 (`1d00ffff`) and 4.
 const SCRIPT_PREFIX: [u8; 7] = [0x04, 0xff, 0xff, 0x00, 0x1d, 0x01, 0x04];
 
-/// The longest message: a direct push.
+/// Maximum length of the genesis message: the most that a direct push can hold.
 pub(super) const MAX_MESSAGE_LEN: usize = 75;
 
 /// `OP_CHECKSIG`, which ends a pay-to-public-key script.
 const OP_CHECKSIG: u8 = 0xac;
 
 impl ChainSpec {
-    /// The first block, in the form of Bitcoin's (Bitcoin Core, `CreateGenesisBlock`).
+    /// Builds the genesis block in Bitcoin's format (Bitcoin Core's `CreateGenesisBlock`).
     pub fn genesis_block(&self) -> Block {
         let coinbase = coinbase(self, self.subsidy);
         Block {
@@ -33,9 +33,10 @@ impl ChainSpec {
         }
     }
 
-    /// A new network with the parameters of [`ChainSpec::dev`] whose first block, found here, pays `payout`.
+    /// Creates a network with the parameters of [`ChainSpec::dev`] and mines a genesis block that
+    /// pays `payout`.
     ///
-    /// `time` is in seconds since 1970. Takes about two million hashes.
+    /// `time` is in Unix seconds. Takes about two million hashes.
     pub fn new_network(name: &str, payout: PubkeyHash, time: u32) -> Self {
         let mut spec = Self {
             name: name.into(),
@@ -71,7 +72,7 @@ fn coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
     }
 }
 
-/// Sets the nonce with which the first block meets its target; moves the time on where all nonces fail.
+/// Mines the genesis block, incrementing the timestamp whenever the nonce range is exhausted.
 fn solve(spec: &mut ChainSpec) {
     let target = spec.pow_limit_target();
     let mut header = spec.genesis_block().header;

@@ -1,4 +1,4 @@
-//! Rules of a header: alone, and after its parent.
+//! Header rules: context-free and contextual checks.
 
 use super::error::RuleError;
 use super::parent_context::ParentContext;
@@ -7,13 +7,14 @@ use super::rule_switch::broken;
 use super::spec::ChainSpec;
 use crate::primitives::{BlockHash, BlockHeader};
 
-/// The lowest version after BIP34, BIP66 and BIP65, all in force from height 1.
+/// Minimum block version under BIP34, BIP66 and BIP65, which are all active from height 1.
 const MIN_BLOCK_VERSION: i32 = 4;
 
-/// The rules that a header meets or breaks wherever it is: a valid target below the limit, and a hash that meets it.
+/// Context-free header checks: the target is valid and within the proof-of-work limit, and the hash
+/// meets it.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_header_in_isolation(
     spec: &ChainSpec,
     header: &BlockHeader,
@@ -36,10 +37,11 @@ pub fn check_header_in_isolation(
     Ok(())
 }
 
-/// The rules of a header after its parent: target, time and version. `now` is the local time in seconds since 1970.
+/// Contextual header checks (Bitcoin Core's `ContextualCheckBlockHeader`): target, timestamp and
+/// version. `now` is the local Unix time in seconds.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_header_in_parent_context(
     spec: &ChainSpec,
     header: &BlockHeader,
@@ -54,15 +56,16 @@ pub fn check_header_in_parent_context(
             found: header.bits,
         })?;
     }
-    // BIP34, BIP65 and BIP66: "blocks with a version below … are invalid"; they signal nothing here but stay out of the chain.
+    // BIP34, BIP65 and BIP66 make lower versions invalid. Versions signal nothing on this chain,
+    // but the rule still applies.
     if header.version < MIN_BLOCK_VERSION {
         broken(RuleError::VersionTooOld(header.version))?;
     }
-    // Last, so that a header that is wrong for ever is never taken for one that is only early.
+    // Checked last, so that a permanently invalid header is never reported as merely too new.
     check_drift(spec, header.time, now)
 }
 
-/// Later than the median of the eleven blocks before it (BIP113's clock).
+/// The timestamp must be after the median time past of the previous 11 blocks.
 fn check_time_in_parent_context(time: u32, parent: &ParentContext) -> Result<(), RuleError> {
     if time <= parent.median_time_past {
         broken(RuleError::TimeTooOld {
@@ -73,7 +76,7 @@ fn check_time_in_parent_context(time: u32, parent: &ParentContext) -> Result<(),
     Ok(())
 }
 
-/// Not further ahead of the local clock than the network allows.
+/// The timestamp may be at most `max_future_drift` ahead of the local clock.
 fn check_drift(spec: &ChainSpec, time: u32, now: u64) -> Result<(), RuleError> {
     let limit = now.saturating_add(u64::from(spec.max_future_drift));
     if u64::from(time) > limit {

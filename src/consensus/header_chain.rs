@@ -1,4 +1,4 @@
-//! A chain of headers that is followed without being kept.
+//! Validation of a header chain in constant memory, without storing the headers.
 
 use std::collections::VecDeque;
 
@@ -9,18 +9,19 @@ use super::retarget::required_bits;
 use super::spec::ChainSpec;
 use crate::primitives::{BlockHash, BlockHeader, Work};
 
-/// The end of a chain of headers, with what the rules need to judge the next one: a few hundred bytes however long the chain is.
+/// The tip of a header chain, with the context needed to validate the next header. It takes a few
+/// hundred bytes, however long the chain is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeaderChain {
     end: ParentContext,
-    /// The times of the end and of the blocks before it that the median is taken over, newest first.
+    /// The timestamps in the tip's median-time-past window, newest first.
     times: VecDeque<u32>,
     work: Work,
 }
 
 impl HeaderChain {
-    /// The chain that ends in `end`; `times` are those of the end and the ten blocks before it, newest first, and `work` is that
-    /// of the whole chain.
+    /// Creates a chain whose tip is `end`. `times` are the timestamps of the tip and its ten
+    /// predecessors, newest first, and `work` is the chainwork.
     pub fn new(end: ParentContext, times: impl IntoIterator<Item = u32>, work: Work) -> Self {
         Self {
             end,
@@ -29,7 +30,7 @@ impl HeaderChain {
         }
     }
 
-    /// The chain that is nothing but the first block.
+    /// A chain that contains only the genesis block.
     pub fn of_genesis(spec: &ChainSpec) -> Self {
         let header = spec.genesis_block().header;
         let end = ParentContext {
@@ -43,31 +44,31 @@ impl HeaderChain {
         Self::new(end, [header.time], work_of(&header))
     }
 
-    /// Its last block.
+    /// Hash of the tip.
     pub const fn hash(&self) -> BlockHash {
         self.end.hash
     }
 
-    /// The height of that.
+    /// Height of the tip.
     pub const fn height(&self) -> u32 {
         self.end.height
     }
 
-    /// The work of all its blocks.
+    /// Cumulative work of the chain.
     pub const fn work(&self) -> Work {
         self.work
     }
 
-    /// What the rules need to know of its end.
+    /// The context for validating a child of the tip.
     pub const fn end(&self) -> &ParentContext {
         &self.end
     }
 
-    /// Judges `header`, whose hash is `hash` and whose parent is the end, and goes on to it. `now` is the local time in seconds
-    /// since 1970.
+    /// Validates `header`, a child of the tip with hash `hash`, and makes it the new tip. `now` is
+    /// the local Unix time in seconds.
     ///
     /// # Errors
-    /// The first rule that the header breaks; then nothing has changed.
+    /// The first rule violated. The chain is then unchanged.
     pub fn extend(
         &mut self,
         spec: &ChainSpec,
@@ -96,7 +97,7 @@ impl HeaderChain {
     }
 }
 
-/// The work that a header claims; it was done if the hash meets the target.
+/// The work implied by a header's target. Does not check the proof of work.
 fn work_of(header: &BlockHeader) -> Work {
     let target = header.bits.to_target();
     target.map_or(Work::ZERO, |target| target.work())

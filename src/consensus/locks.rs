@@ -2,21 +2,23 @@
 
 use crate::primitives::{Coin, SEQUENCE_FINAL, Transaction};
 
-/// Lock times below are heights, from here on times (Bitcoin Core, `LOCKTIME_THRESHOLD`).
+/// Lock times below this value are block heights; the others are Unix times (Bitcoin Core's
+/// `LOCKTIME_THRESHOLD`).
 pub const LOCK_TIME_THRESHOLD: u32 = 500_000_000;
 
-/// A sequence with this bit has no relative lock (BIP68).
+/// Sequence flag that disables the relative lock time (BIP68).
 const SEQUENCE_DISABLED: u32 = 1 << 31;
-/// A sequence with this bit counts time, without it blocks (BIP68).
+/// Sequence flag that selects a time-based rather than a height-based lock (BIP68).
 const SEQUENCE_TIME: u32 = 1 << 22;
-/// The bits that hold the lock (BIP68).
+/// Sequence bits that hold the lock value (BIP68).
 const SEQUENCE_MASK: u32 = 0xffff;
-/// A unit of time is 2^9 = 512 seconds (BIP68).
+/// Time-based locks count in units of 2^9 = 512 seconds (BIP68).
 const SEQUENCE_GRANULARITY: u32 = 9;
 
-/// Whether `tx` may be in a block at `height` whose parent has the median time `median_time_past`.
+/// Whether `tx` is final in a block at `height` (Bitcoin Core's `IsFinalTx`).
 ///
-/// BIP113: a lock time is compared with the median time of the blocks before, not with the block's own time.
+/// Under BIP113, time locks are compared with the parent's `median_time_past`, not with the block's
+/// timestamp.
 pub fn is_final(tx: &Transaction, height: u32, median_time_past: u32) -> bool {
     let reached = if tx.lock_time < LOCK_TIME_THRESHOLD {
         height
@@ -31,17 +33,18 @@ pub fn is_final(tx: &Transaction, height: u32, median_time_past: u32) -> bool {
             .all(|input| input.sequence == SEQUENCE_FINAL)
 }
 
-/// Whether an input with this sequence, of a transaction of this version, waits for the age of its coin (BIP68).
+/// Whether an input with this sequence number and transaction version has a BIP68 relative lock
+/// time.
 pub const fn has_relative_lock(version: i32, sequence: u32) -> bool {
     version >= 2 && sequence & SEQUENCE_DISABLED == 0
 }
 
-/// Whether the relative lock of one input has passed in a block at `height` whose parent has the median time
+/// Whether an input's BIP68 relative lock time has passed in a block at `height` whose parent has
 /// `median_time_past`.
 ///
-/// BIP68: counts from the block that made the coin; a lock of n blocks may be spent n blocks later, a lock of n × 512 seconds
-/// that long after the median time before the coin's block. `median_time_before` gives the median time past of the block at a
-/// height of the same chain.
+/// A lock of n blocks expires n blocks after the coin's block. A lock of n × 512 seconds counts
+/// from the median time past of the block before the coin's. `median_time_before` returns the
+/// median time past at a height of the same chain.
 pub(super) fn sequence_lock_passed(
     version: i32,
     sequence: u32,
@@ -86,7 +89,7 @@ mod tests {
         assert!(passed(2, 5, 15, 0));
         assert!(passed(1, 5, 11, 0), "version 1 has no relative locks");
         assert!(passed(2, 5 | SEQUENCE_DISABLED, 11, 0));
-        // The block before the coin's is at 9: median time 9000; one unit is 512 s.
+        // The block before the coin's has height 9 and median time past 9000. One unit is 512 s.
         assert!(!passed(2, 1 | SEQUENCE_TIME, 11, 9511));
         assert!(passed(2, 1 | SEQUENCE_TIME, 11, 9512));
     }

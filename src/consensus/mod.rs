@@ -1,18 +1,20 @@
-//! The rules of the chain, as pure functions: data and context in, a verdict out.
+//! Consensus rules, as pure functions.
 //!
-//! Nothing here reads a disk, a clock or a network: what a rule depends on is an argument, and the function's name says which
-//! context it needs (`…_in_isolation`, `…_in_parent_context`, `…_in_utxo_context`). [`RuleError`] has one variant a rule.
+//! Nothing here reads the disk, the clock or the network: every input of a rule is an argument.
+//! `…_context_free` checks need only the data itself, `…_contextual` checks need the ancestor
+//! headers, and [`check_transaction_inputs`] and [`connect_block`] need the UTXO set. [`RuleError`]
+//! has one variant per rule.
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `spec`, `spec_file`, `network_name`, `genesis` | the parameters of a network, their file form, its name, its first block |
-//! | `header`, `header_chain` | proof of work, time, version; a chain of headers that is followed without being kept |
-//! | `retarget` | which target a block must meet |
-//! | `parent_context` | what all of these need to know of the blocks before |
-//! | `transaction` | a transaction alone, and against the coins it spends |
+//! | `spec`, `spec_file`, `network_name`, `genesis` | chain specs, their TOML format, genesis blocks |
+//! | `header`, `header_chain` | proof of work, timestamp and version rules |
+//! | `retarget` | difficulty adjustment |
+//! | `parent_context` | the ancestor data that header rules need |
+//! | `transaction` | transaction, input and script rules |
 //! | `locks` | absolute and relative lock times |
-//! | `block` | a block alone, in its place, and connected to the coins |
-//! | `error`, `rule_switch` | the rules by name, and how a check ends that finds one broken |
+//! | `block` | block rules and block connection |
+//! | `error`, `rule_switch` | rule violations; disabling a rule for mutation tests |
 
 mod block;
 mod error;

@@ -1,28 +1,28 @@
-//! What the rules of a header need to know of the blocks before it.
+//! The ancestor data needed to validate a header.
 
 use crate::primitives::{BlockHash, CompactTarget};
 
-/// How many blocks the median time is taken over (Bitcoin Core, `CBlockIndex::nMedianTimeSpan`).
+/// Number of blocks in the median-time-past window (Bitcoin Core's `CBlockIndex::nMedianTimeSpan`).
 pub const MEDIAN_TIME_SPAN: usize = 11;
 
-/// What the rules need to know of the chain that a block builds on.
+/// The state of the chain at a block's parent, as needed by the contextual checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ParentContext {
     /// The parent's hash.
     pub hash: BlockHash,
     /// The parent's height.
     pub height: u32,
-    /// The latest time in the chain up to and including the parent, in seconds since 1970.
+    /// The maximum timestamp of the parent and all its ancestors, in Unix seconds.
     pub latest_time: u32,
-    /// The parent's target without easing (see `retarget`).
+    /// The parent's base target: its target without the emergency difficulty adjustment.
     pub base: CompactTarget,
-    /// The latest time in the chain up to the parent's parent; none where the parent is the first block.
+    /// The same maximum timestamp for the grandparent. `None` if the parent is the genesis block.
     pub latest_time_before: Option<u32>,
-    /// The median time of the parent and the ten blocks before it.
+    /// The median timestamp of the parent and its ten predecessors.
     pub median_time_past: u32,
 }
 
-/// The median of block times, newest or oldest first; the upper of the two middle ones where their number is even.
+/// The median of timestamps in any order. For an even count, the upper of the two middle values.
 pub fn median_time(times: &mut [u32]) -> u32 {
     times.sort_unstable();
     times.get(times.len() / 2).copied().unwrap_or_default()

@@ -1,17 +1,19 @@
-//! Which target a block must meet.
+//! Difficulty adjustment.
 //!
-//! The exponential rule adjusts once a block: a target follows from the parent's and the parent's solve time, so that being
-//! `half_life` seconds ahead of schedule doubles the difficulty. This is the relative form of aserti3-2d, with its integer
-//! approximation of 2^x.
+//! The exponential rule retargets every block from the parent's target and solve time. Being
+//! `half_life` seconds ahead of schedule doubles the difficulty. This is the relative form of
+//! aserti3-2d, with its integer approximation of 2^x.
 //!
-//! A network whose hash rate fell a hundredfold, or that was switched off, would wait for hours for its next block. So a block
-//! that comes more than `stall_after` seconds after its parent may meet an easier target, doubled for every `stall_doubling`
-//! seconds more. The eased target serves that block alone: its successors are computed from the target it would have had (the
-//! *base*), so one late block is not followed by a storm of easy ones. Solve times count for at most `2 × stall_after`.
+//! An emergency difficulty adjustment keeps a network from stalling for hours after it was switched
+//! off or its hash rate fell a hundredfold. A block more than `stall_after` seconds late gets an
+//! easier target, doubled for every further `stall_doubling` seconds. That target applies to this
+//! block only. Successors are computed from the unadjusted *base* target, so one late block does
+//! not cause a burst of easy ones. Solve times are capped at `2 × stall_after`.
 //!
-//! A block's time is what its miner says, and may lie behind its parent's. So times are measured on the chain's own clock, the
-//! latest time of any block so far, which never goes back: whoever dates a block early wins nothing by it, neither an overdue
-//! successor for himself nor a solve time that is counted twice.
+//! Miners choose timestamps, and a timestamp may be earlier than the parent's. Solve times are
+//! therefore measured in *chain time*, the maximum timestamp so far, which never decreases.
+//! Backdating a block can neither trigger the emergency adjustment for the next block nor make an
+//! interval count twice.
 
 use std::ops::RangeInclusive;
 
@@ -19,16 +21,16 @@ use super::parent_context::ParentContext;
 use super::spec::{ChainSpec, Retarget};
 use crate::primitives::{CompactTarget, Target};
 
-/// The target of a block, and what its successors are computed from.
+/// The required target of a block, and the base target for its successors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequiredBits {
-    /// What the header must say.
+    /// The bits that the header must contain.
     pub bits: CompactTarget,
-    /// The target without easing.
+    /// The target without the emergency difficulty adjustment.
     pub base: CompactTarget,
 }
 
-/// The target that the child of `parent` with time `time` must carry.
+/// The required target for a child of `parent` with timestamp `time`.
 pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> RequiredBits {
     let Retarget::Exponential {
         half_life,
@@ -44,7 +46,7 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     let limit = spec.pow_limit_target();
     let parent_base = parent.base.to_target().unwrap_or(limit);
     let base = match parent.latest_time_before {
-        // The first block has no solve time, so its successor inherits its target.
+        // The genesis block has no solve time, so its child inherits its target.
         None => parent_base,
         Some(before) => {
             let most = 2 * i64::from(stall_after);
@@ -55,7 +57,7 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     };
     let overdue = i64::from(time) - i64::from(parent.latest_time) - i64::from(stall_after);
     let doublings = u32::try_from(overdue).map_or(0, |seconds| seconds / stall_doubling);
-    // The eased target starts from the rounded base, so that a block that is not overdue has exactly the base.
+    // Start from the rounded base, so that a block that is not late gets exactly the base target.
     let base = base.to_compact();
     let eased = base.to_target().unwrap_or(limit).double(doublings, limit);
     RequiredBits {
@@ -64,8 +66,9 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     }
 }
 
-/// The times around `time` at which a child of `parent` carries the same target, as far as that is sure: whoever rolls the time of
-/// a header must stay within them. A network whose target does not depend on the time has no last one.
+/// A range of timestamps around `time` for which a child of `parent` is guaranteed the same target.
+/// A miner that rolls the timestamp must stay within it. With a fixed target, the range extends to
+/// `u32::MAX`.
 pub fn times_with_equal_bits(
     spec: &ChainSpec,
     parent: &ParentContext,
@@ -92,10 +95,11 @@ pub fn times_with_equal_bits(
 
 /// `reference` × 2^(`late` / `half_life`), at least 1 and at most `limit`.
 ///
-/// aserti3-2d (Bitcoin Cash, 2020-11-15 upgrade): the exponent is fixed-point with 16 fractional bits, its fraction goes through
-/// a cubic polynomial that is within 0.013 % of 2^x. `late` and `half_life` are in seconds.
+/// As in aserti3-2d (Bitcoin Cash, 2020-11-15 upgrade), the exponent is fixed-point with 16
+/// fractional bits, and a cubic polynomial approximates 2^x for the fraction within 0.013%. `late`
+/// and `half_life` are in seconds.
 pub fn exponential_target(reference: Target, late: i64, half_life: i64, limit: Target) -> Target {
-    /// One in fixed point.
+    /// The fixed-point representation of 1.
     const RADIX: i64 = 1 << 16;
     let exponent = i128::from(late) * i128::from(RADIX) / i128::from(half_life);
     let shifts = exponent.div_euclid(i128::from(RADIX));
@@ -106,10 +110,11 @@ pub fn exponential_target(reference: Target, late: i64, half_life: i64, limit: T
         + 5_127 * fraction.pow(3)
         + (1 << 47);
     let factor = (1 << 16) + u64::try_from(polynomial >> 48).expect("the polynomial is below 2^64");
-    // The factor's own 16 bits and the whole powers of two are one shift, so that no bit is lost before the other half.
+    // Combine the factor's 16 fractional bits and the exponent's integer part into one shift, so
+    // that no precision is lost in between.
     let right = 16 - shifts;
     match u32::try_from(right) {
-        // 320 bits hold every product, so that from there on each shift leaves the same: nothing.
+        // Every product fits in 320 bits, so any larger shift gives the same result.
         Ok(right) => reference.scale(factor, right.min(320), limit),
         Err(_) if right > 0 => reference.scale(factor, 320, limit),
         Err(_) => {
@@ -189,11 +194,12 @@ mod tests {
             next.bits.to_target().unwrap().difficulty() / NORMAL.to_target().unwrap().difficulty();
         assert!(
             (0.2..1.0).contains(&ratio),
-            "one capped solve time eases by {ratio}"
+            "one capped solve time scales the difficulty by {ratio}"
         );
     }
 
-    // The published vectors are absolute: the exponent is how far the chain is behind its schedule since the anchor.
+    // The published vectors use the absolute form: the exponent is the chain's delay since the
+    // anchor block.
     #[test]
     fn h04_the_published_aserti3_2d_vectors() {
         let mut limit = [0xff; 32];
@@ -223,7 +229,7 @@ mod tests {
         assert_eq!((runs, lines), (12, 14_000));
     }
 
-    // H4: what a multiplication loses, it loses once; and far beyond the range the ends are the limit and 1.
+    // H4: the result is rounded only once, and extreme exponents clamp to the limit and to 1.
     #[test]
     fn h04_extremes_end_at_the_limit_and_at_one() {
         let limit = ChainSpec::regtest().pow_limit_target();
@@ -231,13 +237,14 @@ mod tests {
         assert_eq!(exponential_target(one, i64::MAX, 1, limit), limit);
         assert_eq!(exponential_target(limit, i64::MIN, 1, limit), one);
         assert_eq!(exponential_target(limit, i64::MAX, i64::MAX, limit), limit);
-        // 2^0.5 in the rule's approximation, 2^20 times over: the fraction survives the doubling.
+        // 2^20.5: the approximated fraction 2^0.5 keeps its precision through the 20 doublings.
         let doubled = exponential_target(one, 41, 2, limit).to_be_bytes();
         assert_eq!(doubled[28..], 1_482_784_u32.to_be_bytes());
     }
 
     proptest! {
-        // H7, time warp: whatever times miners write, the target is at most what the chain's own clock justifies.
+        // H7, time warp: for any timestamps, the target is no easier than the elapsed chain time
+        // justifies.
         #[test]
         fn h07_no_sequence_of_times_makes_blocks_easier_than_the_clock_does(steps in proptest::collection::vec(-3_000_i64..=60, 1..200)) {
             let spec = ChainSpec::dev();
@@ -249,10 +256,11 @@ mod tests {
             for step in steps {
                 let mut window: Vec<i64> = times[times.len() - 11..].to_vec();
                 window.sort_unstable();
-                // As early as the median rule lets it be, or somewhat later than the clock, but never so late that it is overdue.
+                // From the earliest valid timestamp to slightly after chain time, but never late
+                // enough for the emergency adjustment.
                 let time = (clock + step).max(window[5] + 1);
                 let next = required_bits(&spec, &context, u32::try_from(time).unwrap());
-                prop_assert_eq!(next.bits, next.base, "no block is overdue");
+                prop_assert_eq!(next.bits, next.base, "no block gets the emergency adjustment");
                 counted += 1;
                 let before = clock;
                 clock = clock.max(time);
@@ -261,7 +269,8 @@ mod tests {
                     let late = (before - begin) - counted * i64::from(spec.target_spacing);
                     let limit = spec.pow_limit_target();
                     let justified = exponential_target(start.to_target().unwrap(), late, 120, limit);
-                    // Each of up to 200 steps may be off by the approximation's 0.013 % and by rounding.
+                    // Each of up to 200 steps may be off by the 0.013% approximation error plus
+                    // rounding.
                     prop_assert!(next.base.to_target().unwrap().difficulty() > justified.difficulty() * 0.95);
                 }
                 context = ParentContext {

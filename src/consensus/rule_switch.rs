@@ -1,11 +1,12 @@
-//! How a check ends that finds its rule broken; with the feature `rule-switches`, one rule at a time can be switched off.
+//! Reporting of rule violations. With the `rule-switches` feature, one rule at a time can be
+//! disabled for mutation testing.
 //!
-//! A test that compares this chain with another implementation must be able to fail: `tests/oracle` switches each rule off in
-//! turn and demands that the comparison notices. Without the feature, which no release has, [`broken`] is `Err` and nothing more.
+//! `tests/oracle` disables each rule in turn and requires the differential test against Bitcoin
+//! Core to notice. Release builds lack the feature, and `violation` then just returns `Err`.
 //!
-//! A switched-off rule is skipped wherever the rules are applied, and everything else goes on. Where the rest needs what the rule
-//! would have secured, something harmless stands in for it. A chain that took a block so is to be thrown away: it may not be able
-//! to disconnect that block.
+//! A disabled rule is skipped everywhere, and validation continues. If later checks need a value
+//! that the rule guarantees, a harmless placeholder is used. Discard a chain that accepted such a
+//! block: it may be unable to disconnect it.
 
 #[cfg(feature = "rule-switches")]
 use std::sync::{PoisonError, RwLock};
@@ -14,26 +15,24 @@ use super::error::RuleError;
 use crate::keys::parse_script_sig;
 use crate::primitives::{Amount, Coin, PubkeyHash, TxIn};
 
-/// The name of the rule that is off.
+/// The name of the disabled rule.
 #[cfg(feature = "rule-switches")]
 static OFF: RwLock<Option<&'static str>> = RwLock::new(None);
 
-/// Switches one rule off for the whole process, by the name of its [`RuleError`] variant, and the one before on again.
+/// Disables one rule for the whole process, by its [`RuleError`] variant name, and re-enables the
+/// previously disabled one.
 ///
 /// # Panics
-/// Where no rule has that name.
+/// Panics if no rule has that name.
 #[cfg(feature = "rule-switches")]
 pub fn switch_off(rule: Option<&'static str>) {
     if let Some(name) = rule {
-        assert!(
-            RuleError::NAMES.contains(&name),
-            "there is no rule '{name}'"
-        );
+        assert!(RuleError::NAMES.contains(&name), "unknown rule '{name}'");
     }
     *OFF.write().unwrap_or_else(PoisonError::into_inner) = rule;
 }
 
-/// The verdict of a check that found its rule broken.
+/// Returns `Err(error)`, unless that rule is disabled.
 pub(super) fn broken(error: RuleError) -> Result<(), RuleError> {
     #[cfg(feature = "rule-switches")]
     if *OFF.read().unwrap_or_else(PoisonError::into_inner) == Some(error.name()) {
@@ -42,7 +41,8 @@ pub(super) fn broken(error: RuleError) -> Result<(), RuleError> {
     Err(error)
 }
 
-/// The same for a check whose result is needed afterwards: `stand_in` makes one where the rule is switched off.
+/// Like `violation`, for a check whose value is needed later. `placeholder` supplies the value if
+/// the rule is disabled.
 pub(super) fn required<T>(
     result: Result<T, RuleError>,
     stand_in: impl FnOnce() -> T,
@@ -50,7 +50,7 @@ pub(super) fn required<T>(
     result.or_else(|error| broken(error).map(|()| stand_in()))
 }
 
-/// A coin that whoever signed `input` may spend at any time.
+/// A placeholder for a missing coin, spendable at any time by the key in `input`.
 pub(super) fn stand_in_coin(input: &TxIn, value: Option<Amount>) -> Coin {
     let key = parse_script_sig(&input.script_sig);
     Coin {

@@ -1,95 +1,99 @@
-//! The parameters of a network, and the two that are built in.
+//! Chain specs: the parameters of a network, and the built-in `dev` and `regtest` networks.
 
 use crate::primitives::{Amount, COIN, ChainId, CompactTarget, PubkeyHash, Target, sha256};
 
-/// The version that new blocks carry: BIP9's form with no signals.
+/// The version of new blocks: BIP9 version bits with no signals.
 pub const BLOCK_VERSION: i32 = 0x2000_0000;
 
 /// Magic bytes of Bitcoin Core's regtest (`kernel/chainparams.cpp`).
 const REGTEST_MAGIC: [u8; 4] = [0xfa, 0xbf, 0xb5, 0xda];
 
-/// The key that Bitcoin's genesis blocks pay to; its output is not P2PKH, so it never becomes a coin.
+/// The public key that Bitcoin's genesis block pays. The output is not P2PKH, so it never enters
+/// the UTXO set.
 const BITCOIN_GENESIS_KEY: &str = "04678afdb0fe5548271967f1a67130b7105cd6a828e03909a67962e0ea1f61deb649f6bc3f4cef38c4f35504e51ec112de5c384df7ba0b8d578a4c702b6bf11d5f";
 
-/// Everything that the nodes of one network must agree on.
+/// The consensus parameters that all nodes of a network must share.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChainSpec {
-    /// The network's name, also of its data folder: 1 to 32 of `a-z`, `0-9`, `-`.
+    /// The network's name, also used for its directory: 1 to 32 characters of `a-z`, `0-9` and `-`.
     pub name: String,
-    /// The first block.
+    /// The genesis block parameters.
     pub genesis: GenesisSpec,
-    /// The easiest target that is ever allowed.
+    /// The proof-of-work limit: the easiest allowed target.
     pub pow_limit: CompactTarget,
     /// The intended time between blocks, in seconds.
     pub target_spacing: u32,
-    /// How the target follows the hash rate.
+    /// The difficulty adjustment rule.
     pub retarget: Retarget,
-    /// What the first blocks may create.
+    /// The block subsidy before the first halving.
     pub subsidy: Amount,
-    /// After how many blocks the subsidy halves.
+    /// Number of blocks between subsidy halvings.
     pub halving_interval: u32,
-    /// How many blocks later a coinbase may be spent (1: in the next block).
+    /// Depth at which a coinbase output becomes spendable; 1 means in the next block.
     pub coinbase_maturity: u32,
-    /// The largest block, in bytes.
+    /// Maximum block size in bytes.
     pub max_block_size: u32,
-    /// The most signature operations in a block (one for each P2PKH output).
+    /// Maximum legacy sigops per block. Each P2PKH output counts as one.
     pub max_block_sigops: u32,
-    /// How far ahead of the local clock a block's time may be, in seconds.
+    /// Maximum number of seconds that a block's timestamp may be ahead of the local clock.
     pub max_future_drift: u32,
     /// The version byte of addresses.
     pub address_version: u8,
-    /// The version byte of exported secret keys.
+    /// The version byte of WIF private keys.
     pub wif_version: u8,
     /// The coin type of BIP44 key paths (SLIP44).
     pub coin_type: u32,
 }
 
-/// What the first block is made of.
+/// The parameters of a genesis block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GenesisSpec {
-    /// Its time, in seconds since 1970.
+    /// The timestamp, in Unix seconds.
     pub time: u32,
-    /// Its target.
+    /// The compact target.
     pub bits: CompactTarget,
     /// The nonce that meets the target.
     pub nonce: u32,
-    /// The text in its coinbase, at most 75 bytes.
+    /// The text in the coinbase script, at most 75 bytes.
     pub message: String,
-    /// Whom it pays.
+    /// The recipient of the coinbase output.
     pub payout: GenesisPayout,
 }
 
-/// Whom the first block pays.
+/// The recipient of the genesis coinbase output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GenesisPayout {
-    /// A key hash: the output is a coin like any other.
+    /// A P2PKH output, spendable like any other.
     KeyHash(PubkeyHash),
-    /// A bare uncompressed public key, as in Bitcoin's first block: not P2PKH, so nobody can ever spend it.
+    /// A P2PK output to an uncompressed key, as in Bitcoin's genesis block. It is unspendable,
+    /// because only P2PKH is supported.
     PublicKey([u8; 65]),
 }
 
-/// How the target follows the hash rate.
+/// A difficulty adjustment rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retarget {
-    /// Every block has the limit as its target, as on Bitcoin Core's regtest.
+    /// Every block uses the proof-of-work limit, as on Bitcoin Core's regtest.
     Fixed,
-    /// Exponential in the parent's solve time (the relative form of aserti3-2d), eased when a block is overdue.
+    /// Exponential in the parent's solve time (relative aserti3-2d), with an emergency difficulty
+    /// adjustment for late blocks.
     Exponential {
         /// Seconds ahead of (behind) schedule that double (halve) the difficulty.
         half_life: u32,
-        /// Seconds after its parent from which a block's target is eased.
+        /// Seconds without a block after which the emergency difficulty adjustment begins.
         stall_after: u32,
-        /// Further seconds that double an eased target once more.
+        /// Seconds per doubling of the target during the emergency difficulty adjustment.
         stall_doubling: u32,
     },
 }
 
-/// The largest transaction in bytes, however large blocks may be (Bitcoin Core, `CheckTransaction`: a quarter of
-/// `MAX_BLOCK_WEIGHT`). What is hashed for its signatures grows with the square of its size.
+/// Maximum transaction size in bytes, regardless of the block size limit (a quarter of
+/// `MAX_BLOCK_WEIGHT`, as in Bitcoin Core's `CheckTransaction`). Signature hashing is quadratic in
+/// transaction size.
 const MAX_TX_SIZE: u32 = 1_000_000;
 
 impl ChainSpec {
-    /// The default network: any two nodes that use it are one network.
+    /// The default network, shared by all nodes that do not choose another.
     pub fn dev() -> Self {
         Self {
             name: "dev".into(),
@@ -146,17 +150,18 @@ impl ChainSpec {
         }
     }
 
-    /// The most bytes that a transaction may have.
+    /// Maximum transaction size in bytes.
     pub fn max_tx_size(&self) -> u32 {
         self.max_block_size.min(MAX_TX_SIZE)
     }
 
-    /// The identity of the network: SHA-256 of the canonical form, which names every field.
+    /// The chain ID: the SHA-256 of a canonical serialization of all fields.
     pub fn chain_id(&self) -> ChainId {
         ChainId::from_bytes(sha256(self.canonical_form().as_bytes()))
     }
 
-    /// The bytes that mark a record in a block file: Core's on regtest, else the first four of the chain id.
+    /// The magic bytes that precede each block in a block file: Bitcoin Core's on regtest,
+    /// otherwise the first four bytes of the chain ID.
     pub fn magic(&self) -> [u8; 4] {
         if *self == Self::regtest() {
             return REGTEST_MAGIC;
@@ -165,24 +170,26 @@ impl ChainSpec {
         [id[0], id[1], id[2], id[3]]
     }
 
-    /// What a block at `height` may create (Bitcoin Core, `GetBlockSubsidy`; BIP42: nothing after 64 halvings).
+    /// The block subsidy at `height` (Bitcoin Core's `GetBlockSubsidy`). It is zero after 64
+    /// halvings (BIP42).
     pub fn subsidy_at(&self, height: u32) -> Amount {
         let halvings = height / self.halving_interval;
         let units = self.subsidy.units().checked_shr(halvings).unwrap_or(0);
         Amount::from_units(units).expect("a halved amount is below the amount")
     }
 
-    /// The easiest target that is ever allowed.
+    /// The proof-of-work limit as a full target.
     ///
     /// # Panics
-    /// Where the spec was not checked: [`ChainSpec::from_toml`] and the built-in specs give only targets.
+    /// Panics if `pow_limit` is invalid, which cannot happen for built-in specs or those from
+    /// [`ChainSpec::from_toml`].
     pub fn pow_limit_target(&self) -> Target {
         self.pow_limit
             .to_target()
             .expect("a spec's limit is checked when it is read")
     }
 
-    /// The fields in which two specs differ, one `field: this / other` each.
+    /// Lists the fields in which two specs differ, each as `field: this / other`.
     pub fn differences(&self, other: &Self) -> Vec<String> {
         let (own, others) = (self.canonical_form(), other.canonical_form());
         let value = |line: &str| line.split_once('=').map(|(_, value)| value.to_owned());
@@ -200,7 +207,7 @@ impl ChainSpec {
             .collect()
     }
 
-    /// Every field as one `name=value` line in a fixed order: what the chain id commits to.
+    /// The preimage of the chain ID: one `name=value` line per field, in a fixed order.
     fn canonical_form(&self) -> String {
         let payout = match &self.genesis.payout {
             GenesisPayout::KeyHash(hash) => hash.to_string(),

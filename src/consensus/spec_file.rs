@@ -1,4 +1,4 @@
-//! The file form of a chain spec: TOML, every field named, unknown fields refused.
+//! The TOML format of a chain spec. All fields are required, and unknown fields are rejected.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,31 +8,31 @@ use super::spec::{ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 use crate::keys::{Address, AddressError};
 use crate::primitives::{Amount, CompactTarget, MAX_MONEY};
 
-/// Why a text is not a chain spec.
+/// An error parsing or validating a chain spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
-    /// Not TOML, an unknown or missing field, or a value of another type.
+    /// Invalid TOML, an unknown or missing field, or a value of the wrong type.
     #[error("{0}")]
     Syntax(String),
-    /// A value out of its range.
+    /// A value is out of range.
     #[error("field '{field}' is {found}: expected {expected}")]
     Value {
-        /// The field, with its table.
+        /// The dotted path of the field.
         field: &'static str,
-        /// What was given.
+        /// The supplied value.
         found: String,
-        /// What would be right.
+        /// A description of the allowed values.
         expected: String,
     },
-    /// The network cannot be called so.
+    /// The network name is invalid.
     #[error("field 'name': {0}")]
     Name(NetworkNameError),
     /// The payout is not an address of the network.
     #[error("field 'genesis.payout': {0}")]
     Payout(AddressError),
-    /// The first block's hash does not meet its target.
+    /// The genesis block's hash does not meet its target.
     #[error(
-        "the genesis block does not meet its target: 'genesis.nonce' does not fit the other fields (was one of them edited?)"
+        "the genesis block does not meet its target: 'genesis.nonce' does not match the other fields (was one of them edited?)"
     )]
     GenesisWork,
 }
@@ -78,10 +78,10 @@ struct GenesisTable {
 }
 
 impl ChainSpec {
-    /// Reads a spec and checks every field.
+    /// Parses a chain spec from TOML and validates every field.
     ///
     /// # Errors
-    /// [`SpecError`], which names the field and what would be right.
+    /// [`SpecError`], which names the field and the allowed values.
     pub fn from_toml(text: &str) -> Result<Self, SpecError> {
         let file: SpecFile = toml::from_str(text)
             .map_err(|error| SpecError::Syntax(error.to_string().trim_end().to_owned()))?;
@@ -125,10 +125,10 @@ impl ChainSpec {
         Ok(spec)
     }
 
-    /// The file form.
+    /// Serializes the spec as TOML.
     ///
     /// # Panics
-    /// Never: the form has only texts, numbers and tables.
+    /// Never: the format has only strings, numbers and tables.
     pub fn to_toml(&self) -> String {
         let file = SpecFile {
             name: self.name.clone(),
@@ -168,7 +168,7 @@ impl ChainSpec {
                 },
             },
         };
-        toml::to_string_pretty(&file).expect("the form has only texts, numbers and tables")
+        toml::to_string_pretty(&file).expect("a spec has only strings, numbers and tables")
     }
 
     fn check(&self) -> Result<(), SpecError> {
@@ -197,9 +197,9 @@ impl ChainSpec {
                 31_536_000,
             )?;
             range("retarget.stall_doubling", stall_doubling, 1, 86_400)?;
-            // A miner may date a block ahead by the drift; were that enough for an eased target, it would take one at will.
-            // With less room between the two, a miner gains by dating blocks so late that the stall rule eases the next
-            // (docs/difficulty.md): six spacings are what one waits once in four hundred blocks.
+            // `stall_after` must exceed the allowed drift, or a miner could trigger the emergency
+            // adjustment at will by postdating a block. With too small a margin, postdating still
+            // pays (docs/reference/difficulty.md). Only about one block in 400 takes six spacings.
             let waits = self.target_spacing.saturating_mul(6);
             range(
                 "retarget.stall_after",
@@ -208,7 +208,7 @@ impl ChainSpec {
                 31_536_000,
             )?;
         }
-        // The halvings add up to less than twice the first interval.
+        // The total supply is less than twice the subsidy of the first halving interval.
         let supply = u128::from(self.subsidy.units()) * u128::from(self.halving_interval) * 2;
         if supply > u128::from(MAX_MONEY) {
             let expected = "subsidy × halving_interval × 2 to be at most 21000000 coins";

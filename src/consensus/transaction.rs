@@ -1,4 +1,4 @@
-//! Rules of a transaction: alone, and against the coins it spends.
+//! Transaction rules: context-free checks, input checks against the UTXO set, and script checks.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -16,21 +16,22 @@ use crate::primitives::{
 /// The allowed length of a coinbase script in bytes (Bitcoin Core, `consensus/tx_check.cpp`).
 pub const COINBASE_SCRIPT_LEN: std::ops::RangeInclusive<usize> = 2..=100;
 
-/// Where a transaction is to be spent: the block it is in, or would be in.
+/// The chain context of the block that contains, or would contain, a transaction.
 #[derive(Clone, Copy)]
 pub struct SpendContext<'a> {
-    /// The height of that block.
+    /// Height of the block.
     pub height: u32,
-    /// The median time of the block's parent and the ten before it.
+    /// Median time past of the block's parent.
     pub median_time_past: u32,
-    /// The same of the block at a height of that chain.
+    /// Returns the median time past of the block's ancestor at a given height.
     pub median_time_at: &'a dyn Fn(u32) -> u32,
 }
 
-/// The rules that a transaction meets or breaks wherever it is (Bitcoin Core, `CheckTransaction`, and the P2PKH restriction).
+/// Context-free transaction checks: Bitcoin Core's `CheckTransaction`, plus the version and P2PKH
+/// restrictions.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_transaction_in_isolation(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     check_version(tx)?;
     check_size(spec, tx)?;
@@ -40,7 +41,7 @@ pub fn check_transaction_in_isolation(spec: &ChainSpec, tx: &Transaction) -> Res
     check_input_references(tx)
 }
 
-/// Version 1 or 2: a deliberate restriction, so that every version's meaning is known.
+/// Only versions 1 and 2 are valid: a deliberate restriction to versions with a defined meaning.
 fn check_version(tx: &Transaction) -> Result<(), RuleError> {
     match tx.version {
         1 | 2 => Ok(()),
@@ -62,7 +63,8 @@ fn check_size(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     broken(RuleError::TransactionTooLarge { found, limit })
 }
 
-/// The sum of the outputs: every value and the running sum are at most the supply (CVE-2010-5139: a sum that wrapped around).
+/// Sums the outputs. Every value and every partial sum must be at most `MAX_MONEY` (CVE-2010-5139,
+/// value overflow).
 pub(super) fn output_sum(tx: &Transaction) -> Result<Amount, RuleError> {
     let mut sum = Amount::ZERO;
     for (index, output) in tx.outputs.iter().enumerate() {
@@ -75,7 +77,7 @@ pub(super) fn output_sum(tx: &Transaction) -> Result<Amount, RuleError> {
     Ok(sum)
 }
 
-/// Every output is P2PKH: a deliberate restriction to one kind of coin.
+/// Every output must be P2PKH: a deliberate restriction to one script type.
 fn check_output_scripts(tx: &Transaction) -> Result<(), RuleError> {
     let other = |output: &TxOut| output.script_pubkey.as_p2pkh().is_none();
     match tx.outputs.iter().position(other) {
@@ -84,7 +86,8 @@ fn check_output_scripts(tx: &Transaction) -> Result<(), RuleError> {
     }
 }
 
-/// No coin twice. Bitcoin Core 0.14 to 0.16 left this check out for blocks, and money could be made (CVE-2018-17144).
+/// No outpoint may be spent twice. Bitcoin Core 0.14 to 0.16 skipped this check for blocks, which
+/// allowed inflation (CVE-2018-17144).
 fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
     let mut seen = HashSet::with_capacity(tx.inputs.len());
     for input in &tx.inputs {
@@ -97,7 +100,7 @@ fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
     Ok(())
 }
 
-/// A coinbase has a script of 2 to 100 bytes; every other transaction refers to real outputs.
+/// A coinbase script must be 2 to 100 bytes long. Other transactions must not have null outpoints.
 fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
     if tx.is_coinbase() {
         let found = tx.inputs[0].script_sig.len();
@@ -116,13 +119,14 @@ fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
     }
 }
 
-/// The rules of a transaction against the coins it spends, except its scripts: they exist, are mature, their relative locks have
-/// passed, and they are worth at least the outputs. Returns the fee and the spent coins in the order of the inputs.
+/// Checks a transaction's inputs, except their scripts (Bitcoin Core's `CheckTxInputs` and
+/// `SequenceLocks`). The coins must exist, be mature, satisfy their relative lock times and cover
+/// the outputs. Returns the fee and the spent coins in input order.
 ///
-/// The caller has checked the transaction in isolation and that it is not a coinbase.
+/// The transaction must have passed the context-free checks and must not be a coinbase.
 ///
 /// # Errors
-/// The first rule that is broken.
+/// The first rule violated.
 pub fn check_transaction_in_utxo_context(
     spec: &ChainSpec,
     tx: &Transaction,
@@ -157,7 +161,8 @@ pub fn check_transaction_in_utxo_context(
     Ok((required(fee, || Amount::ZERO)?, spent))
 }
 
-/// A coinbase may be spent `coinbase_maturity` blocks later: a reorg could make its coin vanish.
+/// A coinbase output is spendable only after `coinbase_maturity` blocks, because a reorg could
+/// erase it.
 fn check_maturity(
     spec: &ChainSpec,
     outpoint: OutPoint,
@@ -175,7 +180,7 @@ fn check_maturity(
     Ok(())
 }
 
-/// The script checks of one transaction, apart from everything else, so that they can run on any thread.
+/// The script checks of one transaction, self-contained so that they can run on any thread.
 #[derive(Debug, Clone)]
 pub struct ScriptChecks<'a> {
     /// The transaction.
@@ -185,7 +190,7 @@ pub struct ScriptChecks<'a> {
 }
 
 impl<'a> ScriptChecks<'a> {
-    /// The checks of `tx`, which spends `spent` in the order of its inputs.
+    /// Creates the checks for `tx`. `spent` holds its spent coins in input order.
     pub fn new(tx: &'a Transaction, spent: &[Coin]) -> Self {
         Self {
             tx,
@@ -193,22 +198,22 @@ impl<'a> ScriptChecks<'a> {
         }
     }
 
-    /// Every input script is exactly a signature and a key, the key is the one the coin pays to, and the signature signs this
-    /// transaction.
+    /// Verifies that every input script is exactly a signature and a public key, that the key
+    /// matches the spent coin, and that the signature is valid.
     ///
     /// # Errors
-    /// The first input that breaks a rule.
+    /// The first failure in input order.
     pub fn verify(&self) -> Result<(), RuleError> {
         let all = 0..self.key_hashes.len();
         verify_scripts(self.tx, &self.key_hashes, &SighashCache::new(self.tx), all)
     }
 }
 
-/// The same checks for threads that share the transaction's block and take some of its inputs each.
+/// The script checks of one transaction, for splitting its inputs among several threads.
 pub struct SharedScriptChecks {
     key_hashes: Vec<PubkeyHash>,
-    /// What the inputs' signature hashes have in common, made by the first thread that takes a part of them: hashing it anew for
-    /// each part would take longer the more parts there are (CVE-2013-2292).
+    /// The sighash midstates, computed by the first thread that needs them. Recomputing them for
+    /// each range of inputs would multiply the hashing cost (CVE-2013-2292).
     digests: OnceLock<SighashCache>,
 }
 
@@ -222,19 +227,20 @@ impl From<ScriptChecks<'_>> for SharedScriptChecks {
 }
 
 impl SharedScriptChecks {
-    /// How many inputs there are.
+    /// Number of inputs.
     pub fn inputs(&self) -> usize {
         self.key_hashes.len()
     }
 
-    /// [`ScriptChecks::verify`] for some of the inputs of `tx`, the transaction that these checks were made of.
+    /// Like [`ScriptChecks::verify`], for a range of inputs. `tx` must be the transaction that
+    /// these checks were created from.
     ///
     /// # Errors
-    /// The first of them that breaks a rule.
+    /// The first failure in the range.
     pub fn verify_inputs(&self, tx: &Transaction, range: Range<usize>) -> Result<(), RuleError> {
         let (own, digests);
         if range.len() == self.inputs() {
-            // No other thread has a part of it.
+            // This thread verifies all inputs, so the cache need not be shared.
             own = SighashCache::new(tx);
             digests = &own;
         } else {
@@ -243,7 +249,7 @@ impl SharedScriptChecks {
         verify_scripts(tx, &self.key_hashes, digests, range)
     }
 
-    /// Bytes that were hashed for signatures of inputs that were verified in parts.
+    /// Bytes hashed through the shared sighash cache.
     #[cfg(test)]
     pub(crate) fn hashed_bytes(&self) -> usize {
         self.digests.get().map_or(0, SighashCache::hashed_bytes)

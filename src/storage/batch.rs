@@ -1,4 +1,4 @@
-//! The one kind of write: a set of changes that reaches the disk whole or not at all.
+//! Atomic write batches, the only way to modify the database.
 
 use rocksdb::WriteBatch;
 
@@ -9,7 +9,7 @@ use super::seal;
 use super::store::Store;
 use crate::primitives::{BlockHash, BlockUndo, CoinStats, PubkeyHash, Txid, UtxoDiff};
 
-/// Changes that are written together by [`Store::commit`].
+/// A set of changes that [`Store::commit`] writes atomically.
 #[must_use = "a batch does nothing until it is committed"]
 pub struct Batch<'s> {
     store: &'s Store,
@@ -24,7 +24,7 @@ impl<'s> Batch<'s> {
         }
     }
 
-    /// Bytes of all changes so far.
+    /// Size of the batch in bytes.
     pub fn size(&self) -> usize {
         self.inner.size_in_bytes()
     }
@@ -44,18 +44,19 @@ impl<'s> Batch<'s> {
         self.inner.delete_cf(self.store.column(column), key);
     }
 
-    /// Stores what is known of a header.
+    /// Stores a header record.
     pub fn put_header(&mut self, hash: &BlockHash, record: &HeaderRecord) {
         let bytes = codec::encode(&StoredHeader::from(record));
         self.put(column::HEADERS, hash.as_bytes(), &bytes);
     }
 
-    /// Stores the consensus bytes of a block, whose header is stored too.
+    /// Stores a serialized block. Its header record must be stored too.
     pub fn put_body(&mut self, hash: &BlockHash, height: u32, body: &[u8]) {
         self.put(column::BODIES, &keys::block(height, hash), body);
     }
 
-    /// Makes a block the active chain's at `height`, with what undoes it and its transactions' ids.
+    /// Adds a block to the active chain: its height index entry, undo data and transaction index
+    /// entries.
     pub fn put_active(&mut self, hash: &BlockHash, height: u32, undo: &BlockUndo, txids: &[Txid]) {
         self.put(column::HEIGHTS, &height.to_be_bytes(), hash.as_bytes());
         let key = keys::block(height, hash);
@@ -66,7 +67,7 @@ impl<'s> Batch<'s> {
         }
     }
 
-    /// Takes the block at `height` out of the active chain: the exact inverse of [`Batch::put_active`].
+    /// Removes a block from the active chain: the exact inverse of [`Batch::put_active`].
     pub fn delete_active(&mut self, hash: &BlockHash, height: u32, txids: &[Txid]) {
         self.delete(column::HEIGHTS, &height.to_be_bytes());
         self.delete(column::UNDO, &keys::block(height, hash));
@@ -75,7 +76,7 @@ impl<'s> Batch<'s> {
         }
     }
 
-    /// Records that a transaction of the active chain touches an address.
+    /// Adds a confirmed transaction to an address's history.
     pub fn put_history(&mut self, hash: &PubkeyHash, height: u32, index: u32, txid: &Txid) {
         let key = keys::address_history(hash, height, index);
         self.put(column::ADDRESS_HISTORY, &key, txid.as_bytes());
@@ -89,14 +90,16 @@ impl<'s> Batch<'s> {
         );
     }
 
-    /// Changes the coins and the stats that describe them.
+    /// Applies a diff to the UTXO set and the address index, and stores the new UTXO set
+    /// statistics.
     pub fn apply(&mut self, diff: &UtxoDiff, stats: &CoinStats) {
-        // Neighbours one after the other are quicker to insert than keys in the order of a hash table.
+        // Sorted keys insert faster than keys in hash map order.
         let mut spent: Vec<_> = diff.spent().collect();
         let mut created: Vec<_> = diff.created().collect();
         spent.sort_unstable_by_key(|(outpoint, _)| *outpoint);
         created.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-        // The spent half first: an outpoint may be in both halves, and then its new coin is the one that stays.
+        // Delete first: an outpoint may be both spent and created, and then the new coin must
+        // remain.
         for (outpoint, _) in &spent {
             self.delete(column::COINS, &keys::outpoint(outpoint));
         }

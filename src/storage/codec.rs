@@ -1,4 +1,4 @@
-//! How private records become bytes: `bincode` with fixed settings, behind these two functions.
+//! Serialization of private database records, using `bincode` with a fixed configuration.
 //!
 //! Never used for consensus bytes or for anything that a peer sends.
 
@@ -10,13 +10,13 @@ use super::error::StorageError;
 /// Little-endian, variable-length integers.
 const CONFIG: Configuration = standard();
 
-/// The bytes of a record.
+/// Serializes a record.
 pub(super) fn encode<T: Serialize>(record: &T) -> Vec<u8> {
     bincode::serde::encode_to_vec(record, CONFIG)
         .expect("records are plain data and encode into memory")
 }
 
-/// The record of bytes, all of them.
+/// Deserializes a record, rejecting trailing bytes.
 pub(super) fn decode<T: DeserializeOwned>(
     column: &'static str,
     key: &[u8],
@@ -25,7 +25,7 @@ pub(super) fn decode<T: DeserializeOwned>(
     match bincode::serde::decode_from_slice(bytes, CONFIG) {
         Ok((record, used)) if used == bytes.len() => Ok(record),
         Ok((_, used)) => {
-            let reason = format!("{} bytes follow the record", bytes.len() - used);
+            let reason = format!("{} trailing bytes after the record", bytes.len() - used);
             Err(StorageError::damaged(column, key, reason))
         }
         Err(error) => Err(StorageError::damaged(column, key, error.to_string())),

@@ -1,73 +1,73 @@
-//! What can go wrong with the disk.
+//! Storage errors.
 
 use std::path::PathBuf;
 
 use crate::primitives::DecodeError;
 
-/// An error of the database. None of them is the fault of a block or a peer.
+/// A database error. It is always local, and never caused by a block or a peer.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// Another process has the database open.
-    #[error("the data folder {} is in use by another process", .0.display())]
+    #[error("data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
-    /// The folder was written by a newer version of the program.
-    #[error("the data folder {} has schema version {found}, this program knows version {known}: use a newer quarry, or another --datadir", .path.display())]
+    /// The database was written by a newer version of Quarry.
+    #[error("data directory {} has schema version {found}, but this program supports version {known}: use a newer quarry, or another --datadir", .path.display())]
     NewerSchema {
-        /// The database.
+        /// Path of the database.
         path: PathBuf,
-        /// The version in it.
+        /// The stored schema version.
         found: u32,
         /// The version that this program writes.
         known: u32,
     },
-    /// The folder was written by an older version; of that, this one reads the blocks alone.
-    #[error("the data folder {} has schema version {found}, this program needs version {known}: `quarry reindex` builds it anew from its blocks", .path.display())]
+    /// The database was written by an older version of Quarry. It can only be reindexed.
+    #[error("data directory {} has schema version {found}, but this program needs version {known}: run `quarry reindex` to rebuild it from its blocks", .path.display())]
     OlderSchema {
-        /// The database.
+        /// Path of the database.
         path: PathBuf,
-        /// The version in it.
+        /// The stored schema version.
         found: u32,
         /// The version that this program writes.
         known: u32,
     },
-    /// The folder belongs to another network.
-    #[error("the data folder {} belongs to another network", .path.display())]
+    /// The database belongs to another network.
+    #[error("data directory {} belongs to another network", .path.display())]
     OtherNetwork {
-        /// The database.
+        /// Path of the database.
         path: PathBuf,
-        /// The chain spec it was made with, as TOML.
+        /// The chain spec stored in the database, as TOML.
         stored_spec: String,
     },
-    /// A record that cannot be what was written.
-    #[error("the database is damaged: {column}/{key}: {reason}")]
+    /// A record is corrupt or contradicts other records.
+    #[error("the database is corrupt: {column}/{key}: {reason}")]
     Damaged {
-        /// The column.
+        /// Name of the column family.
         column: &'static str,
         /// The key, in hexadecimal.
         key: String,
-        /// What is wrong.
+        /// A description of the corruption.
         reason: String,
     },
-    /// The database itself.
+    /// An error from RocksDB.
     #[error("the database failed: {}", with_advice(.0))]
     Database(#[from] rocksdb::Error),
-    /// The file system.
+    /// A file system error.
     #[error("{}: {source}", .path.display())]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What happened.
+        /// The underlying error.
         source: std::io::Error,
     },
 }
 
 impl StorageError {
-    /// A record of `column` that does not decode.
+    /// A corruption error for a record of `column` that does not decode.
     pub(super) fn undecodable(column: &'static str, key: &[u8], reason: &DecodeError) -> Self {
         Self::damaged(column, key, reason.to_string())
     }
 
-    /// A record of `column` that is wrong.
+    /// A corruption error for a record of `column`.
     pub(super) fn damaged(column: &'static str, key: &[u8], reason: String) -> Self {
         Self::Damaged {
             column,
@@ -77,27 +77,29 @@ impl StorageError {
     }
 }
 
-/// What the system says of a disk that fails, and what to do.
+/// OS error messages for disk failures, each with its remedy. RocksDB reports the OS error only as
+/// text, so it has to be matched by substring.
 const ADVICE: [(&str, &str); 4] = [
     (
         "No space left on device",
-        "; free some space on this disk and start again: nothing that was acknowledged is lost",
+        "; free some disk space and restart: no acknowledged data was lost",
     ),
     (
         "Disk quota exceeded",
-        "; free some of what you may use of this disk and start again: nothing that was acknowledged is lost",
+        "; free some of your disk quota and restart: no acknowledged data was lost",
     ),
     (
         "Input/output error",
-        "; the disk does not read or write: see the system's log before you start again",
+        "; the disk cannot be read or written: check the system log before restarting",
     ),
     (
         "Read-only file system",
-        "; the data folder must be on a disk that can be written",
+        "; the data directory must be on a writable file system",
     ),
 ];
 
-/// Whether an error quotes the system about the disk: what is in the database may be whole.
+/// Whether an error message contains an OS disk error (full, over quota, read-only or I/O error).
+/// The database itself may then be intact.
 pub fn tells_of_disk(error: &str) -> bool {
     ADVICE.iter().any(|(name, _)| error.contains(name))
 }

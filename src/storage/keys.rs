@@ -1,4 +1,4 @@
-//! The keys of the columns: big-endian, so that their byte order is the order of numbers.
+//! Key encodings. Integers are big-endian, so that byte order equals numeric order.
 
 use crate::primitives::{BlockHash, OutPoint, PubkeyHash, Txid};
 
@@ -14,7 +14,7 @@ pub(super) mod column {
     pub const ADDRESS_HISTORY: &str = "address_history";
     pub const TRANSACTIONS: &str = "transactions";
 
-    /// All of them, created before any data.
+    /// All column families. They are created before any data is written.
     pub const ALL: [&str; 9] = [
         META,
         HEADERS,
@@ -28,7 +28,7 @@ pub(super) mod column {
     ];
 }
 
-/// Keys of the `meta` column.
+/// Keys of the `meta` column family.
 pub(super) mod meta {
     pub const SCHEMA: &[u8] = b"schema";
     pub const CHAIN_ID: &[u8] = b"chain-id";
@@ -36,8 +36,9 @@ pub(super) mod meta {
     pub const COIN_STATS: &[u8] = b"coin-stats";
 }
 
-/// The key of a block's body and undo data. They come in the order of heights, more or less, so that RocksDB moves files of them
-/// as they are; with hashes in front every new file would overlap all others, and all bodies be written again and again.
+/// The key of a block's body and undo data. Blocks arrive roughly in height order, so the height
+/// prefix lets compaction move SST files without rewriting them. With a hash prefix, every new file
+/// would overlap all others and bodies would be rewritten repeatedly.
 pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; 36] {
     let mut key = [0; 36];
     key[..4].copy_from_slice(&height.to_be_bytes());
@@ -45,7 +46,7 @@ pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; 36] {
     key
 }
 
-/// The hash in such a key.
+/// Extracts the block hash from a body or undo key.
 pub(super) fn parse_block(key: &[u8]) -> Option<BlockHash> {
     let hash = key.get(4..)?.try_into().ok()?;
     Some(BlockHash::from_bytes(hash))
@@ -81,7 +82,7 @@ pub(super) fn address_history(hash: &PubkeyHash, height: u32, index: u32) -> Vec
     .concat()
 }
 
-/// The height and the place in the block of a history key.
+/// Extracts the height and the transaction index from an address history key.
 pub(super) fn parse_address_history(key: &[u8]) -> Option<(u32, u32)> {
     let (height, index) = key.get(20..28)?.split_at(4);
     Some((

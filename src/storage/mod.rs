@@ -1,24 +1,27 @@
-//! The disk: one RocksDB with typed columns, the only place that knows it.
+//! The chain database: one RocksDB instance with typed column families. No other module uses
+//! RocksDB.
 //!
-//! Every change of the tip is one [`Batch`], so that after any crash the columns belong to one tip. Keys are
-//! big-endian, so that their order is the order of heights. Records are private to a data folder and versioned by
-//! [`SCHEMA_VERSION`].
+//! Every tip update is one atomic [`Batch`], so after a crash all column families describe the same
+//! tip. Keys are big-endian, so that they sort by height. The record formats are private and
+//! versioned by [`SCHEMA_VERSION`].
 //!
-//! `store` opens the database and reads, `batch` writes. A row's form is that of `keys`, `records` and `codec`.
+//! `store` opens and reads the database, and `batch` writes it. `keys`, `records` and `codec`
+//! define the formats, and `options` configures RocksDB.
 //!
-//! Every value but the schema version is followed by a CRC-32 of column, key and value (`seal`), which every read compares.
+//! Every value except the schema version ends with a CRC-32 of its column family name, key and
+//! value (`checksum`), which every read verifies.
 //!
-//! | column | key | value |
+//! | Column family | Key | Value |
 //! |---|---|---|
-//! | `meta` | name | schema version, chain id, chain spec, coin stats |
+//! | `meta` | name | schema version, chain ID, chain spec, UTXO set statistics |
 //! | `headers` | block hash | [`HeaderRecord`] |
-//! | `bodies` | height (u32), block hash | the block's consensus bytes |
-//! | `undo` | height (u32), block hash | the coins it spent |
+//! | `bodies` | height (u32), block hash | serialized block |
+//! | `undo` | height (u32), block hash | the coins that the block spent |
 //! | `heights` | height (u32) | hash of the active chain's block |
 //! | `coins` | txid, output index (u32) | [`Coin`](crate::primitives::Coin) |
 //! | `address_coins` | key hash, txid, output index | the same coin |
-//! | `address_history` | key hash, height, place in block (u32 each) | txid |
-//! | `transactions` | txid | block hash, place in block |
+//! | `address_history` | key hash, height, index in block (u32 each) | txid |
+//! | `transactions` | txid | block hash, index in block |
 
 mod batch;
 mod codec;

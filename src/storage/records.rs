@@ -1,4 +1,4 @@
-//! What the columns hold that is not a consensus type, and its form on the disk.
+//! Database records that are not consensus types, and their on-disk formats.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,41 +7,42 @@ use super::error::StorageError;
 use super::keys::{column, meta};
 use crate::primitives::{BlockHash, BlockHeader, CoinStats, CompactTarget, Decode, Work};
 
-/// How far a block has come.
+/// The validation status of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BodyState {
-    /// Only its header is known.
+    /// Only the header is known.
     HeaderOnly,
-    /// Its body is stored and obeys the rules that need no coins.
+    /// The body is stored and passed all checks that do not need the UTXO set.
     Stored,
-    /// It has been connected, so it obeys all rules.
+    /// The block has been connected at least once, so it is fully valid.
     Connected,
-    /// It broke a rule, or somebody asked to treat it so.
+    /// The block violates a consensus rule or was invalidated manually.
     Invalid,
 }
 
-/// A header and what was derived from its ancestors.
+/// A block index record: a header and the data derived from its ancestors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderRecord {
     /// The header.
     pub header: BlockHeader,
-    /// Its distance from the first block.
+    /// The block height.
     pub height: u32,
-    /// The work of its chain up to and including it.
+    /// Cumulative work up to and including this block.
     pub chainwork: Work,
-    /// Its target without easing (see `consensus::required_bits`).
+    /// The target without the emergency difficulty adjustment (see `consensus::required_bits`).
     pub base: CompactTarget,
-    /// The latest time of it and all its ancestors, in seconds since 1970.
+    /// The maximum timestamp of this block and all its ancestors, in Unix seconds.
     pub latest_time: u32,
-    /// How far it has come.
+    /// The validation status.
     pub state: BodyState,
-    /// When its whole chain was first received, as a count; orders ties of work. None while a body is missing.
+    /// Sequence number that breaks ties between chains of equal work (Bitcoin Core's
+    /// `nSequenceId`). `None` until the bodies of this block and all its ancestors are stored.
     pub received: Option<u64>,
-    /// How many transactions it has; none while the body is missing.
+    /// Number of transactions. `None` while the body is missing.
     pub tx_count: Option<u32>,
 }
 
-/// The form of a [`HeaderRecord`] on disk.
+/// The on-disk format of a [`HeaderRecord`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredHeader {
     pub header: Vec<u8>,
@@ -54,12 +55,12 @@ pub(super) struct StoredHeader {
     pub tx_count: Option<u32>,
 }
 
-/// Where a transaction of the active chain is.
+/// A transaction index entry: the location of a confirmed transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionRecord {
-    /// Its block.
+    /// Hash of the containing block.
     pub block: BlockHash,
-    /// Its place in the block.
+    /// Index of the transaction in the block.
     pub index: u32,
 }
 
@@ -78,13 +79,13 @@ impl From<&HeaderRecord> for StoredHeader {
     }
 }
 
-/// The header of a row, which must have the hash that is its key.
+/// Decodes a header record and checks that the header's hash equals the key.
 pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, StorageError> {
     let stored: StoredHeader = codec::decode(column::HEADERS, key, value)?;
     let header = BlockHeader::from_bytes(&stored.header)
         .map_err(|error| StorageError::undecodable(column::HEADERS, key, &error))?;
     if header.hash().as_bytes() != key {
-        let reason = "the header does not have this hash".to_owned();
+        let reason = "the header's hash does not match the key".to_owned();
         return Err(StorageError::damaged(column::HEADERS, key, reason));
     }
     Ok(HeaderRecord {
@@ -99,7 +100,7 @@ pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, St
     })
 }
 
-/// The stats as bytes: everything in fixed width, so that the record can be compared by eye in a dump.
+/// Serializes the UTXO set statistics.
 pub(super) fn encode_stats(stats: &CoinStats) -> Vec<u8> {
     codec::encode(&(
         stats.tip.to_bytes(),

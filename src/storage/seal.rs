@@ -1,16 +1,18 @@
-//! The checksum that every value carries: CRC-32 (IEEE 802.3) over column, key and value, behind the value.
+//! Per-value checksums: a CRC-32 (IEEE 802.3) of the column family name, key and value, appended to
+//! the value.
 //!
-//! RocksDB's own checksums cover its blocks and log records, so they find bytes that a disk changed. This one finds a value that
-//! was changed, or moved to another key, by whatever means: it is made where rows are written and compared where they are read.
-//! It is no protection against somebody who changes it along with the value.
+//! RocksDB's checksums cover its table blocks and WAL records, so they detect disk errors. This one
+//! is end-to-end: it also detects a value that was changed or moved to another key by any other
+//! means. It does not protect against an attacker who recomputes it.
 
 use super::error::StorageError;
 use super::keys::{column, meta};
 
-/// Bytes of a checksum.
+/// Length of a checksum in bytes.
 const LEN: usize = size_of::<u32>();
 
-/// Whether a row has a checksum. The schema version alone has none: older programs must be able to read it.
+/// Whether an entry has a checksum. Only the schema version has none, so that older programs can
+/// read it.
 fn is_sealed(column: &str, key: &[u8]) -> bool {
     column != column::META || key != meta::SCHEMA
 }
@@ -24,12 +26,12 @@ fn checksum(column: &str, key: &[u8], value: &[u8]) -> [u8; LEN] {
     hasher.finalize().to_le_bytes()
 }
 
-/// What follows `value` in the database.
+/// The checksum to append to `value`, if the entry has one.
 pub(super) fn suffix(column: &'static str, key: &[u8], value: &[u8]) -> Option<[u8; LEN]> {
     is_sealed(column, key).then(|| checksum(column, key, value))
 }
 
-/// The value in the bytes of a row.
+/// Verifies the checksum of a stored value and returns the value without it.
 pub(super) fn open<'v>(
     column: &'static str,
     key: &[u8],
@@ -39,7 +41,10 @@ pub(super) fn open<'v>(
         return Ok(row);
     }
     let Some((value, found)) = row.split_last_chunk::<LEN>() else {
-        let reason = format!("{} bytes are too few for a checksum", row.len());
+        let reason = format!(
+            "the value is too short for a checksum ({} bytes)",
+            row.len()
+        );
         return Err(StorageError::damaged(column, key, reason));
     };
     let expected = checksum(column, key, value);
@@ -47,11 +52,11 @@ pub(super) fn open<'v>(
         return Ok(value);
     }
     let (found, expected) = (hex::encode(found), hex::encode(expected));
-    let reason = format!("the value has checksum {expected}, but {found} was written with it");
+    let reason = format!("checksum mismatch: computed {expected}, stored {found}");
     Err(StorageError::damaged(column, key, reason))
 }
 
-/// The same for a row that is owned.
+/// Like [`verify`], for an owned buffer.
 pub(super) fn open_owned(
     column: &'static str,
     key: &[u8],

@@ -1,44 +1,49 @@
-//! How RocksDB is set up.
+//! RocksDB options.
 
 use rocksdb::{BlockBasedOptions, Cache, DBRecoveryMode, LruCacheOptions, Options};
 
 use super::keys::column;
 
-/// Memory for blocks of the database that were read, all columns together; filled as they are read. It holds the filters and
-/// indexes of ten million coins, without which every look-up of a coin would read them again.
+/// Capacity of the block cache, shared by all column families and filled on demand. It fits the
+/// filter and index blocks for ten million UTXOs, which every lookup would otherwise read again.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
-/// The cache's parts, as a power of two. RocksDB itself would make 64 of 1 MiB, and keep nothing that is larger than a part: the
-/// filter or the index of a large file would be read from the disk again for every look-up.
+/// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
+/// than a shard, so the filter or index of a large SST file would be read on every lookup.
 const BLOCK_CACHE_PARTS_LOG2: i32 = 1;
-/// Memory for writes of one column that are not in a sorted file yet; larger ones delay, smaller ones make many files.
+/// Memtable size per column family. Larger memtables delay flushes; smaller ones create many SST
+/// files.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
-/// Memory for such writes, all columns together.
+/// Total memtable size across all column families.
 const ALL_WRITE_BUFFERS_BYTES: usize = 64 << 20;
-/// Files of new rows that a column collects before they are merged into the sorted ones. Coins are spent from all over a column, so
-/// each time its whole second level is written anew, hundreds of megabytes where there are ten million coins. With 32 and not 4
-/// (RocksDB's number) that is an eighth of the work, and a look-up asks the filter of each file.
+/// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
+/// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
+/// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
+/// filters.
 const MERGE_FILES: i32 = 32;
-/// Files of new rows with which writers are slowed down, and with which they wait for the merging.
+/// Level-0 file counts at which RocksDB slows writes down and stops them until compaction catches
+/// up.
 const TOO_MANY_FILES: (i32, i32) = (3 * MERGE_FILES, 4 * MERGE_FILES);
-/// The write-ahead log is cut at this size, which bounds the time of a recovery.
+/// Maximum total size of the write-ahead log, which bounds recovery time.
 const MAX_WAL_BYTES: u64 = 64 << 20;
-/// Open files at most, and never more than half of what the process may open: connections and logs need some too.
+/// Maximum number of open files. Also capped at half the process limit, to leave descriptors for
+/// connections and logs.
 const MAX_OPEN_FILES: i32 = 256;
-/// Log files of RocksDB itself that are kept.
+/// Number of RocksDB info log files to keep.
 const KEEP_LOG_FILES: usize = 2;
 
-/// Of the whole database.
+/// Database-wide options.
 pub(super) fn database_options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    // All columns reach the sorted files together: a lost log takes back whole batches, never those of one column alone.
+    // Flush all column families atomically, so that a lost WAL rolls back whole batches rather than
+    // single column families.
     options.set_atomic_flush(true);
     options.set_max_open_files(max_open_files());
     options.set_keep_log_file_num(KEEP_LOG_FILES);
-    // Its statistics would be added to that log every ten minutes, for as long as the node runs.
+    // By default, RocksDB appends statistics to its info log every ten minutes, without bound.
     options.set_stats_dump_period_sec(0);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_db_write_buffer_size(ALL_WRITE_BUFFERS_BYTES);
@@ -54,14 +59,14 @@ fn max_open_files() -> i32 {
     half.map_or(MAX_OPEN_FILES, |half| half.min(MAX_OPEN_FILES))
 }
 
-/// Of one column.
+/// Options for one column family.
 pub(super) fn column_options(name: &str) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&shared_cache());
     table.set_cache_index_and_filter_blocks(true);
-    // Every look-up needs those of the new rows, and they are small.
+    // Every lookup needs the level-0 filter and index blocks, and they are small.
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // Most look-ups of coins and transactions in these columns are by whole key, and many find nothing.
+    // These column families mostly serve point lookups, many of them for absent keys.
     if matches!(name, column::COINS | column::TRANSACTIONS) {
         table.set_bloom_filter(10.0, false);
     }
@@ -74,7 +79,7 @@ pub(super) fn column_options(name: &str) -> Options {
     options
 }
 
-/// One cache for all columns of all open databases of the process.
+/// The block cache shared by all column families of all databases in the process.
 pub(super) fn shared_cache() -> Cache {
     static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
     CACHE

@@ -1,4 +1,4 @@
-//! The open database: settings, identity, and typed reads.
+//! [`Store`]: opening the database, checking its identity, committing batches and typed reads.
 
 mod addresses;
 mod repair;
@@ -26,20 +26,21 @@ use crate::primitives::{
 pub use addresses::HistoryRow;
 pub use repair::{Difference, Identity, Scan};
 
-/// The version of the columns and records described in the module's documentation.
+/// Version of the database schema described in the [`storage`](crate::storage) documentation.
 pub const SCHEMA_VERSION: u32 = 3;
 
-/// A column with more files than this, and less data than [`MERGE_BELOW_BYTES`], is merged into one when the database is opened.
+/// A column family with more SST files than this, and less data than [`COMPACT_BELOW_BYTES`], is
+/// compacted when the database is opened.
 const MAX_SMALL_FILES: usize = 8;
-/// Merging reads and writes the whole column; below this it takes no time that anybody notices.
+/// Compaction rewrites the whole column family. Below this size the delay is negligible.
 const MERGE_BELOW_BYTES: usize = 16 << 20;
 
-/// When a commit returns.
+/// The durability guarantee of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
-    /// After the write-ahead log is on the disk: nothing that was acknowledged is lost by a power cut.
+    /// The write-ahead log is fsynced, so the commit survives a power failure.
     Synced,
-    /// After the operating system has it: survives a kill of the process.
+    /// The write is handed to the operating system, so it survives a process crash.
     Buffered,
 }
 
@@ -53,10 +54,12 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the database in `path`, or makes a new one for the chain `id` with the spec `spec` (TOML).
+    /// Opens the database in `path`, or creates one for the chain `id` with the chain spec `spec`
+    /// (TOML).
     ///
     /// # Errors
-    /// [`StorageError::InUse`], a schema that is newer, older or lost, another network, or a failure of the disk.
+    /// [`StorageError::InUse`], a newer, older or missing schema version, another network, or an
+    /// I/O error.
     pub fn open(path: &Path, id: &ChainId, spec: &str) -> Result<Self, StorageError> {
         std::fs::create_dir_all(path).map_err(|source| StorageError::Io {
             path: path.to_owned(),
@@ -66,7 +69,7 @@ impl Store {
         let columns =
             column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
         let db = DB::open_cf_descriptors(&options, path, columns).map_err(|error| {
-            // RocksDB has no kind of its own for a lock that another process or this one holds.
+            // RocksDB has no error kind for a held lock, so its message has to be matched.
             let text: &str = error.as_ref();
             if text.contains("While lock file") || text.contains("lock hold by current process") {
                 StorageError::InUse(path.to_owned())
@@ -83,13 +86,15 @@ impl Store {
         Ok(store)
     }
 
-    /// Refuses a database of another schema or network; marks a new one.
+    /// Rejects a database of another schema or network. Writes the identity records into a new
+    /// database.
     fn check_identity(&self, id: &ChainId, spec: &str) -> Result<(), StorageError> {
         let path = || self.path.clone();
         let Some(version) = self.get(column::META, meta::SCHEMA)? else {
-            // Marked as the wrong network's, its blocks could not be taken over any more.
+            // Do not adopt a non-empty database: if it were labelled with the wrong network, its
+            // blocks could no longer be reindexed.
             if !self.is_blank()? {
-                let reason = "there are blocks, but no schema version".to_owned();
+                let reason = "blocks are stored, but the schema version is missing".to_owned();
                 return Err(StorageError::damaged(column::META, meta::SCHEMA, reason));
             }
             let mut batch = self.batch();
@@ -129,10 +134,11 @@ impl Store {
         Ok(())
     }
 
-    /// Merges the files of columns that consist of many small ones.
+    /// Compacts column families that consist of many small SST files.
     ///
-    /// Every session that writes leaves a file a column, and RocksDB moves files whose keys do not overlap without merging them:
-    /// a thousand commands without a node would leave thousands of open files.
+    /// Every process that writes leaves one file per column family, and RocksDB moves
+    /// non-overlapping files without merging them. A thousand offline commands would otherwise
+    /// leave thousands of open files.
     fn merge_small_files(&self) -> Result<(), StorageError> {
         let mut columns: HashMap<String, (usize, usize)> = HashMap::new();
         for file in self.db.live_files()? {
@@ -158,7 +164,7 @@ impl Store {
     pub(super) fn column(&self, name: &'static str) -> &ColumnFamily {
         self.db
             .cf_handle(name)
-            .expect("every column is opened with the database")
+            .expect("every column family is opened with the database")
     }
 
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
@@ -173,25 +179,27 @@ impl Store {
         Batch::new(self)
     }
 
-    /// Writes a batch, whole or not at all.
+    /// Writes a batch atomically.
     ///
     /// # Errors
-    /// Any error means that the process must end: whether the batch is on the disk is known only after a restart.
+    /// After any error the process must exit: only a restart reveals whether the batch reached the
+    /// disk.
     pub fn commit(&self, batch: Batch<'_>, durability: Durability) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
         Ok(self.db.write_opt(batch.inner, &options)?)
     }
 
-    /// Waits until every commit so far is on the disk.
+    /// Fsyncs the write-ahead log, making all commits so far durable.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails if the database cannot be read or written.
     pub fn sync(&self) -> Result<(), StorageError> {
         Ok(self.db.flush_wal(true)?)
     }
 
-    /// Writes everything to sorted files and syncs them; for a clean stop, so that the next start has nothing to recover.
+    /// Flushes all memtables to SST files. Called at shutdown, so that the next startup has no WAL
+    /// to replay.
     ///
     /// # Errors
     /// As [`Store::commit`].
@@ -202,17 +210,17 @@ impl Store {
         Ok(self.db.flush_cfs_opt(&all, &FlushOptions::default())?)
     }
 
-    /// The stats of the stored coins; none before the first block.
+    /// Reads the UTXO set statistics. `None` before the genesis block is connected.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn coin_stats(&self) -> Result<Option<CoinStats>, StorageError> {
         self.get(column::META, meta::COIN_STATS)?
             .map(|bytes| decode_stats(&bytes))
             .transpose()
     }
 
-    /// Every header, in no order that callers may rely on.
+    /// Iterates over all header records, in unspecified order.
     pub fn headers(&self) -> impl Iterator<Item = Result<(BlockHash, HeaderRecord), StorageError>> {
         let start = IteratorMode::Start;
         self.rows(column::HEADERS, start).map(|row| {
@@ -224,7 +232,7 @@ impl Store {
         })
     }
 
-    /// The row of a block in a column that is in the order of heights.
+    /// Reads a block's entry from a column family keyed by height and hash.
     fn get_of_block(
         &self,
         column: &'static str,
@@ -236,18 +244,18 @@ impl Store {
         }
     }
 
-    /// The consensus bytes of a block.
+    /// Reads a block's consensus serialization.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails if the database cannot be read or written.
     pub fn raw_body(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.get_of_block(column::BODIES, hash)
     }
 
-    /// A block.
+    /// Reads a block.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn body(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
         self.raw_body(hash)?
             .map(|bytes| {
@@ -258,10 +266,10 @@ impl Store {
             .transpose()
     }
 
-    /// One transaction of a block, by its place there; `None` if there is no such block or place.
+    /// Reads the transaction at `index` in a block. `None` if the block or index does not exist.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn body_transaction(
         &self,
         hash: &BlockHash,
@@ -274,10 +282,10 @@ impl Store {
             .map_err(|error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error))
     }
 
-    /// A block, the ids of its transactions, and its encoded size.
+    /// Reads a block with its txids and serialized size.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn body_hashed(
         &self,
         hash: &BlockHash,
@@ -295,10 +303,10 @@ impl Store {
         }
     }
 
-    /// What undoes a block of the active chain.
+    /// Reads the undo data of an active-chain block.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn undo(&self, hash: &BlockHash) -> Result<Option<BlockUndo>, StorageError> {
         self.get_of_block(column::UNDO, hash)?
             .map(|bytes| codec::decode(column::UNDO, hash.as_bytes(), &bytes))
@@ -308,7 +316,7 @@ impl Store {
     /// The hash of the active chain's block at a height.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn hash_at(&self, height: u32) -> Result<Option<BlockHash>, StorageError> {
         let key = height.to_be_bytes();
         self.get(column::HEIGHTS, &key)?
@@ -320,10 +328,10 @@ impl Store {
             .transpose()
     }
 
-    /// Coins by outpoint, in one read; the answer has the order of the question.
+    /// Looks up UTXOs in one batched read. The results are in the order of `outpoints`.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
         let keys: Vec<_> = outpoints.iter().map(keys::outpoint).collect();
         let rows = self
@@ -341,7 +349,7 @@ impl Store {
             .collect()
     }
 
-    /// Every coin.
+    /// Iterates over the UTXO set.
     pub fn all_coins(&self) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
         let start = IteratorMode::Start;
         self.rows(column::COINS, start).map(|row| {
@@ -353,12 +361,13 @@ impl Store {
         })
     }
 
-    /// Grows with every write: where it is the same before and after several readings, these are of one state.
+    /// RocksDB's latest sequence number. If it is equal before and after several reads, they all
+    /// saw the same state.
     pub fn sequence(&self) -> u64 {
         self.db.latest_sequence_number()
     }
 
-    /// Bytes of memory in its buffers for writes and in the process's cache of what was read. Both have limits.
+    /// Bytes used by this database's memtables and the process-wide block cache. Both are bounded.
     pub fn memory(&self) -> u64 {
         let buffers = column::ALL.into_iter().filter_map(|name| {
             let bytes = self
@@ -369,7 +378,7 @@ impl Store {
         buffers.sum::<u64>() + shared_cache().get_usage() as u64
     }
 
-    /// The rows of a column, their checksums compared and taken off.
+    /// Iterates over a column family, verifying and stripping checksums.
     fn rows<'s>(
         &'s self,
         column: &'static str,
@@ -378,7 +387,8 @@ impl Store {
         self.rows_within(column, .., start)
     }
 
-    /// The same within some keys. RocksDB must know them, or it steps over all deleted rows beyond to find the next.
+    /// Like [`Self::entries`], within a key range. Without iterator bounds, RocksDB would scan all
+    /// tombstones beyond the range in search of the next key.
     fn rows_within<'s, B: IterateBounds>(
         &'s self,
         column: &'static str,
@@ -395,10 +405,10 @@ impl Store {
         })
     }
 
-    /// Where a transaction of the active chain is.
+    /// Looks up the location of a confirmed transaction.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<TransactionRecord>, StorageError> {
         let Some(row) = self.get(column::TRANSACTIONS, txid.as_bytes())? else {
             return Ok(None);
@@ -414,18 +424,18 @@ impl Store {
             None => Err(StorageError::damaged(
                 column::TRANSACTIONS,
                 txid.as_bytes(),
-                "malformed row".into(),
+                "malformed entry".into(),
             )),
         }
     }
 
-    /// Writes a row's bytes as they are, for tests that damage values.
+    /// Writes a value without adding a checksum, for corruption tests.
     #[cfg(test)]
     pub(crate) fn put_raw(&self, column: &'static str, key: &[u8], row: &[u8]) {
         self.db.put_cf(self.column(column), key, row).unwrap();
     }
 
-    /// Every row of every column, checksums included, for tests that compare whole databases.
+    /// Returns all entries with their checksums, for tests that compare whole databases.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
         let mut rows = Vec::new();

@@ -1,4 +1,4 @@
-//! Laws of the rows: a value that was changed or moved is never read as if it were what was written.
+//! Storage tests: checksums, schema handling and address history pagination.
 
 use tempfile::TempDir;
 
@@ -9,7 +9,7 @@ use crate::primitives::{
     Amount, BlockUndo, ChainId, Coin, CoinStats, Encode, OutPoint, PubkeyHash, Txid, UtxoDiff, Work,
 };
 
-/// A database with a row in every column.
+/// A database with an entry in every column family.
 fn filled() -> (TempDir, Store) {
     let dir = TempDir::new().unwrap();
     let store = Store::open(dir.path(), &ChainId::ZERO, "spec").unwrap();
@@ -43,7 +43,8 @@ fn filled() -> (TempDir, Store) {
     (dir, store)
 }
 
-/// After a command of root's the database was "in use by another process", for which its owner waited in vain.
+/// A lock file that cannot be opened, for example one created by root, must not be reported as held
+/// by another process.
 #[test]
 fn a_lock_that_cannot_be_opened_is_held_by_nobody() {
     let (dir, store) = filled();
@@ -55,7 +56,7 @@ fn a_lock_that_cannot_be_opened_is_held_by_nobody() {
     assert!(matches!(open(), Err(StorageError::Database(_))));
 }
 
-/// Everything that can be read; the first error.
+/// Exercises every typed read and returns the first error.
 fn read_all(store: &Store) -> Result<(), StorageError> {
     let genesis = ChainSpec::regtest().genesis_block();
     let (hash, txid) = (genesis.hash(), genesis.transactions[0].txid());
@@ -93,7 +94,7 @@ fn d07_a_value_with_any_bit_changed_is_damage() {
     }
     for (column, key, row) in &rows {
         if *column == column::META && *key != meta::COIN_STATS {
-            // Compared with what the program expects when the database is opened.
+            // The identity records are checked when the database is opened.
             continue;
         }
         let last = row.len() - 1;
@@ -111,7 +112,7 @@ fn d07_a_value_with_any_bit_changed_is_damage() {
     read_all(&store).unwrap();
 }
 
-/// A whole row, checksum and all, that belongs to another key.
+/// A value and its checksum, copied to another key, fail verification.
 #[test]
 fn d07_a_value_under_another_key_is_damage() {
     let (_dir, store) = filled();
@@ -129,11 +130,11 @@ fn d07_a_value_under_another_key_is_damage() {
     assert_eq!(damaged_column(&error), column::COINS);
 }
 
-/// RocksDB makes the columns one by one, and a kill may come in between.
+/// RocksDB creates column families one at a time, so a crash can leave only some of them.
 #[test]
 fn d01_a_database_that_never_had_all_columns_is_told_from_a_damaged_one() {
     let dir = TempDir::new().unwrap();
-    assert!(!Store::lacks_columns(dir.path()), "there is none");
+    assert!(!Store::lacks_columns(dir.path()), "no database exists yet");
     let mut options = rocksdb::Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -145,8 +146,8 @@ fn d01_a_database_that_never_had_all_columns_is_told_from_a_damaged_one() {
     assert!(!filled().1.is_blank().unwrap());
 }
 
-/// One that had lost its schema version was marked as of whichever network it was opened for. Then the reindex of its own refused
-/// its blocks.
+/// A database that lost its schema version must not be labelled with the network that opens it.
+/// Otherwise a reindex for its real network would reject its blocks.
 #[test]
 fn d09_a_database_without_a_schema_is_new_only_if_it_is_empty() {
     let (dir, store) = filled();
@@ -172,7 +173,7 @@ fn d09_an_older_schema_is_refused_with_what_to_do() {
     assert!(error.to_string().contains("quarry reindex"), "{error}");
 }
 
-/// Schema 2 had checksums, and bodies under their hash alone.
+/// Schema 2 had checksums, and keyed bodies by hash alone.
 #[test]
 fn d09_bodies_of_the_schema_before_are_read() {
     let (_dir, store) = filled();
@@ -187,7 +188,7 @@ fn d09_bodies_of_the_schema_before_are_read() {
     assert_eq!(store.salvage_body(0, &hash), Some(body));
 }
 
-/// Every page of a history of a million rows is found without reading the others.
+/// Reading one page of a million-entry history does not scan the other entries.
 #[test]
 fn r09_a_history_of_a_million_rows_is_read_by_pages() {
     const ROWS: u32 = 1_000_000;

@@ -1,4 +1,4 @@
-//! What can be read of the source of a reindex, and the order in which its blocks are taken.
+//! Recovers the headers of a reindex source and determines the order in which to import its blocks.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,7 +6,7 @@ use super::Blocks;
 use crate::primitives::{BlockHash, BlockHeader, Decode, HEADER_LEN};
 use crate::storage::{BodyState, Store};
 
-/// A header of the source.
+/// A header recovered from the source.
 pub(super) struct KnownHeader {
     pub header: BlockHeader,
     pub height: u32,
@@ -14,18 +14,18 @@ pub(super) struct KnownHeader {
     pub state: BodyState,
 }
 
-/// What can be read of the source's headers.
+/// All headers that could be recovered from the source.
 pub(super) struct Known {
     pub headers: HashMap<BlockHash, KnownHeader>,
-    /// Every header that leads to the first block, the first block left out.
+    /// All descendants of the genesis block, parents before children.
     pub parents_first: Vec<BlockHash>,
-    /// The blocks to take, in this order.
+    /// The blocks to import, in order.
     pub bodies: Vec<BlockHash>,
     pub old_height: Option<u32>,
     pub latest_time: u32,
-    /// Blocks of which not even the header can be had.
+    /// Number of blocks whose header could not be recovered.
     pub lost_headers: u64,
-    /// Blocks that do not lead to the first one, which are not among those to take.
+    /// Number of stored blocks that do not connect to the genesis block. They are not imported.
     pub astray: u64,
     pub unreadable: u64,
 }
@@ -53,14 +53,14 @@ impl Known {
             active.push((height, hash));
         });
         let mut lost = HashSet::new();
-        // Headers that the index, or a header above them, speaks of are in the bodies too.
+        // A lost header that the height index or a child refers to can be recovered from its body.
         let below = |known: &KnownHeader| {
             let height = known.height.checked_sub(1)?;
             Some((height, known.header.prev_block))
         };
         let mut wanted = active.clone();
-        // The record of the coins names the tip too, and from its body the way leads down. What a repair puts together may have
-        // one of any age.
+        // The UTXO set statistics also name the tip, from which the bodies link back to genesis.
+        // After a RocksDB repair that record may be arbitrarily old, so it is not used then.
         if blocks == Blocks::All
             && let Ok(Some(stats)) = source.coin_stats()
         {
@@ -90,7 +90,8 @@ impl Known {
             wanted.extend(below(&known));
             headers.insert(hash, known);
         }
-        // Of the others neither the height is known nor whether they had a body.
+        // For the remaining corrupt headers, neither the height nor the presence of a body is
+        // known.
         damaged.retain(|hash| !headers.contains_key(hash));
         lost.extend(damaged);
         let active: Vec<BlockHash> = active.into_iter().map(|(_, hash)| hash).collect();
@@ -110,7 +111,7 @@ impl Known {
                 let astray = stored.count() - bodies.len();
                 (bodies, astray)
             }
-            // A height may name a block of which nothing can be read.
+            // The height index may name a block that could not be recovered.
             Blocks::Active => {
                 let known = |hash: &BlockHash| *hash != first && headers.contains_key(hash);
                 (active.into_iter().filter(known).collect(), 0)
@@ -130,7 +131,7 @@ impl Known {
     }
 }
 
-/// Every header that leads to `first`, each after its parent.
+/// All descendants of the genesis block, parents before children.
 fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) -> Vec<BlockHash> {
     let mut children: HashMap<BlockHash, Vec<BlockHash>> = HashMap::new();
     for (hash, known) in headers {
@@ -141,7 +142,7 @@ fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) ->
     let mut at = 0;
     while let Some(hash) = order.get(at) {
         let mut next = children.remove(hash).unwrap_or_default();
-        // Not the order of a hash table: equal sources give equal results.
+        // Sort, so that the result does not depend on hash map iteration order.
         next.sort_unstable();
         order.extend(next);
         at += 1;
@@ -150,8 +151,9 @@ fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) ->
     order
 }
 
-/// The active chain, then the other blocks in the order of their reception, then those of which that is not known. Each comes
-/// after its parent, also where that one's place cannot be read, or where `preciousblock` has changed the order.
+/// The import order: the active chain, then other blocks in order of reception, then blocks whose
+/// order is unknown. A parent always precedes its children, even if its own position is unreadable
+/// or `preciousblock` changed the order.
 fn body_order(
     headers: &HashMap<BlockHash, KnownHeader>,
     active: &[BlockHash],
@@ -159,7 +161,7 @@ fn body_order(
 ) -> Vec<BlockHash> {
     let rank: HashMap<_, _> = active.iter().zip(0_usize..).collect();
     let mut places: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
-    // From the ends down: what a block builds on is needed no later than the block.
+    // Walk back from the leaves, giving each parent a position no later than its children's.
     for hash in parents_first.iter().rev() {
         let known = &headers[hash];
         let rank = rank.get(hash).copied().unwrap_or(usize::MAX);

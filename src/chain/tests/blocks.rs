@@ -1,4 +1,5 @@
-//! Rows B of the faults: single blocks, each with one fault or just without it.
+//! Block failure scenarios (B): blocks that violate exactly one rule, and their valid boundary
+//! cases.
 
 use super::*;
 use crate::consensus::{ChainSpec, RuleError, height_push};
@@ -13,25 +14,26 @@ pub(super) fn first_output(tx: &Transaction) -> OutPoint {
     }
 }
 
-/// The reason why the chain refuses a block, as a proposal as well; the block must have changed nothing.
+/// Submits an invalid block, both as a proposal and normally, and returns the reject reason.
+/// Asserts that the state is unchanged.
 pub(super) fn refusal(chain: &TestChain, block: &Block) -> &'static str {
     let before = active_state(chain);
     let now = chain.clock.load(Ordering::Relaxed);
     let proposed = chain.reader().check_proposal(block.clone(), now);
     assert_eq!(active_state(chain), before, "{proposed:?}");
-    let error = chain.submit(block).expect_err("the block breaks a rule");
+    let error = chain.submit(block).expect_err("the block is invalid");
     assert_eq!(active_state(chain), before, "{error}");
     let reason = error.reject_reason();
     match proposed {
         Ok(()) => assert_eq!(reason, "high-hash", "{error}"),
-        // Nothing else was looked at: it is aside, or was handed in before.
+        // The proposal was not validated: it is not on the tip, or was submitted before.
         Err(
             ProposalError::NotOnTip
             | ProposalError::Duplicate
             | ProposalError::DuplicateInvalid
             | ProposalError::DuplicateInconclusive,
         ) => {}
-        // Work and hash, which come first with a block, are nothing that a proposal has.
+        // Submission checks the proof of work first, while a proposal skips it.
         Err(proposed) => assert!(
             reason == "high-hash" || reason == proposed.reject_reason(),
             "{error}, {proposed}"
@@ -51,7 +53,8 @@ pub(super) fn output(units: u64) -> TxOut {
     }
 }
 
-/// B1: not only one transaction, a whole subtree may repeat without changing the root.
+/// B1: duplicating a whole subtree, not just one transaction, also leaves the merkle root
+/// unchanged.
 #[test]
 fn b01_a_repeated_subtree_never_marks_the_hash() {
     let chain = TestChain::new();
@@ -72,7 +75,8 @@ fn b01_a_repeated_subtree_never_marks_the_hash() {
     assert_sound(&chain);
 }
 
-/// B2: Bitcoin Core 0.14 let the first case crash and 0.15 let the second make money.
+/// B2, CVE-2018-17144: the first case crashed Bitcoin Core 0.14, and the second allowed inflation
+/// in 0.15.
 #[test]
 fn b02_a_coin_is_spent_once_in_a_transaction() {
     let chain = TestChain::new();
@@ -88,7 +92,8 @@ fn b02_a_coin_is_spent_once_in_a_transaction() {
     }
 }
 
-/// B3: above the supply, negative where read as a signed number, and sums that wrap around 64 bits.
+/// B3: values above `MAX_MONEY`, values that are negative as signed integers, and sums that
+/// overflow 64 bits.
 #[test]
 fn b03_values_and_their_sum_stay_in_the_range_of_money() {
     let chain = TestChain::new();
@@ -116,7 +121,7 @@ fn b03_values_and_their_sum_stay_in_the_range_of_money() {
     }
 }
 
-/// B4: the coinbase and the fees.
+/// B4: the coinbase may claim up to the subsidy plus fees.
 #[test]
 fn b04_a_coinbase_takes_at_most_subsidy_and_fees() {
     let chain = TestChain::new();
@@ -136,7 +141,7 @@ fn b04_a_coinbase_takes_at_most_subsidy_and_fees() {
     assert_sound(&chain);
 }
 
-/// B5: the first halving of regtest, in blocks.
+/// B5: the first regtest halving applies to submitted blocks.
 #[test]
 fn b05_the_first_block_after_the_halving_takes_half() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
@@ -174,7 +179,7 @@ fn b06_the_coinbase_is_first_and_alone() {
     assert_eq!(refusal(&chain, &two), "bad-cb-multiple");
 }
 
-/// B7: 2 to 100 bytes of coinbase script.
+/// B7: the coinbase script must be 2 to 100 bytes long.
 #[test]
 fn b07_the_length_of_a_coinbase_script() {
     let chain = TestChain::new();
@@ -194,7 +199,7 @@ fn b07_the_length_of_a_coinbase_script() {
     }
 }
 
-/// B8: BIP34's height, in the one form that Bitcoin Core takes.
+/// B8: the BIP34 height must use the only encoding that Bitcoin Core accepts.
 #[test]
 fn b08_the_coinbase_begins_with_its_height() {
     let chain = TestChain::new();
@@ -204,7 +209,8 @@ fn b08_the_coinbase_begins_with_its_height() {
             block.transactions[0].inputs[0].script_sig = [bytes, &[0; 4]].concat().into();
         })
     };
-    // The block is at 17: one less, one more, two bytes for one, a push that says its length apart, nothing.
+    // The block has height 17. Try 16, 18, a padded number, `OP_PUSHDATA1`, and scripts without a
+    // height push.
     for wrong in [
         &[0x60][..],
         &[1, 18],
@@ -218,7 +224,7 @@ fn b08_the_coinbase_begins_with_its_height() {
         assert_eq!(refusal(&chain, &block), "bad-cb-height", "{wrong:?}");
     }
     assert!(is_new_tip(chain.submit(&begins(&[1, 17]))));
-    // Small heights have an opcode of their own, and the push of a byte is another form.
+    // Heights up to 16 must use `OP_1` to `OP_16`, not a one-byte push.
     let young = TestChain::new();
     let block = young.block_with(tip(&young), Vec::new(), 0, |block| {
         block.transactions[0].inputs[0].script_sig = vec![1, 1, 0].into();
@@ -226,7 +232,7 @@ fn b08_the_coinbase_begins_with_its_height() {
     assert_eq!(refusal(&young, &block), "bad-cb-height");
 }
 
-/// B13: exactly a million bytes, and one more.
+/// B13: a block of exactly 1,000,000 bytes is valid, and one more byte is not.
 #[test]
 fn b13_the_largest_block_and_one_byte_more() {
     let chain = TestChain::new();
@@ -243,7 +249,7 @@ fn b13_the_largest_block_and_one_byte_more() {
     let sized = |target: usize| {
         chain.block_with(tip(&chain), spends.clone(), 0, |block| {
             block.transactions[0].inputs[0].script_sig = vec![0x52, 0].into();
-            // More than 252 outputs take two more bytes to count.
+            // The count of more than 252 outputs needs two more bytes.
             let room = target - block.encoded_len() - 2;
             let coinbase = &mut block.transactions[0];
             coinbase.outputs.extend(vec![output(0); room / 34]);
@@ -258,7 +264,7 @@ fn b13_the_largest_block_and_one_byte_more() {
     assert_sound(&chain);
 }
 
-/// B14: P2PKH outputs and the operations in the coinbase's script count.
+/// B14: both P2PKH outputs and opcodes in the coinbase script count as sigops.
 #[test]
 fn b14_twenty_thousand_signature_operations_and_one_more() {
     let chain = TestChain::new();
@@ -283,7 +289,8 @@ fn b14_twenty_thousand_signature_operations_and_one_more() {
     assert!(is_new_tip(chain.submit(&counted(19_999, &[0, 0xac]))));
 }
 
-/// B18: Bitcoin Core takes a high S in a block; here it is refused by name (a listed restriction).
+/// B18: a high-S signature, which Bitcoin Core accepts in blocks, is rejected (a deliberate
+/// restriction).
 #[test]
 fn b18_a_high_s_is_refused() {
     let chain = TestChain::new();
@@ -301,7 +308,7 @@ fn b18_a_high_s_is_refused() {
     );
 }
 
-/// The same signature with the order of the curve minus S, which verifies as well.
+/// Replaces S with the curve order minus S, which is an equally valid ECDSA signature.
 fn with_high_s(script: &[u8]) -> Vec<u8> {
     let order = hex::decode("fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141");
     let order = ruint::aliases::U256::from_be_slice(&order.unwrap());
@@ -317,7 +324,7 @@ fn with_high_s(script: &[u8]) -> Vec<u8> {
     [&[len(&der) + 1], &der[..], rest].concat()
 }
 
-/// T1, T6 in blocks: transactions that are malformed or not P2PKH, and inputs that refer to nothing.
+/// T1: blocks with malformed transactions or null outpoints are rejected.
 #[test]
 fn t01_malformed_transactions_in_blocks() {
     let chain = TestChain::new();
@@ -353,7 +360,7 @@ fn t01_malformed_transactions_in_blocks() {
     }
 }
 
-/// T6: one kind of output, in payments and coinbases alike.
+/// T6: only P2PKH outputs are valid, in coinbases as in other transactions.
 #[test]
 fn t06_other_output_scripts_are_refused_in_blocks() {
     let chain = TestChain::new();

@@ -1,24 +1,24 @@
-//! Blocks that are written many at once leave what they leave one by one, and nothing else.
+//! Batched connection during IBD gives exactly the same state as connecting blocks one at a time.
 
 use super::*;
 use crate::primitives::{OutPoint, Transaction};
 
-/// How blocks are handed to a chain.
+/// How blocks are submitted.
 #[derive(Clone, Copy, PartialEq)]
 enum Way {
-    /// New blocks: each is written by itself.
+    /// Recent blocks, each committed separately.
     New,
-    /// Old blocks, each answered before the next.
+    /// Old blocks, waiting for each result before sending the next.
     OneByOne,
-    /// Old blocks, all under way at once.
+    /// Old blocks, all pipelined.
     Many,
-    /// The same, after their headers.
+    /// Old blocks, pipelined after their headers.
     HeadersFirst,
 }
 
 const WAYS: [Way; 4] = [Way::New, Way::OneByOne, Way::Many, Way::HeadersFirst];
 
-/// What the chain says of each block.
+/// Submits the blocks and returns the result for each.
 fn feed(chain: &TestChain, blocks: &[Block], way: Way) -> Vec<Result<BlockAccepted, SubmitError>> {
     if way == Way::New {
         let time = blocks.last().unwrap().header.time;
@@ -45,7 +45,8 @@ fn feed(chain: &TestChain, blocks: &[Block], way: Way) -> Vec<Result<BlockAccept
     }
 }
 
-/// Twelve blocks; each spends what the one before made, some of it twice over within a block.
+/// Twelve blocks. Most spend an output of the previous block, and an output created within the
+/// block itself.
 fn spending_blocks() -> Vec<Block> {
     let source = TestChain::new();
     let mut blocks = source.extend(2);
@@ -74,7 +75,7 @@ fn everything(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     chain.reader().store().dump()
 }
 
-/// The law: every row of every column, byte for byte, and every answer.
+/// Every database entry and every submission result must be identical in all modes.
 #[test]
 fn the_state_does_not_depend_on_how_blocks_are_grouped() {
     let blocks = spending_blocks();
@@ -96,7 +97,7 @@ fn the_state_does_not_depend_on_how_blocks_are_grouped() {
     }
 }
 
-/// A bad signature is found after later blocks were collected on top of it.
+/// An invalid signature is detected after later blocks were staged on top of its block.
 /// ```text
 /// 0 ── 1 ── … ── 6 ── 7 (a bad signature) ── 8 ── …
 /// ```
@@ -113,7 +114,7 @@ fn a_bad_block_among_many_is_refused_as_if_it_had_come_alone() {
             blocks[6].transactions[1..].to_vec(),
             0,
             |block| {
-                // The amounts still fit, the signature does not.
+                // The amounts stay valid, but the signature does not.
                 block.transactions[1].outputs[0].value = UncheckedAmount(9);
             },
         );
@@ -151,7 +152,7 @@ fn a_bad_block_among_many_is_refused_as_if_it_had_come_alone() {
         assert_eq!(tip(&chain), blocks[5].hash());
         assert_sound(&chain);
         outcomes.push(active_state(&chain));
-        // What is left is a chain that goes on.
+        // The chain can still be extended.
         chain.extend(2);
         assert_sound(&chain);
     }
@@ -160,14 +161,14 @@ fn a_bad_block_among_many_is_refused_as_if_it_had_come_alone() {
     }
 }
 
-/// The second payment of a block spends the first one's change, whose id has changed.
+/// Drops the block's second transaction, whose input vanished when the first one's txid changed.
 fn rebuilt(source: &TestChain, block: Block) -> Block {
     let first: Transaction = block.transactions[1].clone();
     let parent = block.header.prev_block;
     source.block_on(parent, vec![first], 0)
 }
 
-/// What is on the disk at any moment is a chain of the first blocks, at least those that were answered.
+/// At any moment the disk holds a prefix of the chain that includes all acknowledged blocks.
 #[test]
 fn d01_a_kill_leaves_the_first_blocks() {
     let blocks = spending_blocks();
@@ -198,7 +199,7 @@ fn d01_a_kill_leaves_the_first_blocks() {
     }
 }
 
-/// A reorg and a mark by hand between collected blocks see and leave what they see and leave without them.
+/// A reorg and a manual invalidation give the same state with and without batching.
 /// ```text
 /// 0 ── 1 ── … ── 12
 ///       └── b2 ── … ── b13

@@ -1,4 +1,4 @@
-//! What the engine leaves on the disk: whole blocks, few files, and a folder that belongs to one network.
+//! On-disk behaviour: database identity, fsync policy and SST file count.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ fn d09_another_network_and_schema_are_refused() {
         },
         ChainOptions::default(),
     );
-    // The folder is locked by the running chain, which comes first.
+    // The running chain holds the lock, which is checked before the network.
     assert!(matches!(
         refused,
         Err(ChainError::Storage(crate::storage::StorageError::InUse(_)))
@@ -43,7 +43,8 @@ fn d09_another_network_and_schema_are_refused() {
     }
 }
 
-/// A process that is killed while it makes its database leaves one without an identity, or without a block.
+/// A crash during database creation can leave it without identity records or without a genesis
+/// block.
 #[test]
 fn d01_a_database_without_a_block_is_no_damage() {
     let dir = tempfile::tempdir().unwrap();
@@ -65,7 +66,7 @@ fn d01_a_database_without_a_block_is_no_damage() {
     writer.join().unwrap();
     let stats = look().and_then(|found| found.stats);
     assert_eq!(stats.map(|stats| stats.height), Some(0));
-    // One that lost its records is not taken for new.
+    // A database that lost its UTXO set statistics must not be treated as new.
     let store = Store::open(dir.path(), &spec.chain_id(), &spec.to_toml()).unwrap();
     store.delete_raw("meta", b"coin-stats");
     drop(store);
@@ -73,7 +74,7 @@ fn d01_a_database_without_a_block_is_no_damage() {
     assert!(found.contradiction.is_some(), "{found:?}");
 }
 
-/// A node that had lost a coin stopped and sent its user to the doctor, who found no problem.
+/// A lost entry has no checksum to fail, so `inspect` must detect it by counting entries.
 #[test]
 fn d07_a_lost_row_is_found_by_counting() {
     let chain = TestChain::new();
@@ -95,7 +96,7 @@ fn d07_a_lost_row_is_found_by_counting() {
     assert!(is_sound());
 }
 
-/// Each session that writes leaves small files behind; they are merged, so that a thousand sessions do not leave thousands.
+/// Each run that writes leaves small SST files. Compaction at startup keeps their number bounded.
 #[test]
 fn many_short_sessions_leave_few_files() {
     let mut chain = TestChain::new();
@@ -114,7 +115,7 @@ fn many_short_sessions_leave_few_files() {
     assert_sound(&chain);
 }
 
-/// What is handed in together is synced together: by the last block, and now and then on the way.
+/// A series of blocks is fsynced at its last block, and every 500 blocks in between.
 #[test]
 fn only_the_last_of_blocks_that_follow_each_other_waits_for_the_disk() {
     let dir = tempfile::tempdir().unwrap();
@@ -135,7 +136,8 @@ fn only_the_last_of_blocks_that_follow_each_other_waits_for_the_disk() {
     assert_eq!(engine.durability(1, false), Durability::Buffered);
 }
 
-/// Old blocks may wait for the disk. That they were left may not: whoever asked for it was answered.
+/// Connecting old blocks may defer the fsync, but reorgs and manual changes must be durable before
+/// they are acknowledged.
 #[test]
 fn b21_leaving_old_blocks_waits_for_the_disk() {
     let source = TestChain::new();
@@ -155,16 +157,16 @@ fn b21_leaving_old_blocks_waits_for_the_disk() {
     connect(&mut engine, &blocks);
     assert!(engine.has_unsynced());
     engine.invalidate(&blocks[1].hash(), much_later).unwrap();
-    assert!(!engine.has_unsynced(), "two blocks were left");
+    assert!(!engine.has_unsynced(), "invalidation is fsynced");
     engine.reconsider(&blocks[1].hash(), much_later).unwrap();
-    assert!(!engine.has_unsynced(), "two blocks are back");
+    assert!(!engine.has_unsynced(), "reconsideration is fsynced");
     let more = source.extend(1);
     connect(&mut engine, &more);
     assert!(engine.has_unsynced());
     let fork = branch(&source, blocks[0].hash(), 4, 1);
     connect(&mut engine, &fork);
     assert_eq!(engine.stats.tip, fork[3].hash());
-    assert!(!engine.has_unsynced(), "three blocks were left");
+    assert!(!engine.has_unsynced(), "a reorg is fsynced");
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! Rows H of the faults: headers and clocks.
+//! Header failure scenarios (H): proof of work, versions, timestamps and clocks.
 
 use super::*;
 use crate::primitives::{BlockHeader, CompactTarget};
 
-/// A child of the tip's header, changed and solved for the target that it states where that is one.
+/// A child header of the tip, modified by `change`. It is mined only if it still has the regtest
+/// target.
 fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHeader {
     let mut header = chain.block_on(tip(chain), Vec::new(), 0).header;
     change(&mut header);
@@ -13,7 +14,7 @@ fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHead
     header
 }
 
-/// H1: nothing of a header without work, or for another target, is stored.
+/// H1: a header with insufficient work or the wrong target is not stored.
 #[test]
 fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
     let chain = TestChain::new();
@@ -24,7 +25,7 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
     while high.bits.to_target().unwrap().is_met_by(&high.hash()) {
         high.nonce += 1;
     }
-    // The target of regtest's limit is met by half of all hashes: a harder one that is met is a wrong one all the same.
+    // A harder target than required is invalid too, even if the hash meets it.
     let mut harder = header(&chain, |header| header.bits = CompactTarget(0x2040_0000));
     solve(&mut harder);
     for (header, reason) in [
@@ -48,7 +49,7 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
     assert_eq!(chain.reader().store().dump(), dump);
 }
 
-/// H1: versions that BIP34, BIP66 and BIP65 retired, and negative ones.
+/// H1: versions made obsolete by BIP34, BIP66 and BIP65, and negative versions.
 #[test]
 fn h01_retired_versions_are_refused() {
     let chain = TestChain::new();
@@ -63,7 +64,7 @@ fn h01_retired_versions_are_refused() {
     }
 }
 
-/// H2: later than the median of the eleven blocks before, by a second at least.
+/// H2: the timestamp must exceed the median time past by at least one second.
 #[test]
 fn h02_the_median_of_times_is_too_old_and_a_second_later_is_not() {
     let chain = TestChain::new();
@@ -79,7 +80,8 @@ fn h02_the_median_of_times_is_too_old_and_a_second_later_is_not() {
     }
 }
 
-/// H3: a header from the future is not remembered, and it is judged last: one that is wrong for ever is never called early.
+/// H3: a future header is not stored. The future check runs last, so a permanently invalid header
+/// is never reported as too new.
 #[test]
 fn h03_what_is_early_and_wrong_is_wrong() {
     let chain = TestChain::new();
@@ -99,8 +101,8 @@ fn h03_what_is_early_and_wrong_is_wrong() {
     assert_eq!(taken.unwrap().new, 1);
 }
 
-/// H7: on regtest, as in Bitcoin Core, there is no rule against times that go back; the median alone binds, and no target moves.
-/// How networks that retarget count such times is a law in `consensus::retarget`.
+/// H7: as in Bitcoin Core's regtest, timestamps may decrease as far as the median time past allows,
+/// and the target does not change. `consensus::retarget` tests networks that retarget.
 #[test]
 fn h07_times_may_go_back_as_far_as_the_median() {
     let chain = TestChain::new();
@@ -116,7 +118,8 @@ fn h07_times_may_go_back_as_far_as_the_median() {
     assert_sound(&chain);
 }
 
-/// H8: the clock jumps by a day and by a year, both ways, to before the first block and to the end of time, and comes back.
+/// H8: the clock jumps a day and a year in both directions, to before genesis and to `u64::MAX`,
+/// and back.
 #[test]
 fn h08_a_clock_that_jumps_stops_nothing() {
     const DAY: u64 = 86_400;
@@ -133,7 +136,7 @@ fn h08_a_clock_that_jumps_stops_nothing() {
         u64::MAX,
     ] {
         chain.clock.store(clock, Ordering::Relaxed);
-        // Its times follow the parent's, which are right.
+        // The block's timestamp follows its parent's, not the faulty clock.
         let block = chain.block_on(tip(&chain), Vec::new(), 0);
         let limit = clock.saturating_add(7200);
         if u64::from(block.header.time) > limit {
@@ -150,14 +153,15 @@ fn h08_a_clock_that_jumps_stops_nothing() {
         }
         chain.restart();
         assert_sound(&chain);
-        // The clock is right again, and so is every verdict.
+        // With the clock corrected, blocks are accepted again.
         chain.clock.store(right, Ordering::Relaxed);
         chain.extend(1);
     }
     assert_sound(&chain);
 }
 
-/// H9: times at the end of 32 bits: the last possible block is taken, and nothing can follow it.
+/// H9: blocks are accepted up to the 32-bit timestamp limit. After that, every block is rejected as
+/// too old.
 #[test]
 fn h09_time_ends_in_2106_with_a_verdict() {
     let last = |chain: &TestChain| {
@@ -183,8 +187,8 @@ fn h09_time_ends_in_2106_with_a_verdict() {
     assert_sound(&chain);
 }
 
-/// P12: questions for headers that name nothing we have, or the wrong end, get an answer of bounded length from the shared block
-/// on.
+/// P12: a headers request with an unknown locator or an unreachable stop hash gets a bounded
+/// response that starts after the fork point.
 ///
 /// ```text
 /// genesis ── a1 … a10 ── a11 … a40    (active)
@@ -219,7 +223,7 @@ fn p12_strange_locators_and_stops_get_a_bounded_answer() {
     assert_eq!(heights(&side, unknown, 2_000), up_to(11, 40));
     let (tip, middle) = (blocks[39].hash(), blocks[19].hash());
     assert_eq!(heights(&[middle], tip, 5), up_to(21, 25));
-    // A stop that lies before the start never comes.
+    // A stop hash before the start is never reached.
     assert_eq!(heights(&[middle], blocks[4].hash(), 2_000), up_to(21, 40));
     assert!(heights(&[tip], unknown, 2_000).is_empty());
 }

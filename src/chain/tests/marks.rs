@@ -1,4 +1,4 @@
-//! Blocks marked invalid by hand or by a rule, and marks taken back.
+//! Marking blocks invalid, manually or by validation, and reconsidering them.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::consensus::CheckedBlock;
 use crate::primitives::OutPoint;
 use crate::storage::Store;
 
-/// B21, and the inverse law: going back restores every row.
+/// B21: disconnecting blocks restores every database entry, and so does reconnecting them.
 #[test]
 fn b21_invalidating_and_reconsidering_restores_every_row() {
     for depth in [1, 6, 100] {
@@ -47,7 +47,8 @@ fn b21_invalidating_and_reconsidering_restores_every_row() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
-    /// The same of any payments: each with a coin that decides who pays, how many coins it spends at most, and whom it pays.
+    /// Disconnecting inverts connecting for random transactions. Each is generated from a coin that
+    /// selects the payer, a maximum input count and a payee.
     #[test]
     fn taking_blocks_back_undoes_them_on_every_column(
         blocks in prop::collection::vec(prop::collection::vec((any::<Index>(), 1_usize..4, 1_u8..4), 0..6), 1..8),
@@ -93,10 +94,10 @@ proptest! {
     }
 }
 
-/// Taking back the mark of a block that broke a rule when it was connected only makes the node judge it again.
+/// Reconsidering a block that failed to connect only makes the node validate and reject it again.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 ── b2 ── b3 (pays itself too much)
+///  └── b1 ── b2 ── b3 (coinbase overpays)
 /// ```
 #[test]
 fn reconsidering_a_truly_invalid_block_judges_it_again() {
@@ -126,11 +127,11 @@ fn reconsidering_a_truly_invalid_block_judges_it_again() {
     }
 }
 
-/// A block was declared invalid while its parent's body was still on the way. The body came, the mark was taken back, and the
-/// block stayed out of every chain for good: it counted as known, and as never received.
+/// A block is invalidated while its parent's body is missing. After the body arrives and the block
+/// is reconsidered, it must become a tip candidate.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 (body comes late) ── b2 (marked meanwhile) ── b3
+///  └── b1 (body arrives late) ── b2 (invalidated meanwhile) ── b3
 /// ```
 #[test]
 fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
@@ -164,10 +165,10 @@ fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
     assert_sound(&chain);
 }
 
-/// Killed when a bad block was marked, and the body below it, which had just come and led to it, was not written yet. To take
-/// back the mark then made a chain with a hole the best one, and the node stopped at it.
+/// The node crashes after marking b2 invalid but before writing b1's body, which triggered the
+/// validation. Reconsidering b2 must not select a chain with a missing body.
 /// ```text
-/// 0 ── b1 (body comes last) ── b2 (pays itself too much)
+/// 0 ── b1 (body arrives last) ── b2 (coinbase overpays)
 /// ```
 #[test]
 fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
@@ -202,7 +203,7 @@ fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
 
     let mut engine = open();
     engine.reconsider(&b2.hash(), now).unwrap();
-    assert_eq!(engine.stats.height, 0, "the body of b1 is not there");
+    assert_eq!(engine.stats.height, 0, "the body of b1 is not stored");
     let taken = engine.accept_block(received(&b1), now);
     assert_eq!(taken, Ok(BlockAccepted::NewTip { height: 1 }));
     assert!(engine.shared().tree().is_bad(&b2.hash()));

@@ -1,9 +1,9 @@
-//! Damage that RocksDB accepts is found, and a chain built anew from its blocks is the chain that was.
+//! Detection of corruption that RocksDB does not notice, and recovery by reindexing.
 
 use super::*;
 use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
 
-/// Columns that follow from the active chain, with how a row of theirs is called in an audit.
+/// The column families derived from the active chain.
 const DERIVED: [&str; 6] = [
     "heights",
     "undo",
@@ -14,7 +14,7 @@ const DERIVED: [&str; 6] = [
 ];
 
 /// ```text
-/// 0 ── a1 ── … ── a9 ── a10 (pays twice)   active
+/// 0 ── a1 ── … ── a9 ── a10 (two spends)   active
 ///       └── b2                              a side branch
 /// ```
 pub(super) fn busy_chain() -> (TestChain, Vec<Block>) {
@@ -41,7 +41,7 @@ pub(super) fn busy_chain() -> (TestChain, Vec<Block>) {
     (chain, blocks)
 }
 
-/// The chain of `source` built anew beside it, in `runs` runs of which all but the last are stopped.
+/// Reindexes `source` into a new directory in `runs` runs, cancelling all but the last.
 pub(super) fn rebuilt(source: &TestChain, runs: u64) -> (tempfile::TempDir, Reindexed) {
     let target = tempfile::TempDir::new().unwrap();
     let spec = source.reader().spec();
@@ -56,7 +56,7 @@ pub(super) fn rebuilt(source: &TestChain, runs: u64) -> (tempfile::TempDir, Rein
             }
         }
     }
-    unreachable!("the last run goes to the end")
+    unreachable!("the last run is not cancelled")
 }
 
 /// The key of a block's body and undo data.
@@ -64,7 +64,7 @@ fn key_of(height: u32, block: &Block) -> Vec<u8> {
     [&height.to_be_bytes(), &block.hash().as_bytes()[..]].concat()
 }
 
-/// Everything that depends on the active chain alone.
+/// All entries of the database in `dir` that depend only on the active chain.
 fn state_in(dir: &std::path::Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     let mut rows = Store::open_read_only(dir).unwrap().dump();
     rows.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
@@ -86,13 +86,13 @@ fn d10_a_reindex_in_any_number_of_runs_gives_the_same_chain() {
 
 /// ```text
 /// 0 ── a1 ── a2      first received, active
-///  └── b1 ── b2      as much work
+///  └── b1 ── b2      equal work
 /// ```
 #[test]
 fn d10_the_first_received_of_equal_branches_wins_again() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
-    // Whichever of the hashes is lower, the order of reception decides.
+    // The order of reception decides, whichever hash is lower.
     let branches = [branch(&chain, genesis, 2, 1), branch(&chain, genesis, 2, 2)];
     for block in branches.iter().flatten() {
         chain.submit(block).unwrap();
@@ -102,10 +102,10 @@ fn d10_the_first_received_of_equal_branches_wins_again() {
     assert_eq!(done.stats.tip, tip(&chain));
 }
 
-/// A block that was preferred counts as received before others, and so before its parent.
+/// `preciousblock` can give a block a lower sequence number than its parent's.
 /// ```text
 /// 0 ── a1 ── a2 ── a3
-///  └── b1 ── b2        preferred before a3 came
+///  └── b1 ── b2        preferred before a3 arrived
 /// ```
 #[test]
 fn d10_a_block_that_was_preferred_is_taken_after_its_parent() {
@@ -125,10 +125,11 @@ fn d10_a_block_that_was_preferred_is_taken_after_its_parent() {
     assert_eq!((done.blocks, done.stats.tip), (5, a3.hash()));
 }
 
-/// One lost row of the height index put its block behind all others, so that whatever builds on it was left out.
+/// A block whose height index entry or header record is lost must still be imported before its
+/// descendants.
 /// ```text
 /// 0 ── a1 ── … ── a5 ── … ── a10   the height of a5 is lost
-///       └── c2 ── c3                the header of c2 is damaged
+///       └── c2 ── c3                the header of c2 is corrupt
 /// ```
 #[test]
 fn d07_a_lost_place_of_a_block_costs_nothing_that_builds_on_it() {
@@ -165,7 +166,7 @@ fn d07_a_dropped_row_of_any_column_is_found_by_the_audit_and_mended_by_a_reindex
     let lost = blocks[3].hash();
     let rows = store.dump();
     let row = rows.iter().find(|(_, key, _)| *key == lost.as_bytes());
-    let (column, key, row) = row.expect("it has a header");
+    let (column, key, row) = row.expect("the header is stored");
     store.delete_raw(column, key);
     let audit = chain.reader().audit(&mut |_| {}).unwrap();
     let named = format!("height 4: the header of {lost} is missing");
@@ -181,7 +182,7 @@ fn d07_a_dropped_row_of_any_column_is_found_by_the_audit_and_mended_by_a_reindex
     assert_eq!(done.stats.tip, blocks[9].hash());
 }
 
-/// A row that was right once: its checksum fits, and only the sums tell that it should not be there any more.
+/// A deleted entry that reappears has a valid checksum, so only the audit's digests detect it.
 #[test]
 fn d07_a_row_that_came_back_is_found_by_the_audit() {
     let chain = TestChain::new();
@@ -202,7 +203,7 @@ fn d07_a_row_that_came_back_is_found_by_the_audit() {
     assert!(!chain.reader().audit(&mut |_| {}).unwrap().is_sound());
 }
 
-/// Every record that speaks of the tip is compared with the others whenever the chain is opened.
+/// The startup check detects the loss of any record of the tip.
 #[test]
 fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
     let (chain, blocks) = busy_chain();
@@ -225,7 +226,7 @@ fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
         let row = rows
             .iter()
             .find(|(name, found, _)| *name == column && *found == key);
-        let (_, _, row) = row.expect("it is there");
+        let (_, _, row) = row.expect("the entry exists");
         store.delete_raw(column, &key);
         let error = check().map(|_| ()).expect_err(column);
         assert!(matches!(error, ChainError::Damaged(_)), "{column}: {error}");
@@ -238,7 +239,7 @@ fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
 fn d06_damaged_headers_and_bodies_cost_only_what_builds_on_them() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
-    // The body has the header.
+    // Lost headers are recovered from the bodies.
     store.put_raw("headers", blocks[3].hash().as_bytes(), b"nonsense");
     store.delete_raw("headers", blocks[5].hash().as_bytes());
     let (_dir, done) = rebuilt(&chain, 1);
@@ -246,19 +247,20 @@ fn d06_damaged_headers_and_bodies_cost_only_what_builds_on_them() {
         (done.stats.height, done.damaged, done.above_gap),
         (10, 0, 0)
     );
-    // The header has no body.
+    // A corrupt body cannot be recovered.
     store.put_raw("bodies", &key_of(7, &blocks[6]), b"nonsense");
     let (_dir, done) = rebuilt(&chain, 1);
     assert_eq!((done.stats.height, done.damaged, done.above_gap), (6, 1, 3));
     assert_eq!(done.old_height, Some(10));
-    // Neither can be had: it is one block all the same, and what builds on it is missed.
+    // With both header and body corrupt, the block is counted once, and its descendants are
+    // skipped.
     store.put_raw("headers", blocks[6].hash().as_bytes(), b"nonsense");
     let (_dir, done) = rebuilt(&chain, 1);
     assert_eq!((done.stats.height, done.damaged, done.above_gap), (6, 1, 3));
 }
 
-/// Headers and heights were lost from some block on, and every body was whole. A reindex took over what lay below, or nothing, and
-/// called that complete: the old database was removed, and with it the blocks.
+/// Headers and height index entries are lost above some block, but all bodies are intact. The
+/// reindex must recover those blocks, because the old database is deleted after a complete run.
 #[test]
 fn d07_the_record_of_the_coins_leads_to_blocks_that_have_lost_header_and_height() {
     for first_lost in [1, 8] {
@@ -276,7 +278,7 @@ fn d07_the_record_of_the_coins_leads_to_blocks_that_have_lost_header_and_height(
     }
 }
 
-/// A block that was marked invalid is judged anew.
+/// A reindex revalidates blocks that were marked invalid.
 #[test]
 fn d07_a_wrong_mark_does_not_survive_a_reindex() {
     let (chain, blocks) = busy_chain();
@@ -314,7 +316,7 @@ fn d09_a_reindex_refuses_another_networks_blocks() {
     let target = tempfile::TempDir::new().unwrap();
     let other = ChainSpec::regtest();
     let store = chain.reader().store();
-    // Otherwise nothing would be taken over, which is everything there is, and the old database not be kept.
+    // Otherwise an empty import would count as complete, and the old database would be deleted.
     for schema in [SCHEMA_VERSION, 2, 1] {
         store.put_raw("meta", b"schema", &schema.to_be_bytes());
         for (column, key, row) in store.dump() {
@@ -334,8 +336,8 @@ fn d09_a_reindex_refuses_another_networks_blocks() {
     }
 }
 
-/// A database that has forgotten whose it is may be another network's. Then nothing of it is taken over, which must not pass for
-/// all that there is: the old database would be removed.
+/// A database that lost its chain ID may belong to another network. No block is imported then, and
+/// the run must not count as complete, or the old database would be deleted.
 #[test]
 fn d09_blocks_that_do_not_lead_to_the_first_one_are_missed() {
     let (chain, _) = busy_chain();
@@ -349,7 +351,7 @@ fn d09_blocks_that_do_not_lead_to_the_first_one_are_missed() {
     assert!(!done.is_complete() && done.blocks == 0, "{done:?}");
 }
 
-/// The rows of the first schema had no checksums, and bodies no height in their keys; they are read all the same.
+/// Schema 1 had no checksums and no height in body keys. A reindex still reads it.
 #[test]
 fn d09_a_reindex_reads_the_first_schema() {
     let (chain, blocks) = busy_chain();
@@ -371,11 +373,11 @@ fn d09_a_reindex_reads_the_first_schema() {
     assert!(done.is_complete(), "{done:?}");
 }
 
-/// A look-up that fails is an error of the disk, never an answer.
+/// A corrupt UTXO causes a storage error, never a validation result.
 #[test]
 fn d07_an_edited_coin_is_an_error_and_no_answer() {
     let (mut chain, blocks) = busy_chain();
-    // What a run keeps in memory is not asked of the disk.
+    // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     let store = chain.reader().store();
     let coin = coinbase_coin(&blocks[4]);
@@ -384,7 +386,7 @@ fn d07_an_edited_coin_is_an_error_and_no_answer() {
     let row = rows
         .iter()
         .find(|(column, found, _)| *column == "coins" && *found == key);
-    let mut row = row.expect("it is unspent").2.clone();
+    let mut row = row.expect("the coin is unspent").2.clone();
     row[0] ^= 1;
     store.put_raw("coins", &key, &row);
     let error = chain.reader().coins(&[coin]).unwrap_err();
@@ -406,7 +408,8 @@ fn d07_an_edited_coin_is_an_error_and_no_answer() {
     assert!(chain.failure().contains("checksum"));
 }
 
-/// A body that cannot be read is not one that is missing: the mark on its block stays, and the node says that its disk is damaged.
+/// An unreadable body must not be treated as missing: the block stays invalid and the node reports
+/// corruption.
 #[test]
 fn d07_taking_back_a_mark_does_not_take_an_unreadable_body_for_a_missing_one() {
     let (chain, blocks) = busy_chain();
@@ -418,7 +421,7 @@ fn d07_taking_back_a_mark_does_not_take_an_unreadable_body_for_a_missing_one() {
     let row = rows
         .iter()
         .find(|(column, found, _)| *column == "bodies" && *found == key);
-    let mut row = row.expect("its body stays stored").2.clone();
+    let mut row = row.expect("the body is still stored").2.clone();
     row[100] ^= 1;
     store.put_raw("bodies", &key, &row);
     let refused = chain.handle().reconsider_block_blocking(last);
@@ -431,7 +434,7 @@ fn d07_taking_back_a_mark_does_not_take_an_unreadable_body_for_a_missing_one() {
     assert!(chain.failure().contains("checksum"));
 }
 
-/// A salvage said that it was done, with no block, where the headers were lost and every body was whole.
+/// A repairing reindex recovers intact bodies even if all headers and the height index are lost.
 #[test]
 fn d07_blocks_are_found_that_nothing_else_tells_of() {
     let (chain, _) = busy_chain();
@@ -449,7 +452,7 @@ fn d07_blocks_are_found_that_nothing_else_tells_of() {
     let (target, spec) = (tempfile::TempDir::new().unwrap(), chain.reader().spec());
     let outcome = reindex(copy.path(), true, target.path(), spec, &mut |_, _| true);
     let Outcome::Done(done) = outcome.unwrap() else {
-        panic!("nobody stopped it");
+        panic!("the reindex was not cancelled");
     };
     assert_eq!(done.stats, chain.reader().coin_stats().unwrap());
 }

@@ -1,5 +1,5 @@
-//! Blocks that are judged before they have a proof of work. What is refused, and why, is compared with submission for every fault
-//! in `blocks`.
+//! BIP23 block proposals. The `blocks` tests also compare the proposal result with submission for
+//! every invalid block.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Rows B19 to B23: reorganisations, ties, and what they cost.
+//! Failure scenarios B19 to B23: reorgs, tie-breaking and validation cost.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{OutPoint, Transaction, UncheckedAmount};
 use crate::storage::Store;
 
-/// `len` blocks on `parent` as bodies, each with the payment that `payment` makes of the block before it.
+/// Builds `len` blocks on `parent` and submits their headers. Each contains the transaction that
+/// `spend` derives from the previous block.
 fn paying_branch(
     chain: &TestChain,
     parent: BlockHash,
@@ -31,10 +32,10 @@ fn paying_branch(
     blocks
 }
 
-/// B19: the second of a heavier branch's blocks is invalid, and blocks follow it.
+/// B19: a branch with more work has an invalid block in the middle.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 ── b2 (pays itself too much) ── b3 ── b4
+///  └── b1 ── b2 (coinbase overpays) ── b3 ── b4
 /// ```
 #[test]
 fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
@@ -51,13 +52,13 @@ fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
         .unwrap();
     let rest = branch(&chain, b2.hash(), 2, 1);
     let (before, stats) = (active_state(&chain), chain.reader().coin_stats().unwrap());
-    // Last first, so that the whole branch is judged at once.
+    // Submit in reverse order, so that the whole branch is validated at once.
     for block in rest.iter().rev().chain([&b2]) {
         chain.submit(block).unwrap();
         assert_eq!(tip(&chain), a[1].hash());
     }
     chain.submit(&b1).unwrap();
-    assert_eq!(tip(&chain), a[1].hash(), "b1 alone is no better");
+    assert_eq!(tip(&chain), a[1].hash(), "b1 alone has less work");
     assert_eq!(active_state(&chain), before);
     assert_eq!(chain.reader().coin_stats().unwrap(), stats);
     let invalid = |hash| chain.reader().header_info(&hash).unwrap().is_invalid;
@@ -68,7 +69,8 @@ fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
     assert_sound(&chain);
 }
 
-/// B20: an invalid block again, and its child, are answered from memory: nothing is read, nothing is written.
+/// B20: a resubmitted invalid block and its child are rejected from the block index, without
+/// database access.
 #[test]
 fn b20_an_invalid_block_is_not_judged_again() {
     let mut chain = TestChain::new();
@@ -96,9 +98,9 @@ fn b20_an_invalid_block_is_not_judged_again() {
     }
 }
 
-/// B21: both branches pay in every block, and some of the payments are the same.
+/// B21: reorgs between branches whose blocks contain transactions.
 /// ```text
-/// 0 ── 1 ── a1 … an          active, n payments
+/// 0 ── 1 ── a1 … an          active
 ///       └── b1 … bn ── b(n+1)
 /// ```
 #[test]
@@ -137,14 +139,19 @@ fn b21_reorganisations_of_any_depth_end_in_the_state_of_the_winner() {
             .handle()
             .invalidate_block_blocking(b[0].hash())
             .unwrap();
-        assert_eq!(active_state(&chain), old, "and all the way back");
+        assert_eq!(
+            active_state(&chain),
+            old,
+            "the reverse reorg restores the state"
+        );
         chain.restart();
         assert_eq!(active_state(&chain), old);
         assert_sound(&chain);
     }
 }
 
-/// What happened, in short: `-3` for a block that was left at height 3, `+3` for one that was entered.
+/// Summarizes the pending events: `-3` for a block disconnected at height 3, `+3` for one
+/// connected.
 fn told(events: &mut EventReader) -> Vec<String> {
     let events = std::iter::from_fn(|| events.try_next());
     let names = events.filter_map(|event| match &*event.unwrap().1 {
@@ -166,7 +173,7 @@ fn way(down: std::ops::RangeInclusive<u32>, up: std::ops::RangeInclusive<u32>) -
     down.chain(up.map(|height| format!("+{height}"))).collect()
 }
 
-/// B21: a deep reorganisation is written in several batches, and told as one.
+/// B21: a deep reorg is written in several batches but published as one reorg.
 /// ```text
 /// 0 ── a1 … a100
 ///  └── b1 … b100 ── b101
@@ -183,17 +190,21 @@ fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
     let mut events = chain.handle().subscribe();
     let moves = chain.reader().moves();
     chain.submit(&b[100]).unwrap();
-    assert!(chain.reader().moves() > moves + 2, "it was one batch");
+    assert!(
+        chain.reader().moves() > moves + 2,
+        "expected several batches"
+    );
     let mut expected = way(1..=100, 1..=101);
     expected.extend(["reorg 100/101".to_owned(), "tip 101".to_owned()]);
     assert_eq!(told(&mut events), expected);
     assert_sound(&chain);
 }
 
-/// S1: the reorganisation of a healed partition took longer than a shutdown may.
+/// S1: a reorg, such as after a network partition, can outlast the shutdown, so it is deferred to
+/// the next startup.
 /// ```text
-/// 0 ── a1 ── a2 ── a3                a3 comes while the node ends: it is on the disk, and the tip
-///  └── b1 ── b2 ── b3 ── b4          b4, too, and the next start goes there
+/// 0 ── a1 ── a2 ── a3                a3 arrives during shutdown and becomes the tip
+///  └── b1 ── b2 ── b3 ── b4          b4 is stored, and activated at the next startup
 /// ```
 #[test]
 fn s01_a_reorganisation_is_left_to_the_next_start() {
@@ -220,11 +231,12 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
     assert_sound(&chain);
 }
 
-/// B19, B21: the last block of a long heavier branch is invalid, when batches were written on the way to it. Whoever looked
-/// meanwhile may have seen any of its blocks as the tip, so they are told: else the mempool keeps what spends their coins.
+/// B19, B21: the last block of a long branch is invalid, after batches were already committed.
+/// Readers may have seen those blocks as the tip, so their events must be published. Otherwise the
+/// mempool could keep transactions that spend their outputs.
 /// ```text
 /// 0 ── a1 … a100
-///  └── b1 … b100 ── b101 (pays itself too much)
+///  └── b1 … b100 ── b101 (coinbase overpays)
 /// ```
 #[test]
 fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
@@ -247,7 +259,10 @@ fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
         Err(SubmitError::Invalid(RuleError::CoinbaseAmount { .. }))
     ));
     assert_eq!(tip(&chain), a[99].hash());
-    assert!(chain.reader().retreats() > 1, "it was left all the same");
+    assert!(
+        chain.reader().retreats() > 1,
+        "blocks were disconnected in between"
+    );
     let told = told(&mut events);
     let turned_at = told.iter().find_map(|name| name.strip_prefix("tip "));
     let turned_at: u32 = turned_at.unwrap().parse().unwrap();
@@ -265,10 +280,10 @@ fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
     assert_sound(&chain);
 }
 
-/// B21: killed between two batches, it goes on to the best chain by itself, and a mark is there with what it leads to or not at
-/// all.
+/// B21: after a crash between two batches, startup continues to the best chain. The invalid flag
+/// and the resulting reorg take effect together or not at all.
 /// ```text
-/// 0 ── a1 (marked) … a200
+/// 0 ── a1 (invalidated) … a200
 ///  └── b1 … b100
 /// ```
 #[test]
@@ -319,7 +334,8 @@ fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
     assert!(stayed > 2 && went > 2, "{stayed} stayed, {went} went");
 }
 
-/// B22: of equal work the block whose body was complete first stays, whatever order the headers came in, also after a restart.
+/// B22: on equal work, the branch whose bodies were complete first wins, regardless of header order
+/// and restarts.
 /// ```text
 /// 0 ── a1 ── a2
 ///  └── b1 ── b2
@@ -330,7 +346,7 @@ fn b22_the_first_whole_branch_wins_a_tie() {
     let genesis = tip(&source);
     let a = branch(&source, genesis, 2, 1);
     let b = branch(&source, genesis, 2, 2);
-    // The order of the bodies, and who must win: who is whole first.
+    // Each case is an order of bodies and the expected winner.
     let orders: [([&Block; 4], &Block); 4] = [
         ([&a[0], &a[1], &b[0], &b[1]], &a[1]),
         ([&b[0], &b[1], &a[0], &a[1]], &b[1]),
@@ -351,7 +367,8 @@ fn b22_the_first_whole_branch_wins_a_tie() {
                     if restart_after == index {
                         chain.restart();
                     }
-                    // A body whose parent's header is unknown is refused; who sends it sends the parent first.
+                    // A block with an unknown parent is rejected, so send the parent's header
+                    // first.
                     if !headers_first {
                         let parent = if a.contains(block) { &a[0] } else { &b[0] };
                         let headers = vec![parent.header, block.header];
@@ -367,7 +384,7 @@ fn b22_the_first_whole_branch_wins_a_tie() {
     }
 }
 
-/// B22: a block that is preferred counts as the first, and the order of the others stays.
+/// B22: `preciousblock` moves a block to the front and keeps the order of the others.
 /// ```text
 /// 0 ── a      received in this order
 ///  ├── b
@@ -392,7 +409,7 @@ fn b22_a_preferred_block_comes_first_and_the_others_in_their_order() {
     assert_eq!(tip(&chain), genesis);
 }
 
-/// B22: of headers of equal work the active chain's stay the best, also when it is opened again.
+/// B22: among header chains of equal work, the active chain stays the best, also after a restart.
 /// ```text
 /// 0 ── a1 ── a2      active
 ///  └── h1 ── h2      headers only, several of these
@@ -411,8 +428,8 @@ fn b22_the_active_chain_has_the_best_of_equal_headers() {
     }
 }
 
-/// B23: a block of a million bytes, of chained payments or of inputs, is connected; how long it takes is printed by
-/// `cargo test --release b23_ -- --nocapture` and decides nothing. The counts that make it linear are tested in `consensus`.
+/// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
+/// (`cargo test --release b23_ -- --nocapture`); `consensus` tests that the cost is linear.
 #[test]
 fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
     let spec = ChainSpec {
@@ -441,14 +458,14 @@ fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
     };
     let one = pay(1, &coins(0..6_650), &[(2, COIN)]);
     let block = chain.block_on(tip(&chain), vec![one], 0);
-    timed("one payment of 6,650 inputs", &chain, &block);
+    timed("one transaction with 6,650 inputs", &chain, &block);
 
     let many: Vec<Transaction> = coins(6_650..13_300)
         .chunks(100)
         .map(|coins| pay(1, coins, &[(2, COIN / 100)]))
         .collect();
     let block = chain.block_on(tip(&chain), many, 0);
-    timed("67 payments of 100 inputs", &chain, &block);
+    timed("67 transactions with 100 inputs", &chain, &block);
 
     let mut coin = coinbase_coin(&chain.extend(1)[0]);
     let family: Vec<Transaction> = (0..5_150)
@@ -462,6 +479,6 @@ fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
         })
         .collect();
     let block = chain.block_on(tip(&chain), family, 0);
-    timed("5,150 payments, each spending the last", &chain, &block);
+    timed("5,150 chained transactions", &chain, &block);
     assert_sound(&chain);
 }

@@ -1,4 +1,4 @@
-//! Rows B of the faults: which coins a block may spend, and when.
+//! Block failure scenarios (B): missing inputs, coinbase maturity and lock times.
 
 use super::blocks::{first_output, is_new_tip, refusal};
 use super::*;
@@ -6,7 +6,7 @@ use crate::consensus::ChainSpec;
 use crate::keys::sign_input;
 use crate::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
-/// A payment with the given input sequences and lock, signed last.
+/// A signed transaction with the given version, sequence number and lock time.
 fn locked(coin: OutPoint, version: i32, sequence: u32, lock_time: u32) -> Transaction {
     let mut tx = pay(1, &[coin], &[(2, COIN)]);
     (tx.version, tx.lock_time, tx.inputs[0].sequence) = (version, lock_time, sequence);
@@ -14,7 +14,7 @@ fn locked(coin: OutPoint, version: i32, sequence: u32, lock_time: u32) -> Transa
     tx
 }
 
-/// B9: regtest's own maturity.
+/// B9: regtest's coinbase maturity is 100 blocks.
 #[test]
 fn b09_depth_99_is_too_early_and_100_is_not() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
@@ -34,7 +34,7 @@ fn b09_depth_99_is_too_early_and_100_is_not() {
     );
 }
 
-/// B10, B11: what a block may spend, and in which order.
+/// B10, B11: an input must be unspent at its position in the block.
 #[test]
 fn b10_only_what_is_unspent_by_then_is_spent() {
     let chain = TestChain::new();
@@ -69,7 +69,7 @@ fn b10_only_what_is_unspent_by_then_is_spent() {
     }
 }
 
-/// B11: a chain of payments inside one block, oldest first.
+/// B11: a block may contain a chain of dependent transactions, parents first.
 #[test]
 fn b11_children_after_their_parents() {
     let chain = TestChain::new();
@@ -84,7 +84,7 @@ fn b11_children_after_their_parents() {
     assert_sound(&chain);
 }
 
-/// B12: a coin of another branch.
+/// B12: a block cannot spend a coin created on another branch.
 /// ```text
 /// 0 ── a1 ── a2 (makes the coin)
 ///  └── b1 ── b2 ── b3 (spends it)
@@ -111,7 +111,7 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
     assert_eq!(active_state(&chain), before);
 }
 
-/// B15: lock times are compared with the median time of the blocks before, not with the block's own (BIP113).
+/// B15: lock times are compared with the median time past, not the block's timestamp (BIP113).
 #[test]
 fn b15_absolute_locks() {
     let chain = TestChain::new();
@@ -125,7 +125,7 @@ fn b15_absolute_locks() {
         let block = block(locked(coin, 1, 0, lock));
         assert_eq!(refusal(&chain, &block), "bad-txns-nonfinal", "{lock}");
     }
-    // The coinbase is no exception.
+    // The lock time also applies to the coinbase.
     let own = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.transactions[0].lock_time = height;
         block.transactions[0].inputs[0].sequence = 0;
@@ -141,14 +141,15 @@ fn b15_absolute_locks() {
     }
 }
 
-/// B16: relative locks bind version 2 and leave version 1 alone; other versions are refused whatever they lock.
+/// B16: relative lock times apply to version 2 but not version 1. Other versions are always
+/// rejected.
 #[test]
 fn b16_relative_locks_in_blocks() {
     /// BIP68: the lock counts units of 512 s.
     const TIME: u32 = 1 << 22;
     let chain = TestChain::new();
     let base = chain.extend(12);
-    // The coin of block 12 is one block old in block 13, and its age in median time is nothing yet.
+    // In block 13, the coin of block 12 has an age of one block and almost no elapsed median time.
     let young = coinbase_coin(&base[11]);
     let old = coinbase_coin(&base[0]);
     let block = |tx: Transaction| chain.block_on(tip(&chain), vec![tx], 0);
@@ -164,7 +165,7 @@ fn b16_relative_locks_in_blocks() {
         let unknown = block(locked(coin, -1, sequence, 0));
         assert_eq!(refusal(&chain, &unknown), "bad-txns-version");
     }
-    // A lock that a later median time meets: the next blocks come 512 s apart.
+    // Advance the median time past beyond the lock, with blocks 512 s apart.
     let start = chain.reader().tip().header.time;
     for step in 1..=7 {
         let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
@@ -182,7 +183,8 @@ fn b16_relative_locks_in_blocks() {
     assert!(is_new_tip(chain.submit(&disabled)));
 }
 
-/// B17: the same coinbase, byte for byte, on two branches; in no chain can it come twice, and whoever goes back loses no coin.
+/// B17: two branches may contain an identical coinbase. Reorgs between them lose no coin, and one
+/// chain cannot contain it twice.
 /// ```text
 /// 0 ── 1 ── a2 ── a3 (spends the coin of a2)
 ///       └── b2 ── b3 ── b4      b2 has the coinbase of a2
@@ -211,12 +213,12 @@ fn b17_equal_coinbases_of_two_branches_are_one_coin() {
     assert!(is_new_tip(chain.submit(&b4)));
     assert!(unspent(&chain));
     assert_sound(&chain);
-    // And back, by an order from outside: the spend is there again, and the coin is not.
+    // Reorg back with `invalidateblock`: the coin is spent again.
     chain.handle().invalidate_block_blocking(b2.hash()).unwrap();
     assert_eq!(tip(&chain), a3.hash());
     assert!(!unspent(&chain));
     assert_sound(&chain);
-    // The older coinbase again, higher up: refused for its height, long before it could overwrite a coin (BIP30).
+    // A repeated coinbase fails the BIP34 height check before it could overwrite a coin (BIP30).
     let mut again = chain.block_on(a3.hash(), Vec::new(), 7);
     again.transactions[0] = base[0].transactions[0].clone();
     again.header.merkle_root = again.compute_merkle_root().0;

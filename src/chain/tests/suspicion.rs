@@ -1,9 +1,10 @@
-//! Where the own disk is at fault, no honest block is condemned.
+//! Local corruption must never cause a valid block to be marked invalid.
 
 use super::mending::{busy_chain, rebuilt};
 use super::*;
 
-/// An honest block that spends a coin which our disk lost must not be condemned: the node says that its disk is damaged.
+/// If a valid block spends a UTXO that the database lost, the node reports corruption instead of
+/// rejecting the block.
 #[test]
 fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     let (mut chain, blocks) = busy_chain();
@@ -12,7 +13,7 @@ fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     let spent = coinbase_coin(&blocks[0]);
     let double = chain.block_on(tip(&chain), vec![pay(1, &[spent], &[(3, 50 * COIN)])], 1);
 
-    // What was really spent is still refused for ever.
+    // A real double spend is still marked invalid.
     assert!(matches!(
         chain.submit(&double),
         Err(SubmitError::Invalid(RuleError::MissingCoin { .. }))
@@ -23,7 +24,7 @@ fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     );
 
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
-    // What a run keeps in memory is not asked of the disk.
+    // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
     match chain.submit(&honest) {
@@ -38,7 +39,7 @@ fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     let record = chain.reader().store().header(&honest.hash()).unwrap();
     assert!(record.is_none_or(|record| record.state != crate::storage::BodyState::Invalid));
 
-    // The chain built anew takes it.
+    // The reindexed chain accepts the block.
     let (dir, _) = rebuilt(&chain, 1);
     let spec = chain.reader().spec().as_ref().clone();
     let (handle, writer) = open(dir.path(), spec, ChainOptions::default()).unwrap();
@@ -50,11 +51,11 @@ fn d07_a_lost_coin_never_makes_an_honest_block_invalid() {
     assert!(chain.failure().contains("never spent it"));
 }
 
-/// The search for what spent a lost coin gave up in the long history of its address, and the honest block was condemned.
+/// A lost UTXO is detected even if its address's history is too long to scan.
 #[test]
 fn d07_a_lost_coin_of_a_busy_address_never_makes_an_honest_block_invalid() {
     let (mut chain, blocks) = busy_chain();
-    // For each of them their block is read: more than is read for one bad block.
+    // Each history entry costs a read of this block, which in total exceeds the read budget.
     let mut change = coinbase_coin(&blocks[3]);
     let payments = (0..800).map(|_| {
         let tx = pay(1, &[change], &[(1, COIN)]);
@@ -66,7 +67,7 @@ fn d07_a_lost_coin_of_a_busy_address_never_makes_an_honest_block_invalid() {
     let coin = coinbase_coin(&blocks[4]);
     let honest = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
-    // What a run keeps in memory is not asked of the disk.
+    // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
     let refused = chain.submit(&honest);
@@ -79,7 +80,7 @@ fn d07_a_lost_coin_of_a_busy_address_never_makes_an_honest_block_invalid() {
     assert!(chain.failure().contains("never spent it"));
 }
 
-/// Nor one that spends a coin which a block gives back when it leaves the chain.
+/// A valid block is not marked invalid if it spends a coin restored from corrupt undo data.
 #[test]
 fn d07_wrong_undo_data_never_makes_an_honest_block_invalid() {
     let (chain, blocks) = busy_chain();
@@ -100,10 +101,10 @@ fn d07_wrong_undo_data_never_makes_an_honest_block_invalid() {
         chain.submit(&heavier),
         Err(SubmitError::Storage(_))
     ));
-    assert!(chain.failure().contains("gives back"));
+    assert!(chain.failure().contains("restores a different coin"));
 }
 
-/// A body that was changed on the disk, with a fitting checksum, is not taken for the block that its header names.
+/// A corrupt body with a valid checksum is detected by its header's merkle root.
 #[test]
 fn d07_a_bent_body_never_makes_its_header_invalid() {
     let (chain, blocks) = busy_chain();
@@ -123,10 +124,11 @@ fn d07_a_bent_body_never_makes_its_header_invalid() {
     assert_eq!((done.damaged, done.invalid, done.stats.height), (1, 0, 9));
 }
 
-/// The same where the chain goes over to its branch, so that the rules meet it: its signature does not fit any more.
+/// A corrupt body that fails signature verification during a reorg is reported as corruption, not
+/// marked invalid.
 /// ```text
 /// 0 ── … ── a9 ── a10
-///            └── b10 (bent on the disk) ── b11
+///            └── b10 (corrupt on disk) ── b11
 /// ```
 #[test]
 fn d07_a_bent_body_that_fails_when_it_is_connected_is_not_condemned() {

@@ -1,4 +1,4 @@
-//! What lies behind a header: its ancestors, their times, and what the rules ask of them.
+//! Ancestor queries on the block index: heights, median time past and validation contexts.
 
 use super::BlockTree;
 use crate::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
@@ -6,8 +6,8 @@ use crate::primitives::BlockHash;
 use crate::storage::HeaderRecord;
 
 impl BlockTree {
-    /// The way from a former tip to the active one by the block at height `lowest`, which is below both: that block, those above it
-    /// that were left, and those that are active now, all upwards.
+    /// The path from `old_tip` to the active tip through their common ancestor at height `lowest`.
+    /// Returns that ancestor, the disconnected blocks and the connected blocks, both lowest first.
     pub fn way_from(
         &self,
         old_tip: &BlockHash,
@@ -39,22 +39,23 @@ impl BlockTree {
         }
     }
 
-    /// How many transactions a block and all before it have, where their bodies are known.
+    /// Cumulative transaction count up to and including a block, valid once all those bodies are
+    /// stored.
     pub fn transactions_up_to(&self, hash: &BlockHash) -> u64 {
         self.entries.get(hash).map_or(0, |entry| entry.transactions)
     }
 
-    /// The median time of a block and the ten before it.
+    /// The median timestamp of a block and its ten predecessors.
     pub fn median_time_past(&self, hash: &BlockHash) -> u32 {
         self.entries.get(hash).map_or(0, |entry| entry.median_time)
     }
 
-    /// The median time of a header, whose ancestors are entries, and the ten before it.
+    /// Computes the median time past of a header whose ancestors are in the index.
     pub(super) fn median_time_of(&self, record: &HeaderRecord) -> u32 {
         median_time(&mut self.times_back_from(record))
     }
 
-    /// The times of a header, whose ancestors are entries, and of the ten before it, newest first.
+    /// The timestamps of a header and its ten predecessors, newest first.
     fn times_back_from(&self, record: &HeaderRecord) -> Vec<u32> {
         let mut times = Vec::with_capacity(MEDIAN_TIME_SPAN);
         times.push(record.header.time);
@@ -77,7 +78,7 @@ impl BlockTree {
         Some(HeaderChain::new(end, times, record.chainwork))
     }
 
-    /// What the rules need to know of a parent.
+    /// The context for validating a child of `hash`.
     pub fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
         let record = self.get(hash)?;
         Some(ParentContext {

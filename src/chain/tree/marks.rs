@@ -1,4 +1,5 @@
-//! Blocks that are declared invalid, and valid again. Both cost the number of blocks above them, and not that of all headers.
+//! Setting and clearing invalid flags (`BLOCK_FAILED_VALID`). The cost depends on the number of
+//! blocks above the affected block, not on the size of the index.
 
 use std::collections::HashSet;
 
@@ -19,8 +20,8 @@ impl BlockTree {
         self.choose_best_headers();
     }
 
-    /// Takes back what [`BlockTree::mark_invalid`] said of a block, its ancestors and its descendants. Returns the blocks whose
-    /// state changed; `has_body` says of which of them the body is stored.
+    /// Clears the invalid flag of a block, its ancestors and its descendants. Returns the blocks
+    /// whose record changed. `has_body` reports whether a block's body is stored.
     pub fn clear_invalid(
         &mut self,
         hash: &BlockHash,
@@ -49,7 +50,7 @@ impl BlockTree {
         for hash in &changed {
             self.refresh_from(hash);
         }
-        // The bodies below a mark may have come while it stood.
+        // Missing ancestor bodies may have arrived while the block was marked invalid.
         for hash in changed.clone() {
             for linked in self.link(&hash) {
                 if !changed.contains(&linked) {
@@ -73,8 +74,8 @@ impl BlockTree {
         found
     }
 
-    /// Takes in that a block has become invalid or valid: what that says of its descendants, which of them are candidates, and
-    /// where valid chains of headers end.
+    /// Propagates a change of a block's validity to its descendants, the tip candidates and the
+    /// header tips.
     fn refresh_from(&mut self, hash: &BlockHash) {
         let mut family = self.family(hash);
         for below in &family {
@@ -91,7 +92,7 @@ impl BlockTree {
         }
     }
 
-    /// Notes whether a header is the end of a valid chain.
+    /// Adds a header to the valid header tips or removes it, according to its current state.
     fn consider_header_tip(&mut self, hash: &BlockHash) {
         let Some(entry) = self.entries.get(hash) else {
             return;
@@ -104,8 +105,9 @@ impl BlockTree {
         };
     }
 
-    /// Finds the candidates with at least the work of an active block's parent: those with less than the tip's were pruned. Costs
-    /// the number of blocks with so much work, however many branches lie below.
+    /// Restores the pruned tip candidates that have at least the work of the parent of `hash`, an
+    /// active block being invalidated. Visits only blocks with that much work, however many
+    /// branches end lower.
     fn find_rivals_below(&mut self, hash: &BlockHash) {
         let parent = self.get(hash).map(|record| record.header.prev_block);
         let parent = parent.and_then(|parent| self.get(&parent));
@@ -157,7 +159,7 @@ mod tests {
         }
     }
 
-    /// A header after another, known by its number.
+    /// A child header, made unique by using `number` as its nonce.
     fn record_after(parent: &HeaderRecord, number: u32) -> HeaderRecord {
         HeaderRecord {
             header: BlockHeader {
@@ -166,7 +168,10 @@ mod tests {
                 ..parent.header
             },
             height: parent.height + 1,
-            chainwork: parent.chainwork.checked_add(UNIT).expect("few"),
+            chainwork: parent
+                .chainwork
+                .checked_add(UNIT)
+                .expect("test chains are short"),
             state: BodyState::HeaderOnly,
             received: None,
             tx_count: None,
@@ -174,7 +179,7 @@ mod tests {
         }
     }
 
-    /// Compares what the tree keeps with what a look at every header finds.
+    /// Compares the index's incremental state with a brute-force scan of all headers.
     fn check(tree: &BlockTree) {
         let entries = tree.entries.iter();
         let valid = entries.filter(|(_, entry)| !entry.is_bad());
@@ -194,15 +199,18 @@ mod tests {
         assert_eq!(Some(record.chainwork), ends.last().map(|(work, _)| *work));
     }
 
-    /// Goes over to the best chain, as the engine does after each change.
+    /// Activates the best chain, as the engine does after each change.
     fn follow(tree: &mut BlockTree) {
-        let best = tree.best_candidate().expect("the first block is one");
+        let best = tree
+            .best_candidate()
+            .expect("the genesis block is a candidate");
         let (_, connect, fork_height) = tree.route(&best);
         tree.set_active(fork_height, &connect);
     }
 
     proptest! {
-        /// Whatever comes, is marked and is taken back, the tree finds the best chains that a look at every header finds.
+        /// After any sequence of insertions, invalidations and reconsiderations, the index picks
+        /// the same best chains as a brute-force scan.
         #[test]
         fn b21_marks_leave_the_best_chains(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
             let first = first_record();
@@ -210,13 +218,13 @@ mod tests {
             let mut tree = BlockTree::new(hashes[0], vec![(hashes[0], first)]);
             let mut bodies = HashSet::from([hashes[0]]);
             for (number, (step, pick)) in (1..).zip(steps) {
-                // Mostly near the end, so that chains grow.
+                // Mostly pick a recent block, so that chains grow long.
                 let near = hashes.len().saturating_sub(4);
                 let hash = match step {
                     0..5 => *pick.get(&hashes[near..]),
                     _ => *pick.get(&hashes),
                 };
-                let known = *tree.get(&hash).expect("it is in the tree");
+                let known = *tree.get(&hash).expect("the block is in the index");
                 match step {
                     0..6 if !tree.is_bad(&hash) => {
                         let record = record_after(&known, number);

@@ -1,4 +1,4 @@
-//! The ends of all branches.
+//! Enumeration of chain tips, for `getchaintips`.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -7,37 +7,37 @@ use super::{BlockTree, Entry};
 use crate::primitives::BlockHash;
 use crate::storage::{BodyState, HeaderRecord};
 
-/// What the end of a branch is.
+/// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TipStatus {
     /// The tip of the active chain.
     Active,
-    /// All its blocks obey all rules, but another chain has more work or came first.
+    /// The branch is fully validated, but another chain has more work or was received first.
     ValidFork,
-    /// All its bodies are stored, not all of them connected before.
+    /// All bodies of the branch are stored, but not all have been connected.
     ValidHeaders,
-    /// Bodies are missing.
+    /// Some bodies of the branch are missing.
     HeadersOnly,
-    /// It has an invalid block.
+    /// The branch contains an invalid block.
     Invalid,
 }
 
-/// The end of a branch.
+/// The tip of a branch in the block index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChainTip {
-    /// Its last block.
+    /// Hash of the branch's last block.
     pub hash: BlockHash,
-    /// The height of that.
+    /// Height of the branch's last block.
     pub height: u32,
-    /// How many blocks it has that the active chain has not.
+    /// Number of blocks since the fork from the active chain.
     pub branch_len: u32,
-    /// What it is.
+    /// Validation status of the branch.
     pub status: TipStatus,
 }
 
 impl BlockTree {
-    /// The active tip and the ends of other branches from height `lowest` on, the highest first. Costs the blocks of these
-    /// branches, each once, but for the best headers', and not those of the chain.
+    /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
+    /// block of those branches once, and does not walk the active or best header chain.
     pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
         let (active_tip, _) = self.tip();
         let high = self
@@ -67,8 +67,8 @@ impl BlockTree {
         tips
     }
 
-    /// What `decide` says of the first block from `hash` down of which it says anything. `known` keeps that for the blocks on the
-    /// way, so that a branch is walked once however many ends it has.
+    /// Walks back from `hash` and returns the first `Some` result of `decide`. `known` memoizes the
+    /// result for the visited blocks, so that a branch with many tips is walked once.
     fn first_below<T: Copy>(
         &self,
         hash: &BlockHash,
@@ -85,12 +85,12 @@ impl BlockTree {
             way.push(at);
             at = record.header.prev_block;
         };
-        // Nothing builds on an end.
+        // Skip the tip itself: no other walk passes through it.
         known.extend(way.into_iter().skip(1).map(|passed| (passed, found)));
         Some(found)
     }
 
-    /// How many blocks a chain shares with the active one.
+    /// Number of blocks that the chain ending at `hash` shares with the active chain.
     fn shared_len(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, u32>) -> u32 {
         let shared = self.first_below(hash, known, |at, record| {
             if self.is_active(at) {
@@ -98,14 +98,15 @@ impl BlockTree {
             }
             let below = self.best_headers.get(..=record.height as usize);
             let below = below.filter(|below| below.last() == Some(at))?;
-            // While the first blocks are fetched, the headers are far ahead. Two chains part once, so that is found by bisection.
+            // During IBD the best header chain is far ahead of the tip, so find the fork point by
+            // binary search.
             let shared = below.partition_point(|hash| self.is_active(hash));
             Some(u32::try_from(shared).expect("heights are 32-bit"))
         });
         shared.unwrap_or(0)
     }
 
-    /// Whether all blocks of a chain that are not in the active one have been connected.
+    /// Whether every block between the fork point and `hash` has been connected at some time.
     fn was_connected(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, bool>) -> bool {
         let found = self.first_below(hash, known, |at, record| match self.is_active(at) {
             true => Some(true),
@@ -140,12 +141,12 @@ mod tests {
     use super::*;
     use crate::chain::testing::TestChain;
 
-    /// Each end of a branch was walked down to the active chain by itself, under the lock that the writer waits for: after a long
-    /// branch with many forks was left, that took the square of its length.
+    /// Walking each tip back to the active chain separately would be quadratic for a long stale
+    /// branch with many forks, under a lock that blocks the chain thread.
     /// ```text
     /// 0 ── b1 ── b2 ── … ── b50          active
-    ///  └── a1 ── a2 ── … ── a40          left
-    ///       └── s2  └── s3 … s40         one beside each
+    ///  └── a1 ── a2 ── … ── a40          stale
+    ///       └── s2  └── s3 … s40         a sibling of each
     /// ```
     #[test]
     fn a_branch_with_many_ends_is_walked_once() {
@@ -178,7 +179,7 @@ mod tests {
             });
             assert_eq!(fork, Some(genesis));
         }
-        // The blocks that were left or lay beside them, and the first one.
+        // The stale blocks, their siblings and the genesis block.
         assert_eq!(steps, 40 + 39 + 1);
     }
 }

@@ -1,4 +1,5 @@
-//! Rows B17, B23, B24, B25 and H9: sums, sizes, costs and the ends of number ranges.
+//! Failure scenarios B17, B23, B24, B25 and H9: sums, sizes, validation cost and integer
+//! boundaries.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -12,7 +13,7 @@ use crate::consensus::{
 };
 use crate::primitives::{Decode, Encode, UncheckedAmount, UtxoView, Work};
 
-/// Coins that count how often they are asked for.
+/// A UTXO view that counts lookups.
 #[derive(Default)]
 struct CountingView {
     coins: HashMap<OutPoint, Coin>,
@@ -50,8 +51,8 @@ fn view(coins: &[(OutPoint, Amount)]) -> CountingView {
     }
 }
 
-/// BIP30: no two heights have pushes of which one begins with the other, so coinbases of two heights never are equal, and then no
-/// two transactions of one chain are.
+/// BIP30: no height push is a prefix of another, so coinbases at different heights differ, and all
+/// transactions of a chain are unique.
 #[test]
 fn b17_no_height_begins_like_another() {
     let heights = (0..70_000).chain([
@@ -68,7 +69,8 @@ fn b17_no_height_begins_like_another() {
     }
 }
 
-/// B3: coins worth more than can exist cannot come to be, and would be noticed.
+/// B3: input and fee totals above `MAX_MONEY` are rejected, although a valid UTXO set cannot
+/// produce them.
 #[test]
 fn b03_inputs_and_fees_stay_in_the_range_of_money() {
     let (one, two) = (outpoint(1), outpoint(2));
@@ -84,7 +86,8 @@ fn b03_inputs_and_fees_stay_in_the_range_of_money() {
     assert_eq!(connect(&rich, within), Ok(1));
 }
 
-/// B23: each input asks for its coin once, and each payment is one check: twice the payments cost twice as much.
+/// B23: validation does one UTXO lookup per input and one script check per transaction, so its cost
+/// is linear.
 #[test]
 fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
     let count = |payments: u8, inputs: u8| {
@@ -103,7 +106,8 @@ fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
         let expected = usize::from(payments) * usize::from(inputs);
         assert_eq!(count(payments, inputs), (expected, usize::from(payments)));
     }
-    // In a chain of payments only the first coin is below the block.
+    // In a chain of dependent transactions, only the first input is looked up in the parent's UTXO
+    // set.
     for len in [20, 40, 80] {
         let mut at = outpoint(1);
         let family: Vec<Transaction> = (0..len)
@@ -122,7 +126,7 @@ fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
     }
 }
 
-/// B24: one block has one encoding.
+/// B24: a block has exactly one valid serialization.
 #[test]
 fn b24_other_encodings_of_a_block_do_not_decode() {
     let bytes = block(vec![payment(&[outpoint(1)], &[5, 6])]).to_bytes();
@@ -134,7 +138,8 @@ fn b24_other_encodings_of_a_block_do_not_decode() {
     for tail in [&[0][..], &[1, 2, 3], &bytes] {
         assert!(Block::from_bytes(&[&bytes, tail].concat()).is_err());
     }
-    // The number of transactions, 2, in its three longer forms; as in every other count and length.
+    // The three non-canonical CompactSize encodings of the transaction count 2. Other counts and
+    // lengths use the same decoder.
     for count in [
         &[0xfd, 2, 0][..],
         &[0xfe, 2, 0, 0, 0],
@@ -143,12 +148,14 @@ fn b24_other_encodings_of_a_block_do_not_decode() {
         let longer = [&bytes[..80], count, &bytes[81..]].concat();
         assert!(Block::from_bytes(&longer).is_err(), "{count:?}");
     }
-    // The marker of a transaction with witnesses (BIP144) is a list of no inputs here, and what follows does not fit.
+    // The BIP144 witness marker parses as an empty input list, and the remaining bytes do not
+    // decode.
     let with_marker = [&bytes[..85], &[0, 1], &bytes[85..]].concat();
     assert!(Block::from_bytes(&with_marker).is_err());
 }
 
-/// B25: a transaction that could be two nodes of the merkle tree; nothing is remembered against the header.
+/// B25: a 64-byte transaction could be mistaken for two merkle tree nodes. The block counts as
+/// mutated, so its hash is not marked invalid.
 #[test]
 fn b25_a_transaction_of_64_bytes_is_refused() {
     let mut short = payment(&[outpoint(1)], &[5]);
@@ -161,7 +168,7 @@ fn b25_a_transaction_of_64_bytes_is_refused() {
     assert_eq!(error.verdict(), Verdict::Mutated);
 }
 
-/// T1: a transaction as large as none may be, however large blocks are.
+/// T1: the transaction size limit of 1,000,000 bytes applies even if blocks may be larger.
 #[test]
 fn t01_a_transaction_larger_than_a_block_is_refused() {
     let mut tx = payment(&[outpoint(1)], &[5]);
@@ -189,7 +196,7 @@ fn t01_a_transaction_larger_than_a_block_is_refused() {
     ));
 }
 
-/// H9: the ends of every range, in every rule that computes with them: a verdict, never an overflow.
+/// H9: boundary values of times, heights and work produce a validation result, never an overflow.
 #[test]
 fn h09_the_ends_of_the_number_ranges() {
     let (dev, regtest) = (ChainSpec::dev(), ChainSpec::regtest());
@@ -212,7 +219,10 @@ fn h09_the_ends_of_the_number_ranges() {
                     header.time = time;
                     for now in [0, u64::from(u32::MAX), u64::MAX] {
                         let verdict = check_header_in_parent_context(spec, &header, &parent, now);
-                        assert!(verdict.is_err(), "its version is 1");
+                        assert!(
+                            verdict.is_err(),
+                            "the genesis header has the obsolete version 1"
+                        );
                     }
                 }
             }

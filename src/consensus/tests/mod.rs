@@ -1,4 +1,5 @@
-//! Laws of the rules that need no chain, with the ids of the faults they cover.
+//! Tests of the consensus rules that need no chain. Name prefixes refer to the failure scenarios in
+//! `tests/faults.md`.
 
 mod limits;
 mod scripts;
@@ -18,7 +19,7 @@ fn key_hash() -> PubkeyHash {
     key().public_key().pubkey_hash()
 }
 
-/// A coin of [`key`] that may be spent at any time.
+/// A non-coinbase coin of [`key`], spendable at any time.
 fn coin(value: Amount) -> Coin {
     Coin {
         value,
@@ -35,7 +36,7 @@ fn outpoint(number: u8) -> OutPoint {
     }
 }
 
-/// A payment of `coins`, signed.
+/// A signed transaction that spends `coins`.
 fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
     let input = |coin: &OutPoint| TxIn {
         previous_output: *coin,
@@ -58,7 +59,7 @@ fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
     tx
 }
 
-/// A block at height 1 with a coinbase that takes nothing, and `transactions`.
+/// A block at height 1 with a zero-value coinbase, followed by `transactions`.
 fn block(transactions: Vec<Transaction>) -> Block {
     let mut block = ChainSpec::regtest().genesis_block();
     let mut coinbase = payment(&[OutPoint::NULL], &[0]);

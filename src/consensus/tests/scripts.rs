@@ -1,12 +1,13 @@
-//! Rows T2 to T5: every form of hash type, signature, script and key but one is refused, by name. Where Bitcoin Core takes other
-//! forms, the table of deliberate restrictions in `docs/consensus.md` says so.
+//! Failure scenarios T2 to T5: each non-canonical hash type, signature, script and public key is
+//! rejected with a specific error. `docs/reference/consensus.md` lists the forms that Bitcoin Core
+//! accepts as deliberate restrictions.
 
 use super::*;
 use crate::consensus::{RuleError, ScriptChecks};
 use crate::keys::{KeyError, ScriptSigError, SignatureError, parse_script_sig, signature_hash};
 use crate::primitives::hash160;
 
-/// What the script checks say of a payment with this input script, whose coin pays to `owner`.
+/// Verifies a transaction with this input script against a coin that pays `owner`.
 fn judge(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
     let mut tx = payment(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = script.to_vec().into();
@@ -17,7 +18,7 @@ fn judge(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
     ScriptChecks::new(&tx, &[spent]).verify()
 }
 
-/// Why the input script is refused.
+/// Returns the reason why the input script is rejected.
 fn refusal(script: &[u8]) -> ScriptSigError {
     match judge(script, key_hash()) {
         Err(RuleError::InputScript { index: 0, reason }) => reason,
@@ -25,7 +26,7 @@ fn refusal(script: &[u8]) -> ScriptSigError {
     }
 }
 
-/// The honest input script.
+/// A valid input script.
 fn honest() -> Vec<u8> {
     let tx = payment(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig.as_bytes().to_vec()
@@ -35,7 +36,7 @@ fn push(bytes: &[u8]) -> Vec<u8> {
     [&[u8::try_from(bytes.len()).unwrap()], bytes].concat()
 }
 
-/// A script of any signature bytes, hash type included, and the honest key.
+/// An input script with the given signature bytes (including the hash type) and the correct key.
 fn with_signature(signature: &[u8]) -> Vec<u8> {
     [push(signature), push(&key().public_key().to_bytes())].concat()
 }
@@ -45,7 +46,7 @@ fn honest_der() -> Vec<u8> {
     signature.to_der()
 }
 
-/// The signature of these two integers, as they are, with the hash type.
+/// Encodes `r` and `s` verbatim as a DER signature with `SIGHASH_ALL`.
 fn der(r: &[u8], s: &[u8]) -> Vec<u8> {
     let body = [&[2][..], &push(r), &[2], &push(s)].concat();
     [&[0x30][..], &push(&body), &[1]].concat()
@@ -62,7 +63,8 @@ fn t02_of_256_hash_types_one_is_taken() {
             assert_eq!(refusal(&script), ScriptSigError::HashType(hash_type));
         }
     }
-    // SIGHASH_SINGLE of an input without an output of its number signs the number 1 (a fault that Bitcoin Core keeps).
+    // The `SIGHASH_SINGLE` bug: in Bitcoin Core, an input without a matching output signs the
+    // number 1.
     let mut one = [0; 32];
     one[0] = 1;
     let single = [&key().sign(&one).to_der()[..], &[3]].concat();
@@ -123,7 +125,7 @@ fn t03_signatures_are_strict_der() {
         let shown = hex::encode(&signature);
         assert_eq!(found, ScriptSigError::Signature(reason), "{shown}");
     }
-    // Longer than any signature, and none at all.
+    // Signatures that are too long or empty.
     for signature in [vec![1; 74], vec![1; 75], Vec::new()] {
         let found = refusal(&with_signature(&signature));
         assert_eq!(found, ScriptSigError::NotTwoPushes);
@@ -147,7 +149,7 @@ fn t03_a_sound_signature_of_something_else_is_wrong() {
     let other = tx.inputs[0].script_sig.as_bytes();
     let wrong = Err(RuleError::BadSignature { index: 0 });
     assert_eq!(judge(other, key_hash()), wrong);
-    // r and s that are numbers of the right size and nothing more.
+    // A well-formed signature with arbitrary r and s.
     assert_eq!(judge(&with_signature(&der(&[1], &[1])), key_hash()), wrong);
     let honest_tx = payment(&[outpoint(1)], &[5]);
     let digest = signature_hash(&honest_tx, 0, &Script::p2pkh(&key_hash()));
@@ -205,7 +207,7 @@ fn t05_keys_are_compressed_points() {
     hybrid[1..33].copy_from_slice(&point[1..]);
     let uncompressed = [&[4][..], &hybrid[1..]].concat();
     let with_head = |first: u8| [&[first], &point[1..]].concat();
-    // x = 5 is the coordinate of no point; the field's prime and more are no coordinates at all.
+    // No curve point has x = 5, and values from the field prime upwards are not field elements.
     let off_curve = [&[2][..], &[0; 31], &[5]].concat();
     let prime = hex::decode("02fffffffffffffffffffffffffffffffffffffffffffffffffffffffefffffc2f");
     let length = ScriptSigError::NotTwoPushes;
@@ -226,13 +228,14 @@ fn t05_keys_are_compressed_points() {
         (prime.unwrap(), curve),
         (vec![2; 1].into_iter().chain([0xff; 32]).collect(), curve),
     ] {
-        // The coin pays to the hash of just these bytes: it is the form that is refused.
+        // The coin pays to the hash of these exact bytes, so only their format can cause the
+        // rejection.
         let script = [signature, &push(&bytes)].concat();
         let refused = Err(RuleError::InputScript { index: 0, reason });
         let shown = hex::encode(&bytes);
         assert_eq!(judge(&script, hash160(&bytes)), refused, "{shown}");
     }
-    // A sound key that the coin does not pay to.
+    // A valid key that does not match the coin's key hash.
     let found = judge(&good, PubkeyHash::ZERO);
     assert!(matches!(found, Err(RuleError::WrongKey { index: 0, .. })));
 }

@@ -1,4 +1,4 @@
-//! What is stored by address: its coins and its history.
+//! Address index queries: UTXOs and transaction history by public key hash.
 
 use rocksdb::{Direction, IteratorMode, PrefixRange};
 
@@ -8,19 +8,19 @@ use crate::storage::codec;
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
 
-/// A transaction that touches an address: height, place in the block, id.
+/// An address history entry: `(height, index in block, txid)`.
 pub type HistoryRow = (u32, u32, Txid);
 
 impl Store {
-    /// The coins of an address, in the order of their outpoints.
+    /// Reads the UTXOs of an address, ordered by outpoint.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
         self.each_address_coin(hash).collect()
     }
 
-    /// The same one after the other.
+    /// Iterates over the UTXOs of an address, ordered by outpoint.
     pub fn each_address_coin(
         &self,
         hash: &PubkeyHash,
@@ -35,11 +35,10 @@ impl Store {
         })
     }
 
-    /// The transactions of the active chain that touch an address: height, place in the block, id; oldest first. At most `count` of
-    /// `height` and above.
+    /// Reads up to `count` confirmed transactions of an address from `height` on, oldest first.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn history_since(
         &self,
         hash: &PubkeyHash,
@@ -54,11 +53,12 @@ impl Store {
             .collect()
     }
 
-    /// Of that history, newest first, at most `count` transactions before a height and place in its block, or the newest. Reads no
-    /// others, however many there are.
+    /// Reads a page of an address's history, newest first: up to `count` transactions before the
+    /// position `(height, index in block)`, or the newest ones if `before` is `None`. The cost does
+    /// not depend on the length of the history.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn history_before(
         &self,
         hash: &PubkeyHash,
@@ -70,16 +70,16 @@ impl Store {
         let start = IteratorMode::From(&last, Direction::Reverse);
         self.rows_of(column::ADDRESS_HISTORY, hash, start)
             .map(|row| history_row(&row?))
-            // The iterator begins at the place itself, if there is one.
+            // The seek is inclusive, so skip the entry at `before` itself.
             .filter(|row| !matches!(row, Ok((at, place, _)) if before == Some((*at, *place))))
             .take(count)
             .collect()
     }
 
-    /// How many transactions that history has. Reads all of them and keeps none.
+    /// Counts the transactions in an address's history by scanning them in constant memory.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         let first = keys::address_history(hash, 0, 0);
         let start = IteratorMode::From(&first, Direction::Forward);
@@ -87,7 +87,7 @@ impl Store {
         rows.try_fold(0, |count, row| row.map(|_| count + 1))
     }
 
-    /// The rows from `start` on whose keys begin with a key hash.
+    /// Iterates from `start` over the entries whose keys begin with `hash`.
     fn rows_of<'s>(
         &'s self,
         column: &'static str,
@@ -102,12 +102,12 @@ fn history_row((key, value): &Row) -> Result<HistoryRow, StorageError> {
     parse_history(key, value).ok_or_else(|| malformed(column::ADDRESS_HISTORY, key))
 }
 
-/// A row of the history of any address.
+/// Parses an address history entry.
 pub(super) fn parse_history(key: &[u8], value: &[u8]) -> Option<HistoryRow> {
     let (height, index) = keys::parse_address_history(key)?;
     Some((height, index, Txid::from_bytes(value.try_into().ok()?)))
 }
 
 fn malformed(column: &'static str, key: &[u8]) -> StorageError {
-    StorageError::damaged(column, key, "malformed row".into())
+    StorageError::damaged(column, key, "malformed entry".into())
 }

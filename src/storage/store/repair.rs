@@ -1,16 +1,17 @@
-//! Reading a database that may be damaged: without changing it, past what cannot be read, and row against row.
+//! Access to a possibly corrupt database: read-only opening, RocksDB repair, scans that skip
+//! unreadable ranges, and entry-by-entry comparison.
 //!
-//! Nothing here decides what a damaged chain means; that is `chain::reindex`'s and `chain::inspect`'s part.
+//! `chain::reindex` and `chain::verify` interpret the results.
 
 use super::addresses::parse_history;
 use super::*;
 use crate::primitives::{BlockHeader, HEADER_LEN};
 
-/// How many bytes of the last good key are kept while looking for the next readable row: from a small step to a large one. A
-/// damaged table block holds neighbouring keys, so that a long common beginning is left first.
+/// Prefix lengths of the last good key to seek past after a read error, from the smallest jump to
+/// the largest. A corrupt SST block holds adjacent keys, so long prefixes are tried first.
 const SKIP_PREFIXES: [usize; 6] = [8, 6, 4, 3, 2, 1];
 
-/// Columns that follow from the blocks of the active chain.
+/// Column families derived from the blocks of the active chain.
 const DERIVED: [&str; 6] = [
     column::HEIGHTS,
     column::UNDO,
@@ -20,46 +21,46 @@ const DERIVED: [&str; 6] = [
     column::TRANSACTIONS,
 ];
 
-/// What a database says of itself.
+/// The identity records of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The version of its records; none in a database that was never written.
+    /// The schema version. `None` if the database was never written.
     pub schema: Option<u32>,
-    /// The network, if it is recorded.
+    /// The chain ID, if stored.
     pub chain_id: Option<ChainId>,
-    /// The network's spec as TOML, if it is recorded.
+    /// The chain spec as TOML, if stored.
     pub spec: Option<String>,
 }
 
-/// What a scan past damaged places found.
+/// The result of a scan that skips unreadable ranges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// Rows that were read.
+    /// Number of entries read.
     pub rows: u64,
-    /// Places where reading failed, at each of which an unknown number of rows is lost; and rows that are not as they were written,
-    /// where these are looked for.
+    /// Number of read failures, each of which loses an unknown number of entries. Includes checksum
+    /// mismatches if the scan verifies checksums.
     pub unreadable: u64,
-    /// What the database said at the first of them.
+    /// The message of the first failure.
     pub first_error: Option<String>,
 }
 
-/// A row that two databases of one chain do not share.
+/// An entry that differs between two databases of the same chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// The column.
+    /// Name of the column family.
     pub column: &'static str,
     /// The key, in hexadecimal.
     pub key: String,
-    /// Which of the two has what.
+    /// How the entry differs: missing, unexpected, or with another value.
     pub what: &'static str,
 }
 
 impl Store {
-    /// Opens a database for reading only. Takes no lock, and sees what was on the disk at this moment: a running node's later
-    /// writes do not appear. Its identity is not checked.
+    /// Opens a database read-only, without locking it or checking its identity. It sees a snapshot:
+    /// a running node's later writes do not appear.
     ///
     /// # Errors
-    /// What RocksDB says of a database that it cannot open.
+    /// RocksDB's error if the database cannot be opened.
     pub fn open_read_only(path: &Path) -> Result<Self, StorageError> {
         let mut options = database_options();
         options.create_if_missing(false);
@@ -70,13 +71,13 @@ impl Store {
         Ok(Self::of(db, path))
     }
 
-    /// Puts together again what RocksDB finds in the folder `path`, and opens it. Rows may be missing, and rows that had been
-    /// deleted may be back, so the result is good for bodies and headers only, whose hashes tell whether they are right.
+    /// Repairs the database in `path` with RocksDB and opens it. Entries may be missing and deleted
+    /// entries may reappear, so use only headers and bodies, which their hashes verify.
     ///
-    /// The folder is changed: give it a copy.
+    /// This modifies the directory, so pass a copy.
     ///
     /// # Errors
-    /// What RocksDB says where nothing can be put together.
+    /// RocksDB's error if the repair fails.
     pub fn open_repaired(path: &Path) -> Result<Self, StorageError> {
         let options = database_options();
         let open = || {
@@ -84,7 +85,7 @@ impl Store {
                 column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
             DB::open_cf_descriptors(&options, path, columns)
         };
-        // With its log of files whole, all that a database lacks may be the pointer to it; then nothing is lost.
+        // If the MANIFEST is intact and only `CURRENT` is lost, restoring that file loses no data.
         let db = match point_to_newest_manifest(path).map(|()| open()) {
             Some(Ok(db)) => db,
             Some(Err(_)) | None => {
@@ -95,15 +96,15 @@ impl Store {
         Ok(Self::of(db, path))
     }
 
-    /// Its folder.
+    /// The database directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What the database says of itself. Of a newer schema, no more than its version.
+    /// Reads the identity records. For a newer schema, only the version is read.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn identity(&self) -> Result<Identity, StorageError> {
         let schema = self.get(column::META, meta::SCHEMA)?;
         let schema = schema
@@ -111,7 +112,7 @@ impl Store {
             .map(u32::from_be_bytes);
         let read = |key| match schema {
             Some(found) if found > SCHEMA_VERSION => Ok(None),
-            // It had no checksums.
+            // Schema 1 had no checksums.
             Some(1) => Ok(self.db.get_cf(self.column(column::META), key)?),
             Some(_) | None => self.get(column::META, key),
         };
@@ -126,20 +127,20 @@ impl Store {
         })
     }
 
-    /// What is known of a header.
+    /// Reads a header record.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn header(&self, hash: &BlockHash) -> Result<Option<HeaderRecord>, StorageError> {
         self.get(column::HEADERS, hash.as_bytes())?
             .map(|bytes| decode_header(hash.as_bytes(), &bytes))
             .transpose()
     }
 
-    /// One coin of an address.
+    /// Looks up one UTXO in the address index.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_coin(
         &self,
         hash: &PubkeyHash,
@@ -151,10 +152,10 @@ impl Store {
             .transpose()
     }
 
-    /// Whether the transaction at a place of the active chain is in an address's history.
+    /// Whether an address's history has `txid` at the given height and index.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn has_history(
         &self,
         hash: &PubkeyHash,
@@ -167,7 +168,8 @@ impl Store {
         Ok(found.as_deref() == Some(&txid.as_bytes()[..]))
     }
 
-    /// Whether whoever made the database in `path` was killed before it had all columns. Nothing was ever written to it then.
+    /// Whether the creation of the database in `path` was interrupted before all column families
+    /// existed. Such a database holds no data.
     #[must_use]
     pub fn lacks_columns(path: &Path) -> bool {
         let Ok(there) = DB::list_cf(&database_options(), path) else {
@@ -181,21 +183,21 @@ impl Store {
         !has_all && !files.any(|file| is_table(file.path()))
     }
 
-    /// Whether there was never a block. An unreadable column has some rows.
+    /// Whether no block was ever stored. An unreadable column family counts as non-empty.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn is_blank(&self) -> Result<bool, StorageError> {
         let is_empty = |name| {
             let mut rows = self.db.iterator_cf(self.column(name), IteratorMode::Start);
             rows.next().is_none()
         };
-        // Of `meta`, identity and spec come before the first block.
+        // `meta` gets the identity records before the genesis block is stored.
         let mut others = column::ALL.into_iter().filter(|name| *name != column::META);
         Ok(others.all(is_empty) && self.coin_stats()?.is_none())
     }
 
-    /// Every row of the height index.
+    /// Iterates over the height index.
     pub fn all_heights(&self) -> impl Iterator<Item = Result<(u32, BlockHash), StorageError>> {
         self.parsed_rows(column::HEIGHTS, |key, value| {
             let height = u32::from_be_bytes(key.try_into().ok()?);
@@ -203,12 +205,12 @@ impl Store {
         })
     }
 
-    /// The blocks that undo data is stored for.
+    /// Iterates over the hashes of the blocks that have undo data.
     pub fn all_undo(&self) -> impl Iterator<Item = Result<BlockHash, StorageError>> {
         self.parsed_rows(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
     }
 
-    /// Every row of the transaction index.
+    /// Iterates over the transaction index.
     pub fn all_transactions(
         &self,
     ) -> impl Iterator<Item = Result<(Txid, TransactionRecord), StorageError>> {
@@ -222,7 +224,7 @@ impl Store {
         })
     }
 
-    /// Every row of the address history: whose it is, and the row.
+    /// Iterates over the history entries of all addresses.
     pub fn all_history(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryRow), StorageError>> {
@@ -232,7 +234,7 @@ impl Store {
         })
     }
 
-    /// Every row of the coins by address.
+    /// Iterates over the UTXO entries of all addresses.
     pub fn all_address_coins(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, OutPoint, Coin), StorageError>> {
@@ -244,7 +246,7 @@ impl Store {
         })
     }
 
-    /// Every row of a column; `parse` gives `None` for a malformed one.
+    /// Iterates over a column family. `parse` returns `None` for a malformed entry.
     fn parsed_rows<T>(
         &self,
         column: &'static str,
@@ -252,13 +254,18 @@ impl Store {
     ) -> impl Iterator<Item = Result<T, StorageError>> {
         self.rows(column, IteratorMode::Start).map(move |row| {
             let (key, value) = row?;
-            parse(&key, &value)
-                .unwrap_or_else(|| Err(StorageError::damaged(column, &key, "malformed row".into())))
+            parse(&key, &value).unwrap_or_else(|| {
+                Err(StorageError::damaged(
+                    column,
+                    &key,
+                    "malformed entry".into(),
+                ))
+            })
         })
     }
 
-    /// Every header that can be read, in the order of their hashes. A row whose record is damaged is given as its hash alone.
-    /// Records of the schemas before are read too.
+    /// Visits every readable header in hash order, passing `None` for a corrupt record. Also reads
+    /// older schemas.
     pub fn scan_headers(&self, visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>)) -> Scan {
         self.scan(column::HEADERS, &mut |key, row| {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
@@ -269,7 +276,7 @@ impl Store {
         })
     }
 
-    /// Every row of the height index that can be read, lowest first.
+    /// Visits every readable entry of the height index, lowest first.
     pub fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
         self.scan(column::HEIGHTS, &mut |key, row| {
             let value = seal::open(column::HEIGHTS, key, row).unwrap_or(row);
@@ -279,8 +286,8 @@ impl Store {
         })
     }
 
-    /// Height and hash of every body that can be read, which takes reading them all. Those of the schemas before had no height, and are
-    /// left out.
+    /// Visits the height and hash of every readable body, which requires reading them all. Skips
+    /// bodies of older schemas, whose keys have no height.
     pub fn scan_bodies(&self, visit: &mut dyn FnMut(u32, BlockHash)) {
         self.scan(column::BODIES, &mut |key, _| {
             let height = key.first_chunk().map(|height| u32::from_be_bytes(*height));
@@ -290,8 +297,8 @@ impl Store {
         });
     }
 
-    /// The bytes of a block, if they can be read and begin with the header of this hash. Whether the rest is a block, and the
-    /// header's own, is left to the rules. Bodies of the schemas before are read too: their keys had no height.
+    /// Returns a serialized block if it is readable and starts with the header of `hash`. The
+    /// caller must validate the rest. Also reads older schemas, whose keys have no height.
     pub fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
         let key = keys::block(height, hash);
         let mut keys = [&key[..], hash.as_bytes()].into_iter();
@@ -303,8 +310,8 @@ impl Store {
         })
     }
 
-    /// Reads every row of every column, and compares checksums: RocksDB's own, and those of the rows; tells `progress` each column.
-    /// The names of the columns with what was found in them.
+    /// Scans every column family, verifying both RocksDB's checksums and the per-value ones, and
+    /// returns the result for each. Calls `progress` before each column family.
     pub fn scan_all(&self, progress: &mut dyn FnMut(&'static str)) -> Vec<(&'static str, Scan)> {
         let columns = column::ALL.iter();
         columns
@@ -324,7 +331,7 @@ impl Store {
             .collect()
     }
 
-    /// Every row of a column that can be read, in the order of the keys, past what cannot.
+    /// Visits every readable entry of a column family in key order, skipping unreadable ranges.
     fn scan(&self, column: &'static str, visit: &mut dyn FnMut(&[u8], &[u8])) -> Scan {
         let mut scan = Scan::default();
         let mut rows = self.db.raw_iterator_cf(self.column(column));
@@ -361,11 +368,11 @@ impl Store {
         }
     }
 
-    /// The rows that this database and another of the same chain do not share, in the columns that follow from the active
-    /// chain, and how many there are; at most `max` of them are named.
+    /// Compares the derived column families with those of `expected`, a database of the same chain.
+    /// Returns up to `max` differences and their total number.
     ///
     /// # Errors
-    /// A failure of the disk. An unreadable row of this database ends its column with an error; use it on sound ones.
+    /// Fails on the first unreadable entry, so both databases must be fully readable.
     pub fn differences(
         &self,
         expected: &Self,
@@ -425,23 +432,24 @@ impl Store {
         }
     }
 
-    /// Removes a row, for tests that damage a database.
+    /// Deletes an entry, for corruption tests.
     #[cfg(test)]
     pub(crate) fn delete_raw(&self, column: &'static str, key: &[u8]) {
         self.db.delete_cf(self.column(column), key).unwrap();
     }
 }
 
-/// Writes the file that names the manifest in use; none where there is no manifest.
+/// Rewrites `CURRENT` to name the newest MANIFEST. Returns `None` if there is none or the write
+/// fails.
 fn point_to_newest_manifest(path: &Path) -> Option<()> {
     let files = std::fs::read_dir(path).ok()?.flatten();
     let names = files.filter_map(|file| file.file_name().into_string().ok());
-    // The numbers have leading zeros.
+    // The numbers are zero-padded, so the names sort numerically.
     let newest = names.filter(|name| name.starts_with("MANIFEST-")).max()?;
     std::fs::write(path.join("CURRENT"), format!("{newest}\n")).ok()
 }
 
-/// The first key after all that begin with the first `keep` bytes of `key`; none if there is no such key.
+/// The smallest key after all keys that share the first `keep` bytes of `key`, if there is one.
 fn after_prefix(key: &[u8], keep: usize) -> Option<Vec<u8>> {
     let mut next = vec![0; keep];
     let kept = keep.min(key.len());
