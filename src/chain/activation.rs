@@ -13,13 +13,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::block_index::BlockTree;
+use super::connect::{Transition, TransitionError, stored_block};
 use super::engine::{Engine, Pending};
 use super::error::SubmitError;
-use super::events::{ChainEvent, Event};
-use super::suspicion::check_own_store;
-use super::transition::{Transition, TransitionError, stored_block};
-use super::tree::BlockTree;
+use super::verify::check_own_store;
 use crate::consensus::{CheckedBlock, RuleError};
+use crate::events::{ChainEvent, Event};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
 use crate::storage::{Batch, Durability, StorageError};
 

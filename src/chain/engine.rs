@@ -4,16 +4,16 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, RwLock};
 
+use super::block_index::BlockTree;
 use super::coin_cache::CoinCache;
-use super::consistency;
+use super::connect::{Transition, TransitionError};
 use super::error::{ChainError, SubmitError};
-use super::events::{ChainEvent, EventLog};
 use super::prepared::PreparedBlock;
-use super::scripts::ScriptPool;
-use super::shared::{Shared, known_header};
-use super::transition::{Transition, TransitionError};
-use super::tree::BlockTree;
+use super::script_pool::ScriptPool;
+use super::state::{Shared, known_header};
+use super::verify::startup;
 use crate::consensus::{ChainSpec, CheckedBlock, Verdict};
+use crate::events::{ChainEvent, EventLog};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 use crate::storage::{BodyState, Durability, HeaderRecord, Store};
 
@@ -79,14 +79,14 @@ impl Engine {
     ) -> Result<Self, ChainError> {
         let genesis = spec.genesis_block();
         let genesis_hash = genesis.hash();
-        let mut records = consistency::linked_headers(&store, &genesis_hash)?;
+        let mut records = startup::linked_headers(&store, &genesis_hash)?;
         let is_new = records.is_empty();
         if is_new {
             records.push((genesis_hash, genesis_record(&genesis)));
         }
         let stats = match is_new {
-            true => consistency::check_is_new(&store)?,
-            false => consistency::check_tip(&store, &genesis_hash)?,
+            true => startup::check_is_new(&store)?,
+            false => startup::check_tip(&store, &genesis_hash)?,
         };
         let shared = Arc::new(Shared {
             tree: RwLock::new(BlockTree::new(genesis_hash, records)),

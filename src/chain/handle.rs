@@ -8,11 +8,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::clock::Clock;
 use super::engine::{BlockAccepted, HeadersAccepted};
 use super::error::SubmitError;
-use super::events::{EventLog, EventReader};
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
-use super::shared::Shared;
 use super::signature_cache::SignatureCache;
+use super::state::Shared;
+use crate::events::{EventLog, EventReader};
 use crate::primitives::{Block, BlockHash, BlockHeader};
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;

@@ -22,28 +22,23 @@
 //! | `reindex` | rebuilding the database from stored blocks |
 
 mod activation;
-mod audit;
-mod catch_up;
+mod block_index;
 mod clock;
 mod coin_cache;
-mod consistency;
+mod compat;
+mod connect;
 mod engine;
 mod error;
-mod events;
 mod handle;
-mod inspect;
+mod ibd;
 mod prepared;
 mod proposal;
 mod reader;
 mod reindex;
-mod revalidate;
-mod row_sum;
-mod scripts;
-mod shared;
+mod script_pool;
 mod signature_cache;
-mod suspicion;
-mod transition;
-mod tree;
+mod state;
+mod verify;
 mod writer;
 
 #[cfg(test)]
@@ -51,21 +46,17 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use audit::{Audit, ColumnAudit};
+pub use block_index::{ChainTip, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
+#[allow(deprecated)]
+pub use compat::*;
 pub use engine::{BlockAccepted, HeadersAccepted};
 pub use error::{ChainError, SubmitError};
-pub use events::{
-    ChainEvent, Event, EventLog, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
-};
 pub use handle::{BlockAnswer, ChainHandle};
-pub use inspect::{Inspection, inspect, stored_spec};
 pub use prepared::PreparedBlock;
 pub use proposal::ProposalError;
 pub use reader::{AllCoins, ChainReader, HeaderInfo, Tip, TxLocation};
 pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
-pub use revalidate::Revalidation;
-pub use row_sum::RowSum;
 pub use signature_cache::SignatureCache;
-pub use tree::{ChainTip, TipStatus};
+pub use verify::{Audit, ColumnAudit, Inspection, Revalidation, RowSum, inspect, stored_spec};
 pub use writer::{ChainOptions, ChainWriter, WriterFailure, open};

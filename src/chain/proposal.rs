@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
-use super::shared::Shared;
+use super::state::Shared;
 use crate::consensus::{
     CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_in_parent_context,
     connect_block,

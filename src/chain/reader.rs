@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
+use super::block_index::ChainTip;
 use super::error::SubmitError;
-use super::shared::Shared;
-use super::tree::ChainTip;
+use super::state::Shared;
 use crate::consensus::{ChainSpec, HeaderChain, ParentContext};
 use crate::primitives::{
     Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Transaction,

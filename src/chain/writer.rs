@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, watch};
 
-use super::catch_up::CatchUp;
 use super::clock::{Clock, system_clock};
 use super::engine::Engine;
 use super::error::{ChainError, SubmitError};
-use super::events::EventLog;
 use super::handle::{ChainHandle, Command, Reply};
+use super::ibd::CatchUp;
 use crate::consensus::ChainSpec;
+use crate::events::EventLog;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::storage::{StorageError, Store};
 

@@ -1,1 +1,396 @@
-//! The node-wide event log.
+//! The node-wide event log: a typed, numbered, resumable stream of chain, mempool and peer events.
+//!
+//! The log is a ring buffer bounded by event count and memory. A subscriber that falls behind gets
+//! [`Lagged`] and resumes at the oldest retained event. Subscribers never slow down publishers.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::watch;
+
+use crate::primitives::{Amount, Block, BlockHash, Encode, Transaction, Txid};
+
+/// Maximum number of retained events. A subscriber that lags further misses events.
+const MAX_EVENTS: usize = 8_192;
+/// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
+/// transaction data, and a full block can cause 20,000 of them.
+const REMOVED_AS_ONE: usize = 4;
+/// Maximum serialized size of the blocks and transactions held by retained events.
+const MAX_BYTES: usize = 32 << 20;
+
+/// An event from any component of the node.
+#[derive(Debug, Clone)]
+pub enum Event {
+    /// The chain changed, or a block was rejected.
+    Chain(ChainEvent),
+    /// The mempool changed.
+    Mempool(MempoolEvent),
+    /// A peer connected or disconnected.
+    Peer(PeerEvent),
+}
+
+/// A change of the active chain or the block index.
+#[derive(Debug, Clone)]
+pub enum ChainEvent {
+    /// A block was connected to the active chain.
+    Connected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// Height of the block.
+        height: u32,
+        /// The block.
+        block: Arc<Block>,
+    },
+    /// A block was disconnected from the active chain.
+    Disconnected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// Height of the block.
+        height: u32,
+        /// The block.
+        block: Arc<Block>,
+    },
+    /// A reorg completed. Published after its `Disconnected` and `Connected` events.
+    Reorg {
+        /// The last block common to both branches.
+        fork: BlockHash,
+        /// Height of the fork point.
+        fork_height: u32,
+        /// The tip before the reorg.
+        old_tip: BlockHash,
+        /// The tip after the reorg.
+        new_tip: BlockHash,
+        /// Number of blocks disconnected.
+        disconnected: u32,
+        /// Number of blocks connected.
+        connected: u32,
+    },
+    /// The tip changed. Always the last event of a tip change.
+    TipChanged {
+        /// Hash of the new tip.
+        hash: BlockHash,
+        /// Height of the new tip.
+        height: u32,
+    },
+    /// The best header chain gained work.
+    HeadersAdvanced {
+        /// The height of the best header.
+        height: u32,
+    },
+    /// A block was rejected as permanently invalid.
+    Rejected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// The reject reason, followed by a description.
+        reason: String,
+    },
+}
+
+/// A change of the mempool.
+#[derive(Debug, Clone)]
+pub enum MempoolEvent {
+    /// A transaction was accepted into the mempool.
+    Added {
+        /// The transaction.
+        tx: Arc<Transaction>,
+        /// The transaction's ID.
+        txid: Txid,
+        /// The fee that the transaction pays.
+        fee: Amount,
+        /// Whether the transaction was submitted locally rather than received from a peer.
+        local: bool,
+        /// Whether the transaction still has to be relayed to peers: it is local, or it was an
+        /// orphan.
+        relay: bool,
+    },
+    /// A transaction was removed from the mempool.
+    Removed {
+        /// The transaction's ID.
+        txid: Txid,
+        /// The reason for the removal.
+        reason: RemovalReason,
+    },
+}
+
+/// The reason why a transaction was removed from the mempool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemovalReason {
+    /// Included in a block.
+    Confirmed,
+    /// Conflicts with a transaction in a block.
+    Conflict,
+    /// Replaced by a conflicting transaction with a higher fee (RBF).
+    Replaced,
+    /// Evicted because the mempool was full.
+    Evicted,
+    /// Exceeded the mempool expiry time.
+    Expired,
+    /// No longer valid after a reorg.
+    Reorg,
+}
+
+/// A change of the peer connections.
+#[derive(Debug, Clone)]
+pub enum PeerEvent {
+    /// A peer of this network completed the status handshake.
+    Connected {
+        /// The libp2p peer ID.
+        peer: String,
+        /// The peer's address.
+        address: String,
+        /// Whether the peer initiated the connection.
+        inbound: bool,
+    },
+    /// A peer disconnected.
+    Disconnected {
+        /// The libp2p peer ID.
+        peer: String,
+        /// The reason, as far as it is known.
+        reason: String,
+    },
+}
+
+/// The subscriber fell behind and events were dropped. The next read resumes at the oldest retained
+/// event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{missed} events were missed")]
+pub struct Lagged {
+    /// Number of events missed.
+    pub missed: u64,
+}
+
+struct Kept {
+    event: Arc<Event>,
+    bytes: usize,
+    /// Cost towards the count limit: 1 for a mempool removal, `REMOVALS_PER_EVENT` otherwise.
+    parts: usize,
+}
+
+#[derive(Default)]
+struct Ring {
+    kept: VecDeque<Kept>,
+    bytes: usize,
+    parts: usize,
+    /// Sequence number of the next event. The retained events immediately precede it.
+    next: u64,
+}
+
+impl Ring {
+    fn first(&self) -> u64 {
+        self.next - self.kept.len() as u64
+    }
+
+    fn push(&mut self, event: Event) {
+        let bytes = weight(&event);
+        let parts = match &event {
+            Event::Mempool(MempoolEvent::Removed { .. }) => 1,
+            Event::Mempool(MempoolEvent::Added { .. }) | Event::Chain(_) | Event::Peer(_) => {
+                REMOVED_AS_ONE
+            }
+        };
+        self.kept.push_back(Kept {
+            event: Arc::new(event),
+            bytes,
+            parts,
+        });
+        self.bytes += bytes;
+        self.parts += parts;
+        self.next += 1;
+        // The newest event stays even if it alone is over the limit.
+        while self.kept.len() > 1
+            && (self.parts > MAX_EVENTS * REMOVED_AS_ONE || self.bytes > MAX_BYTES)
+        {
+            if let Some(oldest) = self.kept.pop_front() {
+                self.bytes -= oldest.bytes;
+                self.parts -= oldest.parts;
+            }
+        }
+    }
+}
+
+/// The event log. Clones share the same log.
+#[derive(Clone)]
+pub struct EventLog {
+    ring: Arc<Mutex<Ring>>,
+    /// Sequence number of the next event, used to wake subscribers.
+    next: watch::Sender<u64>,
+}
+
+impl Default for EventLog {
+    fn default() -> Self {
+        Self {
+            ring: Arc::default(),
+            next: watch::Sender::new(0),
+        }
+    }
+}
+
+impl EventLog {
+    fn ring(&self) -> MutexGuard<'_, Ring> {
+        // Poisoning is harmless: the ring changes only by pushes and pops.
+        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Appends an event and wakes the subscribers.
+    pub fn publish(&self, event: Event) {
+        let next = {
+            let mut ring = self.ring();
+            ring.push(event);
+            ring.next
+        };
+        self.next.send_replace(next);
+    }
+
+    /// Appends any number of events and wakes the subscribers once.
+    ///
+    /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
+    /// large batch does not make the publisher lag behind its own events.
+    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
+        let next = {
+            let mut ring = self.ring();
+            let has_read_all = own.next == ring.next;
+            for event in events {
+                ring.push(event);
+            }
+            if has_read_all {
+                own.next = ring.next;
+            }
+            ring.next
+        };
+        self.next.send_replace(next);
+    }
+
+    /// Subscribes to all future events.
+    pub fn subscribe(&self) -> EventReader {
+        let next = self.ring().next;
+        self.subscribe_from(next)
+    }
+
+    /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
+    pub fn subscribe_from(&self, from: u64) -> EventReader {
+        EventReader {
+            next: from.min(self.ring().next),
+            wake: self.next.subscribe(),
+            log: self.clone(),
+        }
+    }
+
+    /// The sequence number of the next event.
+    pub fn next_number(&self) -> u64 {
+        self.ring().next
+    }
+}
+
+/// Serialized size of the block or transaction that an event holds.
+fn weight(event: &Event) -> usize {
+    match event {
+        Event::Chain(
+            ChainEvent::Connected { block, .. } | ChainEvent::Disconnected { block, .. },
+        ) => block.encoded_len(),
+        Event::Mempool(MempoolEvent::Added { tx, .. }) => tx.encoded_len(),
+        Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => 0,
+    }
+}
+
+/// A subscription: a cursor into the [`EventLog`].
+pub struct EventReader {
+    log: EventLog,
+    next: u64,
+    wake: watch::Receiver<u64>,
+}
+
+impl EventReader {
+    /// Waits for the next event and returns it with its sequence number.
+    ///
+    /// # Errors
+    /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
+    pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
+        loop {
+            // Mark before checking, so that an event published in between still wakes the wait
+            // below.
+            self.wake.mark_unchanged();
+            if let Some(found) = self.try_next() {
+                return found;
+            }
+            if self.wake.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Returns the next event and its sequence number, if it has been published.
+    pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+        let ring = self.log.ring();
+        let first = ring.first();
+        if self.next < first {
+            let missed = first - self.next;
+            self.next = first;
+            return Some(Err(Lagged { missed }));
+        }
+        let at = usize::try_from(self.next - first).ok()?;
+        let event = Arc::clone(&ring.kept.get(at)?.event);
+        let number = self.next;
+        self.next += 1;
+        Some(Ok((number, event)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn event(height: u32) -> Event {
+        Event::Chain(ChainEvent::HeadersAdvanced { height })
+    }
+
+    /// The mempool both subscribes to the log and publishes one event per confirmed transaction. A
+    /// block with more transactions than the log retains must not make it lag, because it would
+    /// then revalidate all its entries.
+    #[test]
+    fn who_publishes_many_events_misses_none() {
+        let log = EventLog::default();
+        let (mut own, mut other) = (log.subscribe(), log.subscribe());
+        let many = 0..=u32::try_from(MAX_EVENTS).unwrap();
+        log.publish_all(many.map(event), &mut own);
+        assert!(own.try_next().is_none());
+        assert!(matches!(other.try_next(), Some(Err(Lagged { missed: 1 }))));
+        log.publish(event(1));
+        log.publish_all([event(2)], &mut own);
+        assert!(
+            own.try_next().is_some(),
+            "an earlier unread event must not be skipped"
+        );
+    }
+
+    #[test]
+    fn what_the_largest_block_takes_out_of_the_mempool_is_kept() {
+        let log = EventLog::default();
+        let mut reader = log.subscribe();
+        log.publish(event(1));
+        for _ in 0..21_000 {
+            log.publish(Event::Mempool(MempoolEvent::Removed {
+                txid: Txid::ZERO,
+                reason: RemovalReason::Confirmed,
+            }));
+        }
+        assert!(matches!(reader.try_next(), Some(Ok((0, _)))));
+    }
+
+    #[test]
+    fn readers_resume_by_number_and_learn_of_gaps() {
+        let log = EventLog::default();
+        let mut slow = log.subscribe();
+        let total = u32::try_from(MAX_EVENTS).unwrap() + 10;
+        for height in 0..total {
+            log.publish(event(height));
+        }
+        assert!(matches!(slow.try_next(), Some(Err(Lagged { missed: 10 }))));
+        assert!(matches!(slow.try_next(), Some(Ok((10, _)))));
+        let mut resumed = log.subscribe_from(u64::from(total) - 1);
+        assert!(
+            matches!(resumed.try_next(), Some(Ok((number, _))) if number == u64::from(total) - 1)
+        );
+        assert!(resumed.try_next().is_none());
+        assert!(log.subscribe_from(u64::MAX).try_next().is_none());
+    }
+}

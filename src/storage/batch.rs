@@ -2,10 +2,10 @@
 
 use rocksdb::WriteBatch;
 
+use super::checksum;
 use super::codec;
 use super::keys::{self, column, meta};
 use super::records::{HeaderRecord, StoredHeader, encode_stats};
-use super::seal;
 use super::store::Store;
 use crate::primitives::{BlockHash, BlockUndo, CoinStats, PubkeyHash, Txid, UtxoDiff};
 
@@ -31,7 +31,7 @@ impl<'s> Batch<'s> {
 
     pub(super) fn put(&mut self, column: &'static str, key: &[u8], value: &[u8]) {
         let column_family = self.store.column(column);
-        match seal::suffix(column, key, value) {
+        match checksum::suffix(column, key, value) {
             Some(checksum) => {
                 let row = [value, &checksum].concat();
                 self.inner.put_cf(column_family, key, row);

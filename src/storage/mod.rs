@@ -24,12 +24,12 @@
 //! | `transactions` | txid | block hash, index in block |
 
 mod batch;
+mod checksum;
 mod codec;
 mod error;
 mod keys;
+mod options;
 mod records;
-mod seal;
-mod settings;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -182,7 +182,7 @@ fn d09_bodies_of_the_schema_before_are_read() {
     assert_eq!(store.salvage_body(0, &hash), Some(body.clone()));
     store.delete_raw(column::BODIES, &super::keys::block(0, &hash));
     assert_eq!(store.salvage_body(0, &hash), None);
-    let sum = super::seal::suffix(column::BODIES, hash.as_bytes(), &body).unwrap();
+    let sum = super::checksum::suffix(column::BODIES, hash.as_bytes(), &body).unwrap();
     let row = [&body[..], &sum].concat();
     store.put_raw(column::BODIES, hash.as_bytes(), &row);
     assert_eq!(store.salvage_body(0, &hash), Some(body));

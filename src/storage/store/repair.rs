@@ -271,7 +271,7 @@ impl Store {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
                 return;
             };
-            let value = seal::open(column::HEADERS, key, row).unwrap_or(row);
+            let value = checksum::open(column::HEADERS, key, row).unwrap_or(row);
             visit(BlockHash::from_bytes(hash), decode_header(key, value).ok());
         })
     }
@@ -279,7 +279,7 @@ impl Store {
     /// Visits every readable entry of the height index, lowest first.
     pub fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
         self.scan(column::HEIGHTS, &mut |key, row| {
-            let value = seal::open(column::HEIGHTS, key, row).unwrap_or(row);
+            let value = checksum::open(column::HEIGHTS, key, row).unwrap_or(row);
             if let (Ok(height), Ok(hash)) = (key.try_into(), value.try_into()) {
                 visit(u32::from_be_bytes(height), BlockHash::from_bytes(hash));
             }
@@ -304,7 +304,7 @@ impl Store {
         let mut keys = [&key[..], hash.as_bytes()].into_iter();
         keys.find_map(|key| {
             let row = self.db.get_cf(self.column(column::BODIES), key).ok()??;
-            let value = seal::open(column::BODIES, key, &row).unwrap_or(&row);
+            let value = checksum::open(column::BODIES, key, &row).unwrap_or(&row);
             let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
             (header.hash() == *hash).then(|| value.to_vec())
         })
@@ -319,7 +319,7 @@ impl Store {
                 progress(name);
                 let (mut changed, mut first) = (0, None);
                 let mut scan = self.scan(name, &mut |key, row| {
-                    if let Err(error) = seal::open(name, key, row) {
+                    if let Err(error) = checksum::open(name, key, row) {
                         changed += 1;
                         first.get_or_insert_with(|| error.to_string());
                     }

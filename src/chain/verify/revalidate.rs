@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::error::ChainError;
-use super::reader::ChainReader;
-use super::reindex::{Blocks, Outcome, Progress, rebuild};
+use crate::chain::error::ChainError;
+use crate::chain::reader::ChainReader;
+use crate::chain::reindex::{Blocks, Outcome, Progress, rebuild};
 use crate::primitives::{BlockHash, CoinStats};
 use crate::storage::{Difference, Store};
 

@@ -4,16 +4,16 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use super::block_index::BlockTree;
 use super::error::SubmitError;
-use super::events::EventLog;
 use super::prepared::PreparedBlock;
-use super::scripts::ScriptPool;
+use super::script_pool::ScriptPool;
 use super::signature_cache::SignatureCache;
-use super::tree::BlockTree;
 use crate::consensus::{
     ChainSpec, CheckedBlock, ParentContext, RuleError, check_block_in_parent_context,
     check_header_in_isolation, check_header_in_parent_context, required_bits,
 };
+use crate::events::EventLog;
 use crate::primitives::{BlockHash, BlockHeader, Work};
 use crate::storage::{BodyState, HeaderRecord, Store};
 

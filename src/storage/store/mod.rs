@@ -12,12 +12,12 @@ use rocksdb::{
 };
 
 use super::batch::Batch;
+use super::checksum;
 use super::codec;
 use super::error::StorageError;
 use super::keys::{self, column, meta};
+use super::options::{column_options, database_options, shared_cache};
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
-use super::seal;
-use super::settings::{column_options, database_options, shared_cache};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash,
     Transaction, Txid,
@@ -170,7 +170,7 @@ impl Store {
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.db
             .get_cf(self.column(column), key)?
-            .map(|row| seal::open_owned(column, key, row))
+            .map(|row| checksum::open_owned(column, key, row))
             .transpose()
     }
 
@@ -341,7 +341,7 @@ impl Store {
             .zip(&keys)
             .map(|(row, key)| {
                 row?.map(|row| {
-                    let value = seal::open(column::COINS, key, &row)?;
+                    let value = checksum::open(column::COINS, key, &row)?;
                     codec::decode(column::COINS, key, value)
                 })
                 .transpose()
@@ -400,7 +400,7 @@ impl Store {
         let rows = self.db.iterator_cf_opt(self.column(column), options, start);
         rows.map(move |row| {
             let (key, row) = row?;
-            let value = seal::open_owned(column, &key, row.into_vec())?;
+            let value = checksum::open_owned(column, &key, row.into_vec())?;
             Ok((key, value))
         })
     }

@@ -209,7 +209,7 @@ fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
     let (chain, blocks) = busy_chain();
     let genesis = chain.reader().spec().genesis_block().hash();
     let store = chain.reader().store();
-    let check = || consistency::check_tip(store, &genesis);
+    let check = || verify::startup::check_tip(store, &genesis);
     check().unwrap();
     let last = blocks[9].hash();
     let txid = blocks[9].transactions[1].txid();

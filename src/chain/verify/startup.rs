@@ -5,8 +5,8 @@
 
 use std::collections::HashMap;
 
-use super::error::ChainError;
-use super::transition::touched_addresses;
+use crate::chain::connect::touched_addresses;
+use crate::chain::error::ChainError;
 use crate::primitives::{Block, BlockHash, CoinStats, Work, coins_of};
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 
@@ -17,7 +17,7 @@ type Check = Result<(), ChainError>;
 ///
 /// # Errors
 /// [`ChainError::Damaged`] describing the inconsistency, or a storage error.
-pub(super) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats, ChainError> {
+pub(crate) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats, ChainError> {
     let stats = store
         .coin_stats()?
         .ok_or_else(|| damaged("blocks are stored, but the UTXO set statistics are missing"))?;
@@ -29,7 +29,7 @@ pub(super) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats,
 
 /// Checks that a database without headers is new, rather than one that lost its headers. Returns
 /// empty UTXO set statistics.
-pub(super) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
+pub(crate) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
     match store.is_blank()? {
         true => Ok(CoinStats::EMPTY),
         false => Err(damaged("blocks or UTXOs are stored, but no headers")),
@@ -37,7 +37,7 @@ pub(super) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
 }
 
 /// Loads all headers, sorted by height, and checks that each links to its parent.
-pub(super) fn linked_headers(
+pub(crate) fn linked_headers(
     store: &Store,
     genesis: &BlockHash,
 ) -> Result<Vec<(BlockHash, HeaderRecord)>, ChainError> {
@@ -156,7 +156,7 @@ fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
 }
 
 /// Whether `block` has the hash `hash` and the transactions that its header commits to.
-pub(super) fn is_own_body(block: &Block, hash: &BlockHash) -> bool {
+pub(crate) fn is_own_body(block: &Block, hash: &BlockHash) -> bool {
     let (root, mutated) = block.compute_merkle_root();
     block.hash() == *hash && root == block.header.merkle_root && !mutated
 }

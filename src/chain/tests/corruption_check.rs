@@ -1,6 +1,6 @@
 //! Local corruption must never cause a valid block to be marked invalid.
 
-use super::mending::{busy_chain, rebuilt};
+use super::recovery::{busy_chain, rebuilt};
 use super::*;
 
 /// If a valid block spends a UTXO that the database lost, the node reports corruption instead of
@@ -118,7 +118,7 @@ fn d07_a_bent_body_never_makes_its_header_invalid() {
         .commit(batch, crate::storage::Durability::Buffered)
         .unwrap();
     let genesis = chain.reader().spec().genesis_block().hash();
-    assert!(consistency::check_tip(store, &genesis).is_err());
+    assert!(verify::startup::check_tip(store, &genesis).is_err());
     assert!(!chain.reader().audit(&mut |_| {}).unwrap().is_sound());
     let (_dir, done) = rebuilt(&chain, 1);
     assert_eq!((done.damaged, done.invalid, done.stats.height), (1, 0, 9));

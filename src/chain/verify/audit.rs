@@ -6,10 +6,10 @@
 //! from the undo data; wrong undo data makes the sums differ. Consensus rules are not checked
 //! again: `revalidate` does that.
 
-use super::consistency::is_own_body;
-use super::reader::ChainReader;
-use super::row_sum::{RowSum, address_coin_row, history_row};
-use super::transition::touched_addresses;
+use super::column_digest::{RowSum, address_coin_row, history_row};
+use super::startup::is_own_body;
+use crate::chain::connect::touched_addresses;
+use crate::chain::reader::ChainReader;
 use crate::primitives::{Block, BlockHash, BlockUndo, CoinStats, OutPoint, Transaction, coins_of};
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 

@@ -12,7 +12,7 @@
 //! - Interruptions do not affect the result. The source's active chain is imported first, so that
 //!   it wins its ties again.
 
-mod known;
+mod source;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -20,16 +20,16 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::catch_up::CatchUp;
 use super::engine::{BlockAccepted, Engine};
 use super::error::{ChainError, SubmitError};
-use super::events::EventLog;
+use super::ibd::CatchUp;
 use super::prepared::PreparedBlock;
 use super::writer::explain;
 use crate::consensus::ChainSpec;
+use crate::events::EventLog;
 use crate::primitives::{BlockHash, BlockHeader, CoinStats, unix_now};
 use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
-use known::Known;
+use source::Known;
 
 /// Number of headers accepted per write batch.
 const HEADERS_AT_ONCE: usize = 500;

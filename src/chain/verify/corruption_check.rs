@@ -7,8 +7,8 @@
 
 use std::collections::HashSet;
 
-use super::consistency::is_own_body;
-use super::tree::BlockTree;
+use super::startup::is_own_body;
+use crate::chain::block_index::BlockTree;
 use crate::consensus::RuleError;
 use crate::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
 use crate::storage::{StorageError, Store};
@@ -35,7 +35,7 @@ struct Search<'s> {
 ///
 /// # Errors
 /// [`StorageError::Damaged`] if the database contradicts itself, or a read error.
-pub(super) fn check_own_store(
+pub(crate) fn check_own_store(
     store: &Store,
     tree: &BlockTree,
     (bad, rule): (&BlockHash, &RuleError),

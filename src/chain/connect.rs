@@ -6,10 +6,10 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use super::block_index::BlockTree;
 use super::coin_cache::CoinCache;
-use super::scripts::PendingScripts;
-use super::shared::Shared;
-use super::tree::BlockTree;
+use super::script_pool::PendingScripts;
+use super::state::Shared;
 use crate::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff, coins_of,

@@ -16,18 +16,18 @@
 
 use std::sync::Arc;
 
-use super::engine::{BlockAccepted, Engine};
-use super::error::SubmitError;
-use super::events::ChainEvent;
-use super::handle::Reply;
-use super::prepared::PreparedBlock;
-use super::scripts::PendingScripts;
-use super::shared::Shared;
-use super::transition::{
+use super::block_index::BlockTree;
+use super::connect::{
     COIN_BYTES, Coins, Judged, TransitionError, judge, missing, put_connected, remember_verified,
 };
-use super::tree::BlockTree;
+use super::engine::{BlockAccepted, Engine};
+use super::error::SubmitError;
+use super::handle::Reply;
+use super::prepared::PreparedBlock;
+use super::script_pool::PendingScripts;
+use super::state::Shared;
 use crate::consensus::CheckedBlock;
+use crate::events::ChainEvent;
 use crate::primitives::{BlockHash, UtxoDiff};
 use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 

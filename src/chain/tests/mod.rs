@@ -1,15 +1,15 @@
 //! Tests of the chain engine. Name prefixes refer to the failure scenarios in `tests/faults.md`.
 
 mod blocks;
-mod catch_up;
+mod corruption_check;
 mod disk;
 mod headers;
-mod marks;
-mod mending;
+mod ibd;
+mod invalidation;
 mod proposals;
+mod recovery;
 mod reorgs;
 mod spending;
-mod suspicion;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -17,6 +17,7 @@ use std::sync::atomic::Ordering;
 use super::testing::{TestChain, coinbase_coin, key_hash, pay, solve};
 use super::*;
 use crate::consensus::{ChainSpec, RuleError};
+use crate::events::{ChainEvent, Event, EventLog, EventReader};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Decode, Encode, Txid, UncheckedAmount};
 
 /// All database entries that depend only on the active chain.

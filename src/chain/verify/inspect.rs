@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::consistency::{check_tip, linked_headers};
-use super::error::ChainError;
-use super::writer::explain;
+use super::startup::{check_tip, linked_headers};
+use crate::chain::error::ChainError;
+use crate::chain::writer::explain;
 use crate::consensus::ChainSpec;
 use crate::primitives::CoinStats;
 use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store};
