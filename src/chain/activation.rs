@@ -13,11 +13,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::block_index::BlockTree;
-use super::connect::{Transition, TransitionError, stored_block};
-use super::engine::{Engine, Pending};
+use super::block_index::BlockIndex;
+use super::connect::{ChainUpdate, ConnectError, stored_block};
+use super::engine::{Engine, PendingWrite};
 use super::error::SubmitError;
-use super::verify::check_own_store;
+use super::verify::check_local_corruption;
 use crate::consensus::{CheckedBlock, RuleError};
 use crate::events::{ChainEvent, Event};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
@@ -25,50 +25,50 @@ use crate::storage::{Batch, Durability, StorageError};
 
 /// Blocks older than this many target spacings count as initial block download (IBD). Their commits
 /// are not fsynced individually.
-const CATCH_UP_SPACINGS: u64 = 60;
+const IBD_AGE_SPACINGS: u64 = 60;
 /// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
 /// failure.
 const SYNC_EVERY: u32 = 500;
 
 /// State of a tip change in progress, which may span several write batches.
-pub(super) struct Change<'p> {
+pub(super) struct TipChange<'p> {
     /// Block index changes that are not on disk yet. They are written with the first batch that
     /// reaches the fork point. Writing them earlier could leave the stored tip above a block that
     /// is stored as invalid.
-    pending: Option<&'p Pending>,
+    pending: Option<&'p PendingWrite>,
     /// The newly submitted block that triggered the change. `None` for a manual change and at
     /// startup.
-    fresh: Option<&'p CheckedBlock>,
+    new_block: Option<&'p CheckedBlock>,
     /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
-    is_asked_for: bool,
+    is_manual: bool,
     /// The last published tip, and the lowest tip height since then. `None` if the published tip is
     /// current.
-    since: Option<(BlockHash, u32)>,
+    unpublished: Option<(BlockHash, u32)>,
     /// Whether any block was disconnected.
-    went_back: bool,
+    has_disconnected: bool,
     /// Blocks of the last batch, cached so that their events need no disk read.
-    kept: HashMap<BlockHash, Arc<Block>>,
+    cached_blocks: HashMap<BlockHash, Arc<Block>>,
     rejected: Vec<(BlockHash, RuleError)>,
 }
 
-impl<'p> Change<'p> {
-    pub fn new(pending: Option<&'p Pending>) -> Self {
-        let fresh = pending.and_then(|pending| pending.block.as_ref());
+impl<'p> TipChange<'p> {
+    pub fn new(pending: Option<&'p PendingWrite>) -> Self {
+        let new_block = pending.and_then(|pending| pending.block.as_ref());
         Self {
             pending,
-            fresh,
-            is_asked_for: pending.is_some() && fresh.is_none(),
-            since: None,
-            went_back: false,
-            kept: HashMap::new(),
+            new_block,
+            is_manual: pending.is_some() && new_block.is_none(),
+            unpublished: None,
+            has_disconnected: false,
+            cached_blocks: HashMap::new(),
             rejected: Vec::new(),
         }
     }
 
     /// Whether to fsync: after a reorg or a manual change. Newly connected blocks can be downloaded
     /// again after a power loss; these changes cannot.
-    const fn must_be_synced(&self) -> bool {
-        self.went_back || self.is_asked_for
+    const fn requires_sync(&self) -> bool {
+        self.has_disconnected || self.is_manual
     }
 }
 
@@ -80,47 +80,51 @@ impl Engine {
     /// that its invalid block is marked.
     pub(super) fn activate(
         &mut self,
-        pending: Option<&Pending>,
+        pending: Option<&PendingWrite>,
         now: u64,
     ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
-        let mut change = Change::new(pending);
+        let mut change = TipChange::new(pending);
         while self.step(&mut change, now)? {}
         if let Some(pending) = change.pending {
             let mut batch = self.shared.store.batch();
-            put_pending(&mut batch, &self.shared.tree(), pending);
+            put_pending(&mut batch, &self.shared.block_index(), pending);
             // No fsync: a side-branch block can be downloaded again.
             self.shared.store.commit(batch, Durability::Buffered)?;
         }
         // The last batch skipped its fsync if another batch was expected to follow.
-        if change.must_be_synced() && self.has_unsynced() {
+        if change.requires_sync() && self.has_unsynced() {
             self.sync()?;
         }
-        self.tell(&mut change)?;
+        self.publish_tip_change(&mut change)?;
         Ok(change.rejected)
     }
 
     /// Goes as far towards the best chain as one batch reaches; false where it is the active one, or is left to the next start.
-    pub(super) fn step(&mut self, change: &mut Change<'_>, now: u64) -> Result<bool, StorageError> {
+    pub(super) fn step(
+        &mut self,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
-        let tree = shared.tree();
-        let (old_tip, old_height) = (tree.tip().0, tree.tip().1.height);
-        let best = tree.best_candidate();
+        let block_index = shared.block_index();
+        let (old_tip, old_height) = (block_index.tip().0, block_index.tip().1.height);
+        let best = block_index.best_candidate();
         let Some(target) = best.filter(|best| *best != old_tip) else {
             return Ok(false);
         };
-        let (disconnect, connect, fork_height) = tree.route(&target);
+        let (disconnect, connect, fork_height) = block_index.route(&target);
         // What somebody asked for is done when he is answered.
-        let may_wait = !change.is_asked_for && disconnect.len() + connect.len() > 1;
-        let gives_up = || may_wait && shared.is_ending.load(Ordering::Relaxed);
-        let mut transition = Transition::new(&shared, &tree, &self.coins, shared.store.batch());
+        let may_defer = !change.is_manual && disconnect.len() + connect.len() > 1;
+        let gives_up = || may_defer && shared.is_shutting_down.load(Ordering::Relaxed);
+        let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, shared.store.batch());
         let mut height = old_height;
         for hash in &disconnect {
             if gives_up() {
                 return Ok(false);
             }
-            transition.disconnect(hash)?;
+            update.disconnect(hash)?;
             height -= 1;
-            if transition.is_full() {
+            if update.is_full() {
                 break;
             }
         }
@@ -128,59 +132,68 @@ impl Engine {
         let mut outcome = Ok(());
         if height == fork_height {
             if let Some(pending) = change.pending {
-                put_pending(transition.batch(), &tree, pending);
+                put_pending(update.batch(), &block_index, pending);
             }
             for hash in &connect {
                 if gives_up() {
                     return Ok(false);
                 }
-                outcome = transition.connect(hash, change.fresh);
+                outcome = update.connect(hash, change.new_block);
                 if outcome.is_err() {
                     break;
                 }
                 connected += 1;
-                if transition.is_full() {
+                if update.is_full() {
                     break;
                 }
             }
         }
         let connect = &connect[..connected];
-        match outcome.and_then(|()| transition.verify()) {
+        match outcome.and_then(|()| update.verify()) {
             Ok(()) => {}
-            Err(TransitionError::Storage(error)) => return Err(error),
-            Err(TransitionError::Rule(bad, rule)) => {
-                drop(transition);
-                let fresh = change.fresh.map(|block| &**block.block());
-                check_own_store(&shared.store, &tree, (&bad, &rule), fresh, &disconnect)?;
-                drop(tree);
+            Err(ConnectError::Storage(error)) => return Err(error),
+            Err(ConnectError::Rule(bad, rule)) => {
+                drop(update);
+                let new_block = change.new_block.map(|block| &**block.block());
+                check_local_corruption(
+                    &shared.store,
+                    &block_index,
+                    (&bad, &rule),
+                    new_block,
+                    &disconnect,
+                )?;
+                drop(block_index);
                 // What is pending stays so: it is written with the change that comes instead, or without one.
-                let is_new = change.fresh.is_some_and(|block| block.hash() == bad);
+                let is_new = change.new_block.is_some_and(|block| block.hash() == bad);
                 self.reject(bad, &rule, is_new)?;
                 change.rejected.push((bad, rule));
                 // From here the way may lead back, or to a third branch.
-                self.tell(change)?;
+                self.publish_tip_change(change)?;
                 return Ok(true);
             }
         }
-        let tip = connect.last().copied().or_else(|| tree.active_at(height));
+        let tip = connect
+            .last()
+            .copied()
+            .or_else(|| block_index.active_at(height));
         let tip = tip.unwrap_or_default();
-        let finished = transition.finish(&self.stats, &tip)?;
-        let time = tree.get(&tip).map_or(0, |record| record.header.time);
-        drop(tree);
-        let (since, lowest) = change.since.unwrap_or((old_tip, old_height));
-        change.since = Some((since, lowest.min(height)));
-        change.went_back |= height < old_height;
-        let is_followed = change.pending.is_some_and(|pending| pending.followed)
-            || self.is_catching_up(time.into(), now);
-        let may_wait = tip != target || (is_followed && !change.must_be_synced());
+        let finished = update.finish(&self.stats, &tip)?;
+        let time = block_index.get(&tip).map_or(0, |record| record.header.time);
+        drop(block_index);
+        let (unpublished, lowest) = change.unpublished.unwrap_or((old_tip, old_height));
+        change.unpublished = Some((unpublished, lowest.min(height)));
+        change.has_disconnected |= height < old_height;
+        let is_sync_deferred = change.pending.is_some_and(|pending| pending.defer_sync)
+            || self.is_ibd_block(time.into(), now);
+        let may_defer = tip != target || (is_sync_deferred && !change.requires_sync());
         let moved = disconnect.len() + connect.len();
-        let durability = self.durability(u32::try_from(moved).unwrap_or(u32::MAX), may_wait);
+        let durability = self.durability(u32::try_from(moved).unwrap_or(u32::MAX), may_defer);
         shared.store.commit(finished.batch, durability)?;
         // At once: until then, readers find disk and tree at odds.
-        shared.tree_mut().set_active(height, connect);
-        self.follow_coins(&finished.diff, time.into(), now);
+        shared.block_index_mut().set_active(height, connect);
+        self.update_coin_cache(&finished.diff, time.into(), now);
         self.stats = finished.stats;
-        change.kept = finished.kept;
+        change.cached_blocks = finished.cached_blocks;
         if height == fork_height {
             change.pending = None;
         }
@@ -189,26 +202,31 @@ impl Engine {
 
     /// Publishes events for everything written since the last publication: the disconnected blocks,
     /// the connected blocks, the reorg (if any) and the new tip.
-    fn tell(&self, change: &mut Change<'_>) -> Result<(), StorageError> {
-        let Some((old_tip, lowest)) = change.since.take() else {
+    fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
+        let Some((old_tip, lowest)) = change.unpublished.take() else {
             return Ok(());
         };
         let shared = &self.shared;
-        let (fork, left, entered) = shared.tree().way_from(&old_tip, lowest);
-        let block = |hash: &BlockHash| match change.kept.get(hash) {
+        let (fork, disconnected_hashes, connected_hashes) =
+            shared.block_index().path_from(&old_tip, lowest);
+        let block = |hash: &BlockHash| match change.cached_blocks.get(hash) {
             Some(block) => Ok(Arc::clone(block)),
             None => stored_block(&shared.store, hash).map(|block| Arc::clone(block.block())),
         };
         let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
-        let (disconnected, connected) = (count(&left), count(&entered));
-        for (hash, below) in left.iter().rev().zip((0..disconnected).rev()) {
+        let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
+        for (hash, below) in disconnected_hashes
+            .iter()
+            .rev()
+            .zip((0..disconnected).rev())
+        {
             self.publish(ChainEvent::Disconnected {
                 hash: *hash,
                 height: lowest + 1 + below,
                 block: block(hash)?,
             });
         }
-        for (hash, height) in entered.iter().zip(lowest + 1..) {
+        for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
             self.publish(ChainEvent::Connected {
                 hash: *hash,
                 height,
@@ -235,24 +253,25 @@ impl Engine {
 
     /// Applies a committed diff to the coin cache during IBD. After IBD the cache is not worth its
     /// memory and is cleared.
-    pub(super) fn follow_coins(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
-        match self.is_catching_up(block_time, now) {
-            true => self.coins.apply(diff),
-            false => self.coins.clear(),
+    pub(super) fn update_coin_cache(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
+        if self.is_ibd_block(block_time, now) {
+            self.coins.apply(diff)
+        } else {
+            self.coins.clear()
         }
     }
 
     /// Whether a block with this timestamp is old enough to count as IBD.
-    pub(super) fn is_catching_up(&self, block_time: u64, now: u64) -> bool {
+    pub(super) fn is_ibd_block(&self, block_time: u64, now: u64) -> bool {
         let age = now.saturating_sub(block_time);
-        age > CATCH_UP_SPACINGS * u64::from(self.shared.spec.target_spacing)
+        age > IBD_AGE_SPACINGS * u64::from(self.shared.spec.target_spacing)
     }
 
     /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
     /// follow, or IBD), only one commit per `SYNC_EVERY` blocks is.
-    pub(super) fn durability(&mut self, blocks: u32, may_wait: bool) -> Durability {
+    pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
         self.unsynced += blocks;
-        if !self.sync_writes || (may_wait && self.unsynced < SYNC_EVERY) {
+        if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {
             return Durability::Buffered;
         }
         self.unsynced = 0;
@@ -279,7 +298,7 @@ impl Engine {
         rule: &RuleError,
         is_new: bool,
     ) -> Result<(), StorageError> {
-        self.remember_invalid(&bad)?;
+        self.persist_invalid(&bad)?;
         // `accept_block` publishes the rejection of the block being submitted.
         if !is_new {
             self.publish(ChainEvent::Rejected {
@@ -291,10 +310,10 @@ impl Engine {
     }
 
     /// Persists the invalid flag of a block that is not on the active chain.
-    pub(super) fn remember_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
-        self.shared.tree_mut().mark_invalid(hash);
+    pub(super) fn persist_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
+        self.shared.block_index_mut().mark_invalid(hash);
         let mut batch = self.shared.store.batch();
-        put_record(&mut batch, &self.shared.tree(), hash);
+        put_record(&mut batch, &self.shared.block_index(), hash);
         self.shared.store.commit(batch, Durability::Buffered)
     }
 
@@ -302,25 +321,29 @@ impl Engine {
     ///
     /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
     pub fn invalidate(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
-        let known = self.shared.tree().get(hash).map(|record| record.height);
+        let known = self
+            .shared
+            .block_index()
+            .get(hash)
+            .map(|record| record.height);
         if known.is_none_or(|height| height == 0) {
             return Err(SubmitError::UnknownBlock(*hash));
         }
-        self.shared.tree_mut().mark_invalid(hash);
-        let mark = Pending {
+        self.shared.block_index_mut().mark_invalid(hash);
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed: vec![*hash],
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&mark), now)?;
+        self.activate(Some(&pending), now)?;
         Ok(())
     }
 
     /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
     pub fn reconsider(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
-        if shared.tree().get(hash).is_none() {
+        if shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         let mut failure = None;
@@ -331,34 +354,34 @@ impl Engine {
                 false
             }
         };
-        let changed = shared.tree_mut().clear_invalid(hash, &mut stored);
+        let changed = shared.block_index_mut().clear_invalid(hash, &mut stored);
         // Do not record an unreadable body as missing: fail before anything is written.
         if let Some(error) = failure {
             return Err(error.into());
         }
-        let marks = Pending {
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed,
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&marks), now)?;
+        self.activate(Some(&pending), now)?;
         Ok(())
     }
 
     /// Makes a block the tip, unless another chain has more work (`preciousblock`).
     pub fn prefer(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
-        if self.shared.tree().get(hash).is_none() {
+        if self.shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
-        let changed = self.shared.tree_mut().prefer(hash);
-        let places = Pending {
+        let changed = self.shared.block_index_mut().prefer(hash);
+        let reordered = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed,
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&places), now)?;
+        self.activate(Some(&reordered), now)?;
         Ok(())
     }
 
@@ -373,20 +396,20 @@ impl Engine {
 }
 
 /// Adds the pending block body and header records to the batch.
-fn put_pending(batch: &mut Batch<'_>, tree: &BlockTree, pending: &Pending) {
+fn put_pending(batch: &mut Batch<'_>, block_index: &BlockIndex, pending: &PendingWrite) {
     if let Some(block) = &pending.block
-        && let Some(record) = tree.get(&block.hash())
+        && let Some(record) = block_index.get(&block.hash())
     {
         batch.put_body(&block.hash(), record.height, &pending.raw);
     }
     for hash in &pending.changed {
-        put_record(batch, tree, hash);
+        put_record(batch, block_index, hash);
     }
 }
 
 /// Adds the current block index record of `hash` to the batch.
-fn put_record(batch: &mut Batch<'_>, tree: &BlockTree, hash: &BlockHash) {
-    if let Some(record) = tree.get(hash) {
+fn put_record(batch: &mut Batch<'_>, block_index: &BlockIndex, hash: &BlockHash) {
+    if let Some(record) = block_index.get(hash) {
         batch.put_header(hash, record);
     }
 }

@@ -73,7 +73,7 @@ mod tests {
     proptest! {
         /// After any sequence of UTXO changes, a cache hit returns the stored coin.
         #[test]
-        fn a_cached_coin_is_the_stored_one(steps in prop::collection::vec((0_u8..40, any::<bool>()), 0..400)) {
+        fn cached_coin_matches_stored_coin(steps in prop::collection::vec((0_u8..40, any::<bool>()), 0..400)) {
             let mut stored: HashMap<OutPoint, Coin> = HashMap::new();
             let mut cache = CoinCache::default();
             for (height, (number, also_next)) in (0..).zip(steps) {

@@ -6,10 +6,10 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use super::block_index::BlockTree;
+use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
 use super::script_pool::PendingScripts;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff, coins_of,
@@ -21,23 +21,23 @@ use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 const UNVERIFIED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 16 << 20 };
 /// Maximum total size of blocks cached for their events. A deeper reorg reads the rest from disk
 /// again, so depth costs time rather than memory. Small in tests, to cover both paths.
-const KEPT_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
+const CACHED_BLOCK_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
 /// Size (write batch plus UTXO diff) at which an update is committed and a new one begins: about
 /// thirty full blocks, or thousands of small ones. Peak memory is about four times this. Small in
 /// tests, to cover multi-batch changes.
-const FULL_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
+const MAX_UPDATE_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
 /// Approximate memory used per coin in a UTXO diff.
 pub(super) const COIN_BYTES: usize = 150;
 
 /// The reason why a block could not be connected.
-pub(super) enum TransitionError {
+pub(super) enum ConnectError {
     /// The named block violates a consensus rule.
     Rule(BlockHash, RuleError),
     /// A storage error.
     Storage(StorageError),
 }
 
-impl From<StorageError> for TransitionError {
+impl From<StorageError> for ConnectError {
     fn from(error: StorageError) -> Self {
         Self::Storage(error)
     }
@@ -45,36 +45,36 @@ impl From<StorageError> for TransitionError {
 
 /// A series of block disconnects and connects under construction. Nothing is written until the
 /// caller commits the batch from [`ChainUpdate::finish`].
-pub(super) struct Transition<'s, 't> {
-    shared: &'s Shared,
-    tree: &'t BlockTree,
+pub(super) struct ChainUpdate<'s, 't> {
+    shared: &'s SharedState,
+    block_index: &'t BlockIndex,
     cache: &'t CoinCache,
     batch: Batch<'s>,
     diff: UtxoDiff,
     unverified: VecDeque<Unverified>,
     unverified_bytes: usize,
-    kept: HashMap<BlockHash, Arc<Block>>,
-    kept_bytes: usize,
+    cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    cached_bytes: usize,
 }
 
 /// A [`ChainUpdate`] that is ready to commit.
-pub(super) struct Finished<'s> {
+pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
     pub diff: UtxoDiff,
     pub stats: CoinStats,
     /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
-    pub kept: HashMap<BlockHash, Arc<Block>>,
+    pub cached_blocks: HashMap<BlockHash, Arc<Block>>,
 }
 
 /// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
-pub(super) struct Coins<'a> {
+pub(super) struct CoinsView<'a> {
     /// Uncommitted diffs, newest first.
     pub changes: &'a [&'a UtxoDiff],
     pub cache: &'a CoinCache,
     pub store: &'a Store,
 }
 
-impl Coins<'_> {
+impl CoinsView<'_> {
     /// Fetches the coins that the block spends, with one batched database read.
     fn fetch(&self, block: &CheckedBlock) -> Result<HashMap<OutPoint, Coin>, StorageError> {
         let mut found = HashMap::new();
@@ -97,7 +97,7 @@ impl Coins<'_> {
 }
 
 /// The effects of connecting a block, pending script verification.
-pub(super) struct Judged {
+pub(super) struct ConnectEffects {
     pub diff: UtxoDiff,
     pub undo: BlockUndo,
     /// Must succeed before the effects are committed.
@@ -106,27 +106,27 @@ pub(super) struct Judged {
 
 /// Checks the UTXO-dependent rules for a block at `height` and starts verifying its scripts in the
 /// background.
-pub(super) fn judge(
-    shared: &Shared,
-    tree: &BlockTree,
+pub(super) fn validate_for_connect(
+    shared: &SharedState,
+    block_index: &BlockIndex,
     block: &CheckedBlock,
     height: u32,
-    coins: &Coins<'_>,
-) -> Result<Judged, TransitionError> {
+    coins: &CoinsView<'_>,
+) -> Result<ConnectEffects, ConnectError> {
     let parent = block.block().header.prev_block;
     let context = ConnectContext {
         height,
-        median_time_past: tree.median_time_past(&parent),
+        median_time_past: block_index.median_time_past(&parent),
         median_time_at: &|height| {
-            let ancestor = tree.ancestor(&parent, height);
-            ancestor.map_or(0, |hash| tree.median_time_past(&hash))
+            let ancestor = block_index.ancestor(&parent, height);
+            ancestor.map_or(0, |hash| block_index.median_time_past(&hash))
         },
     };
     let view = coins.fetch(block)?;
     let is_verified = |txid: &Txid| shared.signatures.contains(txid);
     let effect = connect_block(&shared.spec, block, &context, &view, &is_verified)
-        .map_err(|error| TransitionError::Rule(block.hash(), error))?;
-    Ok(Judged {
+        .map_err(|error| ConnectError::Rule(block.hash(), error))?;
+    Ok(ConnectEffects {
         diff: effect.diff,
         undo: effect.undo,
         scripts: shared.scripts.verify(block.block(), effect.script_checks),
@@ -153,8 +153,8 @@ pub(super) fn put_connected(
 }
 
 /// Adds a block's verified transactions to the signature cache.
-pub(super) fn remember_verified(
-    shared: &Shared,
+pub(super) fn cache_verified(
+    shared: &SharedState,
     block: &CheckedBlock,
     scripts: Option<&PendingScripts>,
 ) {
@@ -170,24 +170,24 @@ struct Unverified {
     scripts: PendingScripts,
 }
 
-impl<'s, 't> Transition<'s, 't> {
+impl<'s, 't> ChainUpdate<'s, 't> {
     /// Starts at the active tip; `batch` may already hold the body of a new block.
     pub fn new(
-        shared: &'s Shared,
-        tree: &'t BlockTree,
+        shared: &'s SharedState,
+        block_index: &'t BlockIndex,
         cache: &'t CoinCache,
         batch: Batch<'s>,
     ) -> Self {
         Self {
             shared,
-            tree,
+            block_index,
             cache,
             batch,
             diff: UtxoDiff::default(),
             unverified: VecDeque::new(),
             unverified_bytes: 0,
-            kept: HashMap::new(),
-            kept_bytes: 0,
+            cached_blocks: HashMap::new(),
+            cached_bytes: 0,
         }
     }
 
@@ -199,7 +199,7 @@ impl<'s, 't> Transition<'s, 't> {
     /// Whether the update must be committed before more blocks are added.
     pub fn is_full(&self) -> bool {
         let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
-        self.batch.size() + coins * COIN_BYTES >= FULL_BYTES
+        self.batch.size() + coins * COIN_BYTES >= MAX_UPDATE_BYTES
     }
 
     /// Disconnects the current tip.
@@ -214,7 +214,7 @@ impl<'s, 't> Transition<'s, 't> {
         for (address, index) in touched_addresses(block.block(), &undo) {
             self.batch.delete_history(&address, height, index);
         }
-        self.keep(&block);
+        self.cache_block(&block);
         Ok(())
     }
 
@@ -246,32 +246,33 @@ impl<'s, 't> Transition<'s, 't> {
     pub fn connect(
         &mut self,
         hash: &BlockHash,
-        fresh: Option<&CheckedBlock>,
-    ) -> Result<(), TransitionError> {
-        let block = match fresh {
+        new_block: Option<&CheckedBlock>,
+    ) -> Result<(), ConnectError> {
+        let block = match new_block {
             Some(block) if block.hash() == *hash => block.clone(),
             _ => stored_block(&self.shared.store, hash)?,
         };
         let height = self.height_of(hash);
-        let coins = Coins {
+        let coins = CoinsView {
             changes: &[&self.diff],
             cache: self.cache,
             store: &self.shared.store,
         };
-        let judged = match judge(self.shared, self.tree, &block, height, &coins) {
-            Ok(judged) => judged,
-            Err(error) => {
-                // A script failure in an earlier block takes precedence.
-                self.verify()?;
-                return Err(error);
-            }
-        };
-        if let Some(record) = self.tree.get(hash) {
-            put_connected(&mut self.batch, &block, &judged.undo, record);
+        let effects =
+            match validate_for_connect(self.shared, self.block_index, &block, height, &coins) {
+                Ok(effects) => effects,
+                Err(error) => {
+                    // A script failure in an earlier block takes precedence.
+                    self.verify()?;
+                    return Err(error);
+                }
+            };
+        if let Some(record) = self.block_index.get(hash) {
+            put_connected(&mut self.batch, &block, &effects.undo, record);
         }
-        self.diff.merge(&judged.diff);
-        self.keep(&block);
-        if let Some(scripts) = judged.scripts {
+        self.diff.merge(&effects.diff);
+        self.cache_block(&block);
+        if let Some(scripts) = effects.scripts {
             self.unverified_bytes += block.encoded_len();
             self.unverified.push_back(Unverified { block, scripts });
             while self.unverified_bytes > UNVERIFIED_BYTES {
@@ -282,29 +283,30 @@ impl<'s, 't> Transition<'s, 't> {
     }
 
     /// Waits until the scripts of all connected blocks are verified.
-    pub fn verify(&mut self) -> Result<(), TransitionError> {
+    pub fn verify(&mut self) -> Result<(), ConnectError> {
         while !self.unverified.is_empty() {
             self.verify_next()?;
         }
         Ok(())
     }
 
-    fn verify_next(&mut self) -> Result<(), TransitionError> {
+    fn verify_next(&mut self) -> Result<(), ConnectError> {
         let Some(Unverified { block, scripts }) = self.unverified.pop_front() else {
             return Ok(());
         };
         self.unverified_bytes -= block.encoded_len();
         scripts
             .wait()
-            .map_err(|error| TransitionError::Rule(block.hash(), error))?;
-        remember_verified(self.shared, &block, Some(&scripts));
+            .map_err(|error| ConnectError::Rule(block.hash(), error))?;
+        cache_verified(self.shared, &block, Some(&scripts));
         Ok(())
     }
 
-    fn keep(&mut self, block: &CheckedBlock) {
-        self.kept_bytes = self.kept_bytes.saturating_add(block.encoded_len());
-        if self.kept_bytes <= KEPT_BYTES {
-            self.kept.insert(block.hash(), Arc::clone(block.block()));
+    fn cache_block(&mut self, block: &CheckedBlock) {
+        self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
+        if self.cached_bytes <= CACHED_BLOCK_BYTES {
+            self.cached_blocks
+                .insert(block.hash(), Arc::clone(block.block()));
         }
     }
 
@@ -314,21 +316,21 @@ impl<'s, 't> Transition<'s, 't> {
         mut self,
         before: &CoinStats,
         tip: &BlockHash,
-    ) -> Result<Finished<'s>, StorageError> {
+    ) -> Result<FinishedUpdate<'s>, StorageError> {
         let stats = before
             .after(&self.diff, *tip, self.height_of(tip))
             .ok_or_else(|| missing("a consistent UTXO statistics record", tip))?;
         self.batch.apply(&self.diff, &stats);
-        Ok(Finished {
+        Ok(FinishedUpdate {
             batch: self.batch,
             diff: self.diff,
             stats,
-            kept: self.kept,
+            cached_blocks: self.cached_blocks,
         })
     }
 
     fn height_of(&self, hash: &BlockHash) -> u32 {
-        self.tree.get(hash).map_or(0, |record| record.height)
+        self.block_index.get(hash).map_or(0, |record| record.height)
     }
 }
 

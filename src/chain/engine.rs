@@ -4,15 +4,15 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, RwLock};
 
-use super::block_index::BlockTree;
+use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
-use super::connect::{Transition, TransitionError};
+use super::connect::{ChainUpdate, ConnectError};
 use super::error::{ChainError, SubmitError};
 use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
-use super::state::{Shared, known_header};
+use super::state::{SharedState, check_known_header};
 use super::verify::startup;
-use crate::consensus::{ChainSpec, CheckedBlock, Verdict};
+use crate::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
 use crate::events::{ChainEvent, EventLog};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 use crate::storage::{BodyState, Durability, HeaderRecord, Store};
@@ -46,7 +46,7 @@ pub struct HeadersAccepted {
 
 /// Block index changes that are not on disk yet. They are committed together with the tip change
 /// that they cause.
-pub(super) struct Pending {
+pub(super) struct PendingWrite {
     /// The newly submitted block, if any.
     pub block: Option<CheckedBlock>,
     /// The serialization of `block`.
@@ -54,12 +54,12 @@ pub(super) struct Pending {
     /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
     /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
-    pub followed: bool,
+    pub defer_sync: bool,
 }
 
 /// The only writer of the block index and the database.
 pub(super) struct Engine {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<SharedState>,
     pub(super) stats: CoinStats,
     pub(super) coins: CoinCache,
     pub(super) sync_writes: bool,
@@ -84,15 +84,16 @@ impl Engine {
         if is_new {
             records.push((genesis_hash, genesis_record(&genesis)));
         }
-        let stats = match is_new {
-            true => startup::check_is_new(&store)?,
-            false => startup::check_tip(&store, &genesis_hash)?,
+        let stats = if is_new {
+            startup::check_is_new(&store)?
+        } else {
+            startup::check_tip(&store, &genesis_hash)?
         };
-        let shared = Arc::new(Shared {
-            tree: RwLock::new(BlockTree::new(genesis_hash, records)),
+        let shared = Arc::new(SharedState {
+            block_index: RwLock::new(BlockIndex::new(genesis_hash, records)),
             signatures: Arc::default(),
             scripts: ScriptPool::start().map_err(ChainError::Thread)?,
-            is_ending: AtomicBool::new(false),
+            is_shutting_down: AtomicBool::new(false),
             spec,
             store,
             events,
@@ -108,7 +109,7 @@ impl Engine {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
             let tip = engine.stats.tip;
-            if !engine.shared.tree_mut().restore_active(&tip) {
+            if !engine.shared.block_index_mut().restore_active(&tip) {
                 return Err(ChainError::Damaged(format!(
                     "blocks below the tip {tip} are missing"
                 )));
@@ -118,7 +119,7 @@ impl Engine {
         Ok(engine)
     }
 
-    pub const fn shared(&self) -> &Arc<Shared> {
+    pub const fn shared(&self) -> &Arc<SharedState> {
         &self.shared
     }
 
@@ -128,19 +129,19 @@ impl Engine {
         batch.put_header(&hash, &genesis_record(&genesis));
         batch.put_body(&hash, 0, &genesis.to_bytes());
         let block = CheckedBlock::trusted(Arc::new(genesis), hash);
-        let tree = shared.tree();
-        let mut transition = Transition::new(&shared, &tree, &self.coins, batch);
-        let connected = transition.connect(&hash, Some(&block));
-        match connected.and_then(|()| transition.verify()) {
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, batch);
+        let connected = update.connect(&hash, Some(&block));
+        match connected.and_then(|()| update.verify()) {
             Ok(()) => {}
-            Err(TransitionError::Storage(error)) => return Err(error.into()),
-            Err(TransitionError::Rule(_, rule)) => {
+            Err(ConnectError::Storage(error)) => return Err(error.into()),
+            Err(ConnectError::Rule(_, rule)) => {
                 return Err(ChainError::Damaged(format!(
                     "the chain spec's genesis block is invalid: {rule}"
                 )));
             }
         }
-        let done = transition.finish(&self.stats, &hash)?;
+        let done = update.finish(&self.stats, &hash)?;
         shared.store.commit(done.batch, Durability::Synced)?;
         // Give every column family an SST file: RocksDB's repair finds column families only through
         // their SST files.
@@ -159,22 +160,24 @@ impl Engine {
         let mut batch = shared.store.batch();
         let mut new = 0;
         let mut outcome = Ok(());
-        let before = shared.tree().best_header().1.chainwork;
+        let before = shared.block_index().best_header().1.chainwork;
         for header in headers {
             let hash = header.hash();
-            let judged = {
-                let tree = shared.tree();
-                if tree.get(&hash).is_some() {
-                    known_header(&tree, &hash).map(|()| None)
+            let validated = {
+                let block_index = shared.block_index();
+                if block_index.get(&hash).is_some() {
+                    check_known_header(&block_index, &hash).map(|()| None)
                 } else {
-                    shared.judge_header(&tree, header, &hash, now).map(Some)
+                    shared
+                        .validate_header(&block_index, header, &hash, now)
+                        .map(Some)
                 }
             };
-            match judged {
+            match validated {
                 Ok(None) => {}
                 Ok(Some(record)) => {
                     batch.put_header(&hash, &record);
-                    shared.tree_mut().insert(hash, record);
+                    shared.block_index_mut().insert(hash, record);
                     new += 1;
                 }
                 Err(error) => {
@@ -188,8 +191,8 @@ impl Engine {
             shared.store.commit(batch, Durability::Buffered)?;
         }
         let best = {
-            let tree = shared.tree();
-            let (hash, record) = tree.best_header();
+            let block_index = shared.block_index();
+            let (hash, record) = block_index.best_header();
             (hash, record.height, record.chainwork)
         };
         if best.2 > before {
@@ -205,7 +208,7 @@ impl Engine {
         now: u64,
     ) -> Result<BlockAccepted, SubmitError> {
         let hash = block.hash();
-        let result = self.judge_block(block, &hash, now);
+        let result = self.process_block(block, &hash, now);
         if let Err(SubmitError::Invalid(rule)) = &result {
             self.publish(ChainEvent::Rejected {
                 hash,
@@ -215,39 +218,39 @@ impl Engine {
         result
     }
 
-    fn judge_block(
+    fn process_block(
         &mut self,
         mut block: PreparedBlock,
         hash: &BlockHash,
         now: u64,
     ) -> Result<BlockAccepted, SubmitError> {
         let shared = Arc::clone(&self.shared);
-        if shared.tree().has_body(hash) {
-            known_header(&shared.tree(), hash)?;
+        if shared.block_index().has_body(hash) {
+            check_known_header(&shared.block_index(), hash)?;
             return Ok(BlockAccepted::AlreadyKnown);
         }
         self.accept_headers(&[block.block().header], now)?;
         let checked = {
-            let tree = shared.tree();
-            shared.check_body(&tree, &mut block)
+            let block_index = shared.block_index();
+            shared.check_body(&block_index, &mut block)
         };
         let checked = match checked {
             Ok(checked) => checked,
             Err(rule) => {
-                if rule.verdict() == Verdict::Invalid {
-                    self.remember_invalid(hash)?;
+                if rule.validation_result() == BlockValidationResult::Invalid {
+                    self.persist_invalid(hash)?;
                 }
                 return Err(rule.into());
             }
         };
         let tx_count = u32::try_from(checked.txids().len()).unwrap_or(u32::MAX);
-        let mut changed = shared.tree_mut().body_stored(hash, tx_count);
+        let mut changed = shared.block_index_mut().body_stored(hash, tx_count);
         if !changed.contains(hash) {
             changed.push(*hash);
         }
-        let pending = Pending {
+        let pending = PendingWrite {
             block: Some(checked),
-            followed: block.is_followed(),
+            defer_sync: block.is_sync_deferred(),
             raw: block.into_raw(),
             changed,
         };
@@ -255,10 +258,10 @@ impl Engine {
         if let Some((_, rule)) = rejected.into_iter().find(|(bad, _)| bad == hash) {
             return Err(SubmitError::Invalid(rule));
         }
-        let tree = shared.tree();
-        known_header(&tree, hash)?;
-        let height = tree.get(hash).map_or(0, |record| record.height);
-        Ok(if tree.is_active(hash) {
+        let block_index = shared.block_index();
+        check_known_header(&block_index, hash)?;
+        let height = block_index.get(hash).map_or(0, |record| record.height);
+        Ok(if block_index.is_active(hash) {
             BlockAccepted::NewTip { height }
         } else {
             BlockAccepted::SideBranch { height }

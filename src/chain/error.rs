@@ -1,6 +1,6 @@
 //! Errors from submitting blocks and from opening the chain.
 
-use crate::consensus::{RuleError, Verdict};
+use crate::consensus::{BlockValidationResult, RuleError};
 use crate::primitives::BlockHash;
 use crate::storage::StorageError;
 
@@ -73,10 +73,12 @@ impl SubmitError {
 
 impl From<RuleError> for SubmitError {
     fn from(rule: RuleError) -> Self {
-        match (rule.verdict(), rule) {
+        match (rule.validation_result(), rule) {
             (_, RuleError::TimeTooNew { time, limit }) => Self::Future { time, limit },
-            (Verdict::Mutated, rule) => Self::Mutated(rule),
-            (Verdict::Invalid | Verdict::Future, rule) => Self::Invalid(rule),
+            (BlockValidationResult::Mutated, rule) => Self::Mutated(rule),
+            (BlockValidationResult::Invalid | BlockValidationResult::Future, rule) => {
+                Self::Invalid(rule)
+            }
         }
     }
 }

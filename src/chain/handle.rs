@@ -11,7 +11,7 @@ use super::error::SubmitError;
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
 use super::signature_cache::SignatureCache;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::events::{EventLog, EventReader};
 use crate::primitives::{Block, BlockHash, BlockHeader};
 
@@ -41,7 +41,7 @@ pub(super) enum Command {
 #[derive(Clone)]
 pub struct ChainHandle {
     reader: ChainReader,
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     commands: mpsc::Sender<Command>,
     failure: watch::Receiver<Option<String>>,
     clock: Clock,
@@ -49,9 +49,9 @@ pub struct ChainHandle {
 
 /// The future result of a block queued with [`ChainHandle::send_block`].
 #[derive(Debug)]
-pub struct BlockAnswer(oneshot::Receiver<Result<BlockAccepted, SubmitError>>);
+pub struct PendingBlockResult(oneshot::Receiver<Result<BlockAccepted, SubmitError>>);
 
-impl BlockAnswer {
+impl PendingBlockResult {
     /// Waits for the validation result.
     ///
     /// # Errors
@@ -73,16 +73,16 @@ impl BlockAnswer {
 }
 
 macro_rules! command {
-    ($(#[$doc:meta])* $name:ident, $blocking:ident, $argument:ident: $type:ty => $variant:ident -> $answer:ty) => {
+    ($(#[$doc:meta])* $name:ident, $blocking:ident, $argument:ident: $type:ty => $variant:ident -> $response:ty) => {
         $(#[$doc])*
         ///
         /// # Errors
         /// A [`SubmitError`] on rejection, storage failure or shutdown.
-        pub async fn $name(&self, $argument: $type) -> Result<$answer, SubmitError> {
-            let (reply, answer) = oneshot::channel();
+        pub async fn $name(&self, $argument: $type) -> Result<$response, SubmitError> {
+            let (reply, response) = oneshot::channel();
             let command = Command::$variant($argument.into(), reply);
             self.commands.send(command).await.map_err(|_| SubmitError::Stopped)?;
-            answer.await.map_err(|_| SubmitError::Stopped)?
+            response.await.map_err(|_| SubmitError::Stopped)?
         }
 
         /// Blocking variant of the async method of the same name.
@@ -92,15 +92,15 @@ macro_rules! command {
         ///
         /// # Panics
         /// Panics if called from an async runtime.
-        pub fn $blocking(&self, $argument: $type) -> Result<$answer, SubmitError> {
-            self.ask_blocking(|reply| Command::$variant($argument.into(), reply))
+        pub fn $blocking(&self, $argument: $type) -> Result<$response, SubmitError> {
+            self.request_blocking(|reply| Command::$variant($argument.into(), reply))
         }
     };
 }
 
 impl ChainHandle {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<SharedState>,
         commands: mpsc::Sender<Command>,
         failure: watch::Receiver<Option<String>>,
         clock: Clock,
@@ -114,12 +114,15 @@ impl ChainHandle {
         }
     }
 
-    fn ask_blocking<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Result<T, SubmitError> {
-        let (reply, answer) = oneshot::channel();
+    fn request_blocking<T>(
+        &self,
+        command: impl FnOnce(Reply<T>) -> Command,
+    ) -> Result<T, SubmitError> {
+        let (reply, response) = oneshot::channel();
         self.commands
             .blocking_send(command(reply))
             .map_err(|_| SubmitError::Stopped)?;
-        answer.blocking_recv().map_err(|_| SubmitError::Stopped)?
+        response.blocking_recv().map_err(|_| SubmitError::Stopped)?
     }
 
     /// Validates and stores a block whose parent header is known.
@@ -130,12 +133,12 @@ impl ChainHandle {
         &self,
         block: impl Into<Arc<Block>> + Send,
     ) -> Result<BlockAccepted, SubmitError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let block = Box::new(PreparedBlock::received(block.into()));
         let command = Command::Block(block, false, reply);
         let sent = self.commands.send(command).await;
         sent.map_err(|_| SubmitError::Stopped)?;
-        answer.await.map_err(|_| SubmitError::Stopped)?
+        response.await.map_err(|_| SubmitError::Stopped)?
     }
 
     /// Blocking variant of [`Self::submit_block`].
@@ -150,7 +153,7 @@ impl ChainHandle {
         block: impl Into<Arc<Block>>,
     ) -> Result<BlockAccepted, SubmitError> {
         let block = Box::new(PreparedBlock::received(block.into()));
-        self.ask_blocking(|reply| Command::Block(block, false, reply))
+        self.request_blocking(|reply| Command::Block(block, false, reply))
     }
 
     /// Like [`Self::submit_block_blocking`], but may skip the fsync. Use it when another block
@@ -161,12 +164,12 @@ impl ChainHandle {
     ///
     /// # Panics
     /// Panics if called from an async runtime.
-    pub fn submit_followed_block_blocking(
+    pub fn submit_unsynced_block_blocking(
         &self,
         block: impl Into<Arc<Block>>,
     ) -> Result<BlockAccepted, SubmitError> {
-        let block = Box::new(PreparedBlock::received(block.into()).followed());
-        self.ask_blocking(|reply| Command::Block(block, false, reply))
+        let block = Box::new(PreparedBlock::received(block.into()).defer_sync());
+        self.request_blocking(|reply| Command::Block(block, false, reply))
     }
 
     /// Fsyncs all accepted blocks. Needed if a series of [`Self::submit_unsynced_block_blocking`]
@@ -178,7 +181,7 @@ impl ChainHandle {
     /// # Panics
     /// Panics if called from an async runtime.
     pub fn sync_blocking(&self) -> Result<(), SubmitError> {
-        self.ask_blocking(Command::Sync)
+        self.request_blocking(Command::Sync)
     }
 
     /// Queues a block without waiting for its result, so that consecutive blocks can be pipelined.
@@ -191,12 +194,12 @@ impl ChainHandle {
         &self,
         block: Arc<Block>,
         more: bool,
-    ) -> Result<BlockAnswer, SubmitError> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<PendingBlockResult, SubmitError> {
+        let (reply, response) = oneshot::channel();
         let block = Box::new(PreparedBlock::received(block));
         let sent = self.commands.send(Command::Block(block, more, reply)).await;
         sent.map_err(|_| SubmitError::Stopped)?;
-        Ok(BlockAnswer(answer))
+        Ok(PendingBlockResult(response))
     }
 
     /// Blocking variant of [`Self::send_block`] for a prepared block, with `more` set.
@@ -206,12 +209,15 @@ impl ChainHandle {
     ///
     /// # Panics
     /// Panics if called from an async runtime.
-    pub fn send_block_blocking(&self, block: PreparedBlock) -> Result<BlockAnswer, SubmitError> {
-        let (reply, answer) = oneshot::channel();
+    pub fn send_block_blocking(
+        &self,
+        block: PreparedBlock,
+    ) -> Result<PendingBlockResult, SubmitError> {
+        let (reply, response) = oneshot::channel();
         let command = Command::Block(Box::new(block), true, reply);
         let sent = self.commands.blocking_send(command);
         sent.map_err(|_| SubmitError::Stopped)?;
-        Ok(BlockAnswer(answer))
+        Ok(PendingBlockResult(response))
     }
 
     command! {
@@ -281,15 +287,15 @@ impl ChainHandle {
     /// Whether any accepted block is not fsynced yet.
     #[cfg(test)]
     pub(crate) fn has_unsynced_blocking(&self) -> bool {
-        self.ask_blocking(Command::HasUnsynced)
+        self.request_blocking(Command::HasUnsynced)
             .expect("the chain thread is running")
     }
 
     /// Signals that the node is shutting down. Work in progress is completed, except reorgs and
     /// other multi-block tip changes: they could outlast the shutdown, so the next startup
     /// completes them.
-    pub fn begin_end(&self) {
-        self.shared.is_ending.store(true, Ordering::Relaxed);
+    pub fn begin_shutdown(&self) {
+        self.shared.is_shutting_down.store(true, Ordering::Relaxed);
     }
 
     /// Asks the chain thread to finish its queued work and exit.

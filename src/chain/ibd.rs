@@ -16,16 +16,17 @@
 
 use std::sync::Arc;
 
-use super::block_index::BlockTree;
+use super::block_index::BlockIndex;
 use super::connect::{
-    COIN_BYTES, Coins, Judged, TransitionError, judge, missing, put_connected, remember_verified,
+    COIN_BYTES, CoinsView, ConnectEffects, ConnectError, cache_verified, missing, put_connected,
+    validate_for_connect,
 };
 use super::engine::{BlockAccepted, Engine};
 use super::error::SubmitError;
 use super::handle::Reply;
 use super::prepared::PreparedBlock;
 use super::script_pool::PendingScripts;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::consensus::CheckedBlock;
 use crate::events::ChainEvent;
 use crate::primitives::{BlockHash, UtxoDiff};
@@ -55,8 +56,8 @@ struct Segment<'s> {
 }
 
 /// The uncommitted segments: one being filled, and at most one being verified.
-pub(super) struct CatchUp<'s> {
-    shared: &'s Shared,
+pub(super) struct IbdPipeline<'s> {
+    shared: &'s SharedState,
     /// A full segment that is waiting for script verification.
     full: Option<Segment<'s>>,
     open: Segment<'s>,
@@ -66,7 +67,7 @@ pub(super) struct CatchUp<'s> {
 pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
 impl<'s> Segment<'s> {
-    fn new(shared: &'s Shared) -> Self {
+    fn new(shared: &'s SharedState) -> Self {
         Self {
             batch: shared.store.batch(),
             diff: UtxoDiff::default(),
@@ -81,8 +82,8 @@ impl<'s> Segment<'s> {
     }
 }
 
-impl<'s> CatchUp<'s> {
-    pub fn new(shared: &'s Shared) -> Self {
+impl<'s> IbdPipeline<'s> {
+    pub fn new(shared: &'s SharedState) -> Self {
         Self {
             shared,
             full: None,
@@ -114,39 +115,41 @@ impl<'s> CatchUp<'s> {
         now: u64,
     ) -> Result<Option<NotStaged>, SubmitError> {
         let shared = self.shared;
-        let tree = shared.tree();
-        let Some((record, is_new)) = self.record_of(engine, &tree, &block, now) else {
+        let block_index = shared.block_index();
+        let Some((record, is_new)) = self.stageable_record(engine, &block_index, &block, now)
+        else {
             return Ok(Some((block, reply)));
         };
-        let Ok(checked) = shared.check_body(&tree, &mut block) else {
+        let Ok(checked) = shared.check_body(&block_index, &mut block) else {
             return Ok(Some((block, reply)));
         };
         let changes: Vec<&UtxoDiff> = std::iter::once(&self.open.diff)
             .chain(self.full.as_ref().map(|segment| &segment.diff))
             .collect();
-        let coins = Coins {
+        let coins = CoinsView {
             changes: &changes,
             cache: &engine.coins,
             store: &shared.store,
         };
-        let judged = match judge(shared, &tree, &checked, record.height, &coins) {
-            Ok(judged) => judged,
-            Err(TransitionError::Rule(..)) => return Ok(Some((block, reply))),
-            Err(TransitionError::Storage(error)) => {
-                let failure = SubmitError::from(error);
-                let _ = reply.send(Err(failure.clone()));
-                return Err(failure);
-            }
-        };
-        drop(tree);
+        let effects =
+            match validate_for_connect(shared, &block_index, &checked, record.height, &coins) {
+                Ok(effects) => effects,
+                Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
+                Err(ConnectError::Storage(error)) => {
+                    let failure = SubmitError::from(error);
+                    let _ = reply.send(Err(failure.clone()));
+                    return Err(failure);
+                }
+            };
+        drop(block_index);
         if is_new {
             self.insert_header(engine, &checked, &record);
         }
-        let Judged {
+        let ConnectEffects {
             diff,
             undo,
             scripts,
-        } = judged;
+        } = effects;
         let record = HeaderRecord {
             tx_count: u32::try_from(checked.txids().len()).ok(),
             ..record
@@ -165,7 +168,7 @@ impl<'s> CatchUp<'s> {
             reply,
         });
         if segment.is_full() {
-            self.write_full(engine, now)?;
+            self.commit_full(engine, now)?;
             let full = std::mem::replace(&mut self.open, Segment::new(shared));
             if !full.blocks.is_empty() {
                 self.full = Some(full);
@@ -176,32 +179,32 @@ impl<'s> CatchUp<'s> {
 
     /// Returns the block's future header record and whether the header is new. `None` if the block
     /// needs the single-block path.
-    fn record_of(
+    fn stageable_record(
         &self,
         engine: &Engine,
-        tree: &BlockTree,
+        block_index: &BlockIndex,
         block: &PreparedBlock,
         now: u64,
     ) -> Option<(HeaderRecord, bool)> {
         let header = &block.block().header;
         let hash = block.hash();
-        let active = tree.tip().0;
+        let active = block_index.tip().0;
         let tip = self.last().unwrap_or(active);
         if header.prev_block != tip
-            || !engine.is_catching_up(u64::from(header.time), now)
-            || tree.best_candidate() != Some(active)
+            || !engine.is_ibd_block(u64::from(header.time), now)
+            || block_index.best_candidate() != Some(active)
         {
             return None;
         }
-        let (record, is_new) = match tree.get(&hash) {
-            Some(known) if tree.is_plain(&hash) => (*known, false),
+        let (record, is_new) = match block_index.get(&hash) {
+            Some(known) if block_index.awaits_body(&hash) => (*known, false),
             Some(_) => return None,
             None => {
-                let judged = self.shared.judge_header(tree, header, &hash, now);
-                (judged.ok()?, true)
+                let effects = self.shared.validate_header(block_index, header, &hash, now);
+                (effects.ok()?, true)
             }
         };
-        let received = tree.next_received() + self.staged().count() as u64;
+        let received = block_index.next_received() + self.staged().count() as u64;
         let record = HeaderRecord {
             received: Some(received),
             ..record
@@ -218,10 +221,10 @@ impl<'s> CatchUp<'s> {
             ..*record
         };
         let (before, after) = {
-            let mut tree = self.shared.tree_mut();
-            let before = tree.best_header().1.chainwork;
-            tree.insert(checked.hash(), header_only);
-            (before, tree.best_header().1.chainwork)
+            let mut block_index = self.shared.block_index_mut();
+            let before = block_index.best_header().1.chainwork;
+            block_index.insert(checked.hash(), header_only);
+            (before, block_index.best_header().1.chainwork)
         };
         if after > before {
             engine.publish(ChainEvent::HeadersAdvanced {
@@ -231,18 +234,18 @@ impl<'s> CatchUp<'s> {
     }
 
     /// Commits all staged blocks.
-    pub fn settle(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
-        self.write_full(engine, now)?;
+    pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+        self.commit_full(engine, now)?;
         let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
         if !open.blocks.is_empty() {
             self.full = Some(open);
         }
-        self.write_full(engine, now)
+        self.commit_full(engine, now)
     }
 
     /// Waits for the full segment's scripts, commits it and responds to the submitters. If a script
     /// fails, all staged blocks are resubmitted one at a time.
-    fn write_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+    fn commit_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
         let Some(segment) = self.full.take() else {
             return Ok(());
         };
@@ -257,7 +260,7 @@ impl<'s> CatchUp<'s> {
             let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
             let mut blocks = segment.blocks;
             blocks.extend(open.blocks);
-            return take_apart(engine, blocks, now);
+            return resubmit_individually(engine, blocks, now);
         }
         let Segment {
             batch,
@@ -268,9 +271,9 @@ impl<'s> CatchUp<'s> {
         let written = write(engine, batch, &diff, &blocks, now).map_err(SubmitError::from);
         for staged in blocks {
             let height = staged.record.height;
-            let answer = written.clone().map(|()| BlockAccepted::NewTip { height });
+            let result = written.clone().map(|()| BlockAccepted::NewTip { height });
             // The submitter may have dropped its receiver.
-            let _ = staged.reply.send(answer);
+            let _ = staged.reply.send(result);
         }
         written
     }
@@ -297,22 +300,22 @@ fn write(
     shared.store.commit(batch, durability)?;
     {
         // Update the block index immediately: until then, it disagrees with the database.
-        let mut tree = shared.tree_mut();
+        let mut block_index = shared.block_index_mut();
         let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
         for (hash, staged) in hashes.iter().zip(blocks) {
-            tree.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
-            let received = tree.get(hash).and_then(|record| record.received);
+            block_index.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
+            let received = block_index.get(hash).and_then(|record| record.received);
             assert_eq!(
                 received, staged.record.received,
                 "no other block is accepted while blocks are staged"
             );
         }
-        tree.set_active(engine.stats.height, &hashes);
+        block_index.set_active(engine.stats.height, &hashes);
     }
-    engine.follow_coins(diff, time, now);
+    engine.update_coin_cache(diff, time, now);
     engine.stats = stats;
     for staged in blocks {
-        remember_verified(&shared, &staged.checked, staged.scripts.as_ref());
+        cache_verified(&shared, &staged.checked, staged.scripts.as_ref());
         engine.publish(ChainEvent::Connected {
             hash: staged.checked.hash(),
             height: staged.record.height,
@@ -327,14 +330,18 @@ fn write(
 }
 
 /// Resubmits staged blocks through the single-block path.
-fn take_apart(engine: &mut Engine, blocks: Vec<Staged>, now: u64) -> Result<(), SubmitError> {
+fn resubmit_individually(
+    engine: &mut Engine,
+    blocks: Vec<Staged>,
+    now: u64,
+) -> Result<(), SubmitError> {
     let shared = Arc::clone(engine.shared());
     // Their headers are in the block index but not on disk. Store them first, because a stored
     // header needs a stored parent.
     let mut batch = shared.store.batch();
     for staged in &blocks {
         let hash = staged.checked.hash();
-        if let Some(record) = shared.tree().get(&hash) {
+        if let Some(record) = shared.block_index().get(&hash) {
             batch.put_header(&hash, record);
         }
     }

@@ -52,11 +52,13 @@ pub use clock::{Clock, SettableClock, system_clock};
 pub use compat::*;
 pub use engine::{BlockAccepted, HeadersAccepted};
 pub use error::{ChainError, SubmitError};
-pub use handle::{BlockAnswer, ChainHandle};
+pub use handle::{ChainHandle, PendingBlockResult};
 pub use prepared::PreparedBlock;
 pub use proposal::ProposalError;
 pub use reader::{AllCoins, ChainReader, HeaderInfo, Tip, TxLocation};
 pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
 pub use signature_cache::SignatureCache;
-pub use verify::{Audit, ColumnAudit, Inspection, Revalidation, RowSum, inspect, stored_spec};
+pub use verify::{
+    Audit, ColumnAudit, ColumnDigest, Inspection, Revalidation, inspect, stored_spec,
+};
 pub use writer::{ChainOptions, ChainWriter, WriterFailure, open};

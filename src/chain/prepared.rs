@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_in_isolation};
+use crate::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_context_free};
 use crate::primitives::{Block, BlockHash, DecodeError, Encode};
 
 /// A block with its hash and, once computed, its serialization and the result of its context-free
@@ -16,7 +16,7 @@ pub struct PreparedBlock {
     hash: BlockHash,
     raw: Option<Vec<u8>>,
     checked: Option<Result<CheckedBlock, RuleError>>,
-    followed: bool,
+    defer_sync: bool,
 }
 
 impl PreparedBlock {
@@ -27,16 +27,16 @@ impl PreparedBlock {
             block,
             raw: None,
             checked: None,
-            followed: false,
+            defer_sync: false,
         }
     }
 
     /// Allows the chain to skip the fsync for this block. Use it when another block follows
     /// immediately: the last block's fsync covers the earlier ones.
     #[must_use]
-    pub fn followed(self) -> Self {
+    pub fn defer_sync(self) -> Self {
         Self {
-            followed: true,
+            defer_sync: true,
             ..self
         }
     }
@@ -51,11 +51,11 @@ impl PreparedBlock {
         let (block, hash) = (Arc::new(block), block_hash(&raw));
         let hashed = CheckedBlock::hashed(Arc::clone(&block), hash, txids, raw.len());
         Ok(Self {
-            checked: Some(check_hashed_block_in_isolation(spec, hashed)),
+            checked: Some(check_hashed_block_context_free(spec, hashed)),
             block,
             hash,
             raw: Some(raw),
-            followed: false,
+            defer_sync: false,
         })
     }
 
@@ -75,8 +75,8 @@ impl PreparedBlock {
     }
 
     /// Whether [`Self::defer_sync`] was called.
-    pub(super) const fn is_followed(&self) -> bool {
-        self.followed
+    pub(super) const fn is_sync_deferred(&self) -> bool {
+        self.defer_sync
     }
 
     /// Runs the context-free checks, or returns their cached result.
@@ -84,7 +84,7 @@ impl PreparedBlock {
         let (block, hash) = (&self.block, self.hash);
         let checked = self.checked.get_or_insert_with(|| {
             let hashed = CheckedBlock::trusted(Arc::clone(block), hash);
-            check_hashed_block_in_isolation(spec, hashed)
+            check_hashed_block_context_free(spec, hashed)
         });
         checked.clone()
     }

@@ -8,10 +8,9 @@ use std::sync::Arc;
 
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::consensus::{
-    CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_in_parent_context,
-    connect_block,
+    CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_contextual, connect_block,
 };
 use crate::primitives::{Block, BlockHash, Coin, OutPoint};
 use crate::storage::{BodyState, StorageError};
@@ -64,29 +63,29 @@ impl ChainReader {
     }
 }
 
-impl Shared {
+impl SharedState {
     fn check_proposal(&self, block: Block, now: u64) -> Result<(), ProposalError> {
         let mut block = PreparedBlock::received(Arc::new(block));
         let header = block.block().header;
         let parent = header.prev_block;
         let (context, checked) = {
-            let tree = self.tree();
-            if let Some(record) = tree.get(&block.hash()) {
+            let block_index = self.block_index();
+            if let Some(record) = block_index.get(&block.hash()) {
                 return Err(match record.state {
-                    _ if tree.is_bad(&block.hash()) => ProposalError::DuplicateInvalid,
+                    _ if block_index.is_invalid(&block.hash()) => ProposalError::DuplicateInvalid,
                     BodyState::Connected => ProposalError::Duplicate,
                     BodyState::HeaderOnly | BodyState::Stored | BodyState::Invalid => {
                         ProposalError::DuplicateInconclusive
                     }
                 });
             }
-            if tree.tip().0 != parent {
+            if block_index.tip().0 != parent {
                 return Err(ProposalError::NotOnTip);
             }
-            let context = tree.parent_context(&parent);
+            let context = block_index.parent_context(&parent);
             let context = context.ok_or(ProposalError::NotOnTip)?;
-            check_header_in_parent_context(&self.spec, &header, &context, now)?;
-            (context, self.check_body(&tree, &mut block)?)
+            check_header_contextual(&self.spec, &header, &context, now)?;
+            (context, self.check_body(&block_index, &mut block)?)
         };
         let coins = self.coins_of_tip(&checked, &parent)?;
         self.connect_proposal(&checked, &context, &coins)
@@ -102,7 +101,7 @@ impl Shared {
             let stats = self.store.coin_stats()?;
             Ok(stats.is_some_and(|stats| stats.tip == *tip))
         };
-        let moves = self.tree().moves();
+        let counts = self.block_index().change_counts();
         if !is_stored_tip()? {
             return Err(ProposalError::NotOnTip);
         }
@@ -110,7 +109,7 @@ impl Shared {
         let coins = self.store.coins(&outpoints)?;
         // Coins and statistics are committed atomically, so an unchanged tip means a consistent
         // read. The counters catch a reorg away from the tip and back.
-        if !is_stored_tip()? || self.tree().moves() != moves {
+        if !is_stored_tip()? || self.block_index().change_counts() != counts {
             return Err(ProposalError::NotOnTip);
         }
         let found = outpoints.into_iter().zip(coins);
@@ -129,9 +128,9 @@ impl Shared {
             height: parent.height + 1,
             median_time_past: parent.median_time_past,
             median_time_at: &|height| {
-                let tree = self.tree();
-                let ancestor = tree.ancestor(&parent.hash, height);
-                ancestor.map_or(0, |hash| tree.median_time_past(&hash))
+                let block_index = self.block_index();
+                let ancestor = block_index.ancestor(&parent.hash, height);
+                ancestor.map_or(0, |hash| block_index.median_time_past(&hash))
             },
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use super::block_index::ChainTip;
 use super::error::SubmitError;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::consensus::{ChainSpec, HeaderChain, ParentContext};
 use crate::primitives::{
     Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Transaction,
     Txid, Work,
 };
-use crate::storage::{BodyState, HistoryRow, StorageError, Store};
+use crate::storage::{BodyState, HistoryEntry, StorageError, Store};
 
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
@@ -75,15 +75,15 @@ pub type AllCoins<'a> = Box<dyn Iterator<Item = Result<(OutPoint, Coin), Storage
 /// A cloneable, read-only view of the chain.
 #[derive(Clone)]
 pub struct ChainReader {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
 }
 
 impl ChainReader {
-    pub(super) const fn new(shared: Arc<Shared>) -> Self {
+    pub(super) const fn new(shared: Arc<SharedState>) -> Self {
         Self { shared }
     }
 
-    pub(super) const fn shared(&self) -> &Arc<Shared> {
+    pub(super) const fn shared(&self) -> &Arc<SharedState> {
         &self.shared
     }
 
@@ -98,49 +98,49 @@ impl ChainReader {
 
     /// The tip of the active chain.
     pub fn tip(&self) -> Tip {
-        let tree = self.shared.tree();
-        let (hash, record) = tree.tip();
+        let block_index = self.shared.block_index();
+        let (hash, record) = block_index.tip();
         Tip {
             hash,
             height: record.height,
             header: record.header,
             chainwork: record.chainwork,
-            median_time_past: tree.median_time_past(&hash),
+            median_time_past: block_index.median_time_past(&hash),
         }
     }
 
     /// Number of tip updates since startup. If it is equal before and after a series of queries,
     /// they all saw the same chain.
-    pub fn moves(&self) -> u64 {
-        self.shared.tree().moves().0
+    pub fn tip_change_count(&self) -> u64 {
+        self.shared.block_index().change_counts().0
     }
 
     /// Number of tip updates since startup that disconnected blocks. If it is equal before and
     /// after a series of queries, the chain only grew in between.
-    pub fn retreats(&self) -> u64 {
-        self.shared.tree().moves().1
+    pub fn rollback_count(&self) -> u64 {
+        self.shared.block_index().change_counts().1
     }
 
     /// The valid header with the most work; its body may be missing.
     pub fn best_header(&self) -> HeaderInfo {
-        let hash = self.shared.tree().best_header().0;
+        let hash = self.shared.block_index().best_header().0;
         self.header_info(&hash)
             .expect("headers are never removed from the block index")
     }
 
     /// Looks up a header in the block index.
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
-        let tree = self.shared.tree();
-        let record = tree.get(hash)?;
+        let block_index = self.shared.block_index();
+        let record = block_index.get(hash)?;
         Some(HeaderInfo {
             hash: *hash,
             header: record.header,
             height: record.height,
             chainwork: record.chainwork,
             state: record.state,
-            is_invalid: tree.is_bad(hash),
-            in_active_chain: tree.is_active(hash),
-            median_time_past: tree.median_time_past(hash),
+            is_invalid: block_index.is_invalid(hash),
+            in_active_chain: block_index.is_active(hash),
+            median_time_past: block_index.median_time_past(hash),
             tx_count: record.tx_count,
         })
     }
@@ -148,43 +148,46 @@ impl ChainReader {
     /// Returns a [`HeaderChain`] ending at a known header, for validating its successors without
     /// storing them.
     pub fn header_chain(&self, hash: &BlockHash) -> Option<HeaderChain> {
-        self.shared.tree().header_chain(hash)
+        self.shared.block_index().header_chain(hash)
     }
 
     /// Number of headers in the block index.
     pub fn header_count(&self) -> usize {
-        self.shared.tree().len()
+        self.shared.block_index().len()
     }
 
     /// The hash of the active chain's block at a height.
     pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
-        self.shared.tree().active_at(height)
+        self.shared.block_index().active_at(height)
     }
 
     /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
     pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
-        self.shared.tree().ancestor(hash, height)
+        self.shared.block_index().ancestor(hash, height)
     }
 
     /// Median time past of the active chain's block at `height`, or 0 above the tip.
     pub fn median_time_at(&self, height: u32) -> u32 {
-        let tree = self.shared.tree();
-        tree.active_at(height)
-            .map_or(0, |hash| tree.median_time_past(&hash))
+        let block_index = self.shared.block_index();
+        block_index
+            .active_at(height)
+            .map_or(0, |hash| block_index.median_time_past(&hash))
     }
 
     /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
     /// the tip.
     pub fn transactions_up_to(&self, height: u32) -> u64 {
-        let tree = self.shared.tree();
-        tree.active_at(height)
-            .map_or(0, |hash| tree.transactions_up_to(&hash))
+        let block_index = self.shared.block_index();
+        block_index
+            .active_at(height)
+            .map_or(0, |hash| block_index.transactions_up_to(&hash))
     }
 
     /// The context for validating a child of the tip.
     pub fn parent_context(&self) -> ParentContext {
-        let tree = self.shared.tree();
-        tree.parent_context(&tree.tip().0)
+        let block_index = self.shared.block_index();
+        block_index
+            .parent_context(&block_index.tip().0)
             .expect("the tip is in the block index")
     }
 
@@ -195,17 +198,17 @@ impl ChainReader {
 
     /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
     pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
-        self.shared.tree().tips(lowest)
+        self.shared.block_index().tips(lowest)
     }
 
     /// A block locator for the active chain: hashes from the tip back to the genesis block,
     /// consecutive at first and then in doubling steps. A peer uses it to find the fork point.
     pub fn locator(&self) -> Vec<BlockHash> {
-        let tree = self.shared.tree();
+        let block_index = self.shared.block_index();
         let mut locator = Vec::new();
-        let mut height = tree.tip().1.height;
+        let mut height = block_index.tip().1.height;
         let mut step = 1_u32;
-        while let Some(hash) = tree.active_at(height) {
+        while let Some(hash) = block_index.active_at(height) {
             locator.push(hash);
             if height == 0 {
                 break;
@@ -226,17 +229,17 @@ impl ChainReader {
         stop: &BlockHash,
         max: usize,
     ) -> Vec<BlockHeader> {
-        let tree = self.shared.tree();
-        let shared = locator.iter().find(|hash| tree.is_active(hash));
+        let block_index = self.shared.block_index();
+        let shared = locator.iter().find(|hash| block_index.is_active(hash));
         let start = shared
-            .and_then(|hash| tree.get(hash))
+            .and_then(|hash| block_index.get(hash))
             .map_or(1, |record| record.height + 1);
         let mut headers = Vec::new();
         for height in (start..).take(max) {
-            let Some(hash) = tree.active_at(height) else {
+            let Some(hash) = block_index.active_at(height) else {
                 break;
             };
-            headers.extend(tree.get(&hash).map(|record| record.header));
+            headers.extend(block_index.get(&hash).map(|record| record.header));
             if hash == *stop {
                 break;
             }
@@ -246,7 +249,7 @@ impl ChainReader {
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
     pub fn missing_blocks_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
-        self.shared.tree().missing_bodies_towards(hash, max)
+        self.shared.block_index().missing_bodies_towards(hash, max)
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed. `now` is
@@ -307,7 +310,7 @@ impl ChainReader {
         &self,
         hash: &PubkeyHash,
         from: u32,
-    ) -> Result<Vec<HistoryRow>, StorageError> {
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
         self.store().history_since(hash, from, usize::MAX)
     }
 
@@ -329,7 +332,7 @@ impl ChainReader {
         hash: &PubkeyHash,
         before: Option<(u32, u32)>,
         count: usize,
-    ) -> Result<Vec<HistoryRow>, StorageError> {
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
         self.store().history_before(hash, before, count)
     }
 

@@ -16,7 +16,7 @@ use crate::os::threads::{BUSY, yield_to_others};
 use crate::primitives::Block;
 
 /// Inputs that a worker claims at once: about 1 ms of work, against under 1 µs to claim it.
-const PIECE: usize = 16;
+const CHUNK_INPUTS: usize = 16;
 
 /// The script checks of one transaction.
 struct Check {
@@ -40,7 +40,7 @@ struct Progress {
     /// Number of chunks not verified yet.
     left: usize,
     /// The earliest failure in block order, regardless of the order of verification.
-    worst: Option<(usize, RuleError)>,
+    first_failure: Option<(usize, RuleError)>,
     /// The payload of a worker's panic.
     panic: Option<Box<dyn Any + Send>>,
 }
@@ -56,14 +56,14 @@ struct Queue {
 }
 
 #[derive(Default)]
-struct Board {
+struct JobQueue {
     queue: Mutex<Queue>,
     changed: Condvar,
 }
 
 /// The script verification threads.
 pub(super) struct ScriptPool {
-    board: Arc<Board>,
+    jobs: Arc<JobQueue>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -71,17 +71,17 @@ impl ScriptPool {
     /// Spawns one thread per core.
     pub fn start() -> std::io::Result<Self> {
         let mut pool = Self {
-            board: Arc::default(),
+            jobs: Arc::default(),
             threads: Vec::new(),
         };
         for number in 0..thread::available_parallelism().map_or(1, usize::from) {
-            let board = Arc::clone(&pool.board);
+            let jobs = Arc::clone(&pool.jobs);
             let thread = Builder::new()
                 .name(format!("scripts-{number}"))
                 .spawn(move || {
                     yield_to_others(BUSY);
-                    while let Some((job, piece)) = board.take() {
-                        job.verify_piece(piece);
+                    while let Some((job, chunk)) = jobs.take() {
+                        job.verify_chunk(chunk);
                     }
                 })?;
             pool.threads.push(thread);
@@ -117,22 +117,22 @@ impl ScriptPool {
             checks,
             inputs,
             progress: Mutex::new(Progress {
-                left: inputs.div_ceil(PIECE),
-                worst: None,
+                left: inputs.div_ceil(CHUNK_INPUTS),
+                first_failure: None,
                 panic: None,
             }),
             done: Condvar::new(),
         });
-        self.board.lock().jobs.push_back((Arc::clone(&job), 0));
-        self.board.changed.notify_all();
+        self.jobs.lock().jobs.push_back((Arc::clone(&job), 0));
+        self.jobs.changed.notify_all();
         Some(PendingScripts(job))
     }
 }
 
 impl Drop for ScriptPool {
     fn drop(&mut self) {
-        self.board.lock().closed = true;
-        self.board.changed.notify_all();
+        self.jobs.lock().closed = true;
+        self.jobs.changed.notify_all();
         for thread in self.threads.drain(..) {
             // Workers catch panics, and `PendingScripts::wait` rethrows them.
             let _ = thread.join();
@@ -140,7 +140,7 @@ impl Drop for ScriptPool {
     }
 }
 
-impl Board {
+impl JobQueue {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         // Poisoning is harmless: the queue changes only by a push, a pop or an increment.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
@@ -154,12 +154,12 @@ impl Board {
                 return None;
             }
             if let Some((job, next)) = queue.jobs.front_mut() {
-                let (job, piece) = (Arc::clone(job), *next);
+                let (job, chunk) = (Arc::clone(job), *next);
                 *next += 1;
-                if (piece + 1) * PIECE >= job.inputs {
+                if (chunk + 1) * CHUNK_INPUTS >= job.inputs {
                     queue.jobs.pop_front();
                 }
-                return Some((job, piece));
+                return Some((job, chunk));
             }
             let woken = self.changed.wait(queue);
             queue = woken.unwrap_or_else(PoisonError::into_inner);
@@ -172,21 +172,21 @@ impl Job {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn verify_piece(&self, piece: usize) {
-        let first = piece * PIECE;
+    fn verify_chunk(&self, chunk: usize) {
+        let first = chunk * CHUNK_INPUTS;
         let outcome = catch_unwind(AssertUnwindSafe(|| {
-            self.verify_inputs(first, self.inputs.min(first + PIECE))
+            self.verify_inputs(first, self.inputs.min(first + CHUNK_INPUTS))
         }));
         let mut progress = self.lock();
         match outcome {
             Ok(None) => {}
             Ok(Some(failure)) => {
                 let is_first = progress
-                    .worst
+                    .first_failure
                     .as_ref()
                     .is_none_or(|(at, _)| failure.0 < *at);
                 if is_first {
-                    progress.worst = Some(failure);
+                    progress.first_failure = Some(failure);
                 }
             }
             Err(panic) => progress.panic = Some(panic),
@@ -232,7 +232,7 @@ impl PendingScripts {
             drop(progress);
             resume_unwind(panic);
         }
-        match &progress.worst {
+        match &progress.first_failure {
             Some((_, error)) => Err(error.clone()),
             None => Ok(()),
         }
@@ -251,7 +251,7 @@ mod tests {
     use crate::primitives::{Amount, Coin, Encode, OutPoint, Transaction, Txid};
 
     /// A transaction that spends `inputs` coins of key 1.
-    fn payment(inputs: usize) -> Transaction {
+    fn spend(inputs: usize) -> Transaction {
         let coins: Vec<OutPoint> = (0..)
             .take(inputs)
             .map(|vout| OutPoint {
@@ -265,7 +265,7 @@ mod tests {
     /// Bytes hashed for the signature hashes of `tx` if the common prefix is hashed only once: the
     /// transaction with empty input scripts up to the last script, plus, for each input, its script
     /// code (26 bytes) and the rest of the transaction with the hash type.
-    fn least_bytes(tx: &Transaction) -> usize {
+    fn min_hashed_bytes(tx: &Transaction) -> usize {
         let scripts: usize = tx.inputs.iter().map(|it| it.script_sig.encoded_len()).sum();
         let blank = tx.encoded_len() - scripts + tx.inputs.len() + 4;
         // Version and input count; then outpoint (36), empty script (1) and sequence (4) per input.
@@ -277,17 +277,17 @@ mod tests {
     /// B23: threads that verify parts of one transaction share its sighash midstates
     /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
     #[test]
-    fn b23_parts_of_a_transaction_share_what_is_hashed_once() {
+    fn b23_chunks_of_a_transaction_share_the_sighash_cache() {
         let chain = TestChain::new();
-        let payments = [3, 5 * PIECE, 1, 2 * PIECE + 5].map(payment);
-        let block = Arc::new(chain.block_on(chain.reader().tip().hash, payments.to_vec(), 0));
+        let spends = [3, 5 * CHUNK_INPUTS, 1, 2 * CHUNK_INPUTS + 5].map(spend);
+        let block = Arc::new(chain.block_on(chain.reader().tip().hash, spends.to_vec(), 0));
         let coin = Coin {
             value: Amount::ZERO,
             pubkey_hash: key_hash(1),
             height: 0,
             is_coinbase: false,
         };
-        let checks = payments.iter().enumerate().map(|(at, tx)| {
+        let checks = spends.iter().enumerate().map(|(at, tx)| {
             let spent = vec![coin; tx.inputs.len()];
             (at + 1, ScriptChecks::new(tx, &spent))
         });
@@ -295,7 +295,7 @@ mod tests {
         let pending = pool.verify(&block, checks.collect()).unwrap();
         assert_eq!(pending.wait(), Ok(()));
         let hashed = pending.0.checks.iter().map(|it| it.scripts.hashed_bytes());
-        let [_, large, _, other] = payments.each_ref().map(least_bytes);
+        let [_, large, _, other] = spends.each_ref().map(min_hashed_bytes);
         // The small transactions fit in one chunk and do not use the shared cache.
         assert_eq!(hashed.collect::<Vec<_>>(), [0, large, 0, other]);
     }

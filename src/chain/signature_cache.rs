@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_are_remembered_and_not_more_than_two_generations() {
+    fn keeps_recent_txids_within_two_generations() {
         let cache = SignatureCache::default();
         let txid = |number: usize| Txid::from_bytes([u8::try_from(number).unwrap(); 32]);
         for number in 0..10 * GENERATION {

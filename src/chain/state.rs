@@ -4,54 +4,59 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::block_index::BlockTree;
+use super::block_index::BlockIndex;
 use super::error::SubmitError;
 use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
 use super::signature_cache::SignatureCache;
 use crate::consensus::{
-    ChainSpec, CheckedBlock, ParentContext, RuleError, check_block_in_parent_context,
-    check_header_in_isolation, check_header_in_parent_context, required_bits,
+    ChainSpec, CheckedBlock, ParentContext, RuleError, check_block_contextual,
+    check_header_context_free, check_header_contextual, required_bits,
 };
 use crate::events::EventLog;
 use crate::primitives::{BlockHash, BlockHeader, Work};
 use crate::storage::{BodyState, HeaderRecord, Store};
 
 /// The block index, database, event log and caches of an open chain.
-pub(super) struct Shared {
+pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
     pub store: Store,
-    pub tree: RwLock<BlockTree>,
+    pub block_index: RwLock<BlockIndex>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
     /// Set at shutdown: multi-block tip changes are then neither started nor continued.
-    pub is_ending: AtomicBool,
+    pub is_shutting_down: AtomicBool,
 }
 
-impl Shared {
+impl SharedState {
     /// Readers must hold this lock only for lookups, never while waiting or reading the disk.
-    pub fn tree(&self) -> RwLockReadGuard<'_, BlockTree> {
-        self.tree.read().unwrap_or_else(PoisonError::into_inner)
+    pub fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
+        self.block_index
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn tree_mut(&self) -> RwLockWriteGuard<'_, BlockTree> {
-        self.tree.write().unwrap_or_else(PoisonError::into_inner)
+    pub fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
+        self.block_index
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed.
     pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         let hash = header.hash();
-        let tree = self.tree();
-        if tree.get(&hash).is_some() {
-            return known_header(&tree, &hash);
+        let block_index = self.block_index();
+        if block_index.get(&hash).is_some() {
+            return check_known_header(&block_index, &hash);
         }
-        self.judge_header(&tree, header, &hash, now).map(|_| ())
+        self.validate_header(&block_index, header, &hash, now)
+            .map(|_| ())
     }
 
-    pub fn judge_header(
+    pub fn validate_header(
         &self,
-        tree: &BlockTree,
+        block_index: &BlockIndex,
         header: &BlockHeader,
         hash: &BlockHash,
         now: u64,
@@ -59,16 +64,16 @@ impl Shared {
         let spec = &self.spec;
         // Check the proof of work first, so that reaching the later checks is costly for an
         // attacker.
-        check_header_in_isolation(spec, header, hash)?;
+        check_header_context_free(spec, header, hash)?;
         let parent = header.prev_block;
-        let context = tree
+        let context = block_index
             .parent_context(&parent)
             .ok_or(SubmitError::UnknownParent(parent))?;
-        if tree.is_bad(&parent) {
+        if block_index.is_invalid(&parent) {
             return Err(SubmitError::InvalidParent(parent));
         }
-        check_header_in_parent_context(spec, header, &context, now)?;
-        let parent_work = tree
+        check_header_contextual(spec, header, &context, now)?;
+        let parent_work = block_index
             .get(&parent)
             .map_or(Work::ZERO, |record| record.chainwork);
         header_record(spec, header, &context, parent_work)
@@ -77,22 +82,25 @@ impl Shared {
     /// Runs the block checks that do not need the UTXO set. The header must be validated already.
     pub fn check_body(
         &self,
-        tree: &BlockTree,
+        block_index: &BlockIndex,
         block: &mut PreparedBlock,
     ) -> Result<CheckedBlock, RuleError> {
         let checked = block.check(&self.spec)?;
-        let context = tree.parent_context(&block.block().header.prev_block);
+        let context = block_index.parent_context(&block.block().header.prev_block);
         let context = context.expect("the parent of a validated header is known");
-        check_block_in_parent_context(&checked, context.height + 1, context.median_time_past)?;
+        check_block_contextual(&checked, context.height + 1, context.median_time_past)?;
         Ok(checked)
     }
 }
 
 /// Fails if a known header is marked invalid or descends from an invalid block.
-pub(super) fn known_header(tree: &BlockTree, hash: &BlockHash) -> Result<(), SubmitError> {
-    match tree.get(hash) {
+pub(super) fn check_known_header(
+    block_index: &BlockIndex,
+    hash: &BlockHash,
+) -> Result<(), SubmitError> {
+    match block_index.get(hash) {
         Some(record) if record.state == BodyState::Invalid => Err(SubmitError::KnownInvalid(*hash)),
-        Some(record) if tree.is_bad(hash) => {
+        Some(record) if block_index.is_invalid(hash) => {
             Err(SubmitError::InvalidParent(record.header.prev_block))
         }
         _ => Ok(()),

@@ -16,17 +16,17 @@ use super::clock::{Clock, system_clock};
 use super::engine::Engine;
 use super::error::{ChainError, SubmitError};
 use super::handle::{ChainHandle, Command, Reply};
-use super::ibd::CatchUp;
+use super::ibd::IbdPipeline;
 use crate::consensus::ChainSpec;
 use crate::events::EventLog;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::storage::{StorageError, Store};
 
 /// Capacity of the command queue. Senders wait when it is full.
-const QUEUE: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 
 /// How long staged blocks wait for the next block, if the submitter announced one.
-const PATIENCE: Duration = Duration::from_millis(20);
+const BATCH_TIMEOUT: Duration = Duration::from_millis(20);
 /// Idle time after which unsynced commits are fsynced. Bounds how long an idle node can lose them
 /// to a power failure.
 const SYNC_AFTER: Duration = Duration::from_millis(200);
@@ -86,7 +86,7 @@ pub fn open(
     options: ChainOptions,
 ) -> Result<(ChainHandle, ChainWriter), ChainError> {
     let store = Store::open(path, &spec.chain_id(), &spec.to_toml())
-        .map_err(|error| explain(error, path, &spec))?;
+        .map_err(|error| to_chain_error(error, path, &spec))?;
     let now = (options.clock)();
     let engine = Engine::open(
         store,
@@ -96,7 +96,7 @@ pub fn open(
         now,
     )?;
     let shared = Arc::clone(engine.shared());
-    let (commands, queue) = mpsc::channel(QUEUE);
+    let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
     let (failed, failure) = watch::channel(None);
     let clock = Arc::clone(&options.clock);
     let thread = Builder::new()
@@ -110,7 +110,7 @@ pub fn open(
 }
 
 /// Converts a storage error, adding the differing chain spec fields to a network mismatch.
-pub(super) fn explain(error: StorageError, path: &Path, spec: &ChainSpec) -> ChainError {
+pub(super) fn to_chain_error(error: StorageError, path: &Path, spec: &ChainSpec) -> ChainError {
     let StorageError::OtherNetwork { stored_spec, .. } = &error else {
         return ChainError::Storage(error);
     };
@@ -132,23 +132,23 @@ fn run(
 ) -> Result<(), WriterFailure> {
     yield_to_others(BUSY);
     let shared = Arc::clone(engine.shared());
-    let mut catch_up = CatchUp::new(&shared);
-    let mut more_comes = false;
+    let mut ibd = IbdPipeline::new(&shared);
+    let mut more_follow = false;
     loop {
-        let idle = catch_up.is_empty();
-        let next = match (idle, more_comes) {
-            (true, _) if engine.has_unsynced() => next_within(&mut queue, SYNC_AFTER),
+        let idle = ibd.is_empty();
+        let next = match (idle, more_follow) {
+            (true, _) if engine.has_unsynced() => recv_timeout(&mut queue, SYNC_AFTER),
             (true, _) => Next::from(queue.blocking_recv()),
-            (false, true) => next_within(&mut queue, PATIENCE),
-            (false, false) => next_within(&mut queue, Duration::ZERO),
+            (false, true) => recv_timeout(&mut queue, BATCH_TIMEOUT),
+            (false, false) => recv_timeout(&mut queue, Duration::ZERO),
         };
         let now = clock();
         // Commit staged blocks before any command that is not staged, so that it sees the current
         // chain.
         let command = match next {
             Next::Command(Command::Block(block, more, reply)) => {
-                more_comes = more;
-                let staged = catch_up.stage(&mut engine, *block, reply, now);
+                more_follow = more;
+                let staged = ibd.stage(&mut engine, *block, reply, now);
                 match staged {
                     Ok(None) => continue,
                     Ok(Some((block, reply))) => Ok(Command::Block(Box::new(block), more, reply)),
@@ -156,20 +156,21 @@ fn run(
                 }
             }
             Next::Command(command) => Ok(command),
-            Next::Nothing => {
-                let done = match idle {
-                    true => engine.sync().map_err(SubmitError::from),
-                    false => catch_up.settle(&mut engine, now),
+            Next::Timeout => {
+                let done = if idle {
+                    engine.sync().map_err(SubmitError::from)
+                } else {
+                    ibd.commit_all(&mut engine, now)
                 };
                 match done {
                     Ok(()) => continue,
                     Err(failure) => Err(failure),
                 }
             }
-            Next::End => Ok(Command::Stop),
+            Next::Closed => Ok(Command::Stop),
         };
         let settled = command.and_then(|command| {
-            catch_up.settle(&mut engine, now)?;
+            ibd.commit_all(&mut engine, now)?;
             Ok(command)
         });
         let command = match settled {
@@ -184,16 +185,18 @@ fn run(
             }
         };
         let failure = match command {
-            Command::Block(block, _, reply) => answer(reply, engine.accept_block(*block, now)),
-            Command::Headers(headers, reply) => answer(reply, engine.accept_headers(&headers, now)),
-            Command::Invalidate(hash, reply) => answer(reply, engine.invalidate(&hash, now)),
-            Command::Reconsider(hash, reply) => answer(reply, engine.reconsider(&hash, now)),
-            Command::Prefer(hash, reply) => answer(reply, engine.prefer(&hash, now)),
-            Command::Sync(reply) => answer(reply, synced(&mut engine)),
+            Command::Block(block, _, reply) => respond(reply, engine.accept_block(*block, now)),
+            Command::Headers(headers, reply) => {
+                respond(reply, engine.accept_headers(&headers, now))
+            }
+            Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash, now)),
+            Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash, now)),
+            Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash, now)),
+            Command::Sync(reply) => respond(reply, sync_if_needed(&mut engine)),
             #[cfg(test)]
             Command::Panic => panic!("boo in the chain"),
             #[cfg(test)]
-            Command::HasUnsynced(reply) => answer(reply, Ok(engine.has_unsynced())),
+            Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
             Command::Stop => break,
         };
         if let Some(failure) = failure {
@@ -207,10 +210,11 @@ fn run(
 }
 
 /// Fsyncs if there are unsynced commits.
-fn synced(engine: &mut Engine) -> Result<(), SubmitError> {
-    match engine.has_unsynced() {
-        true => engine.sync().map_err(SubmitError::from),
-        false => Ok(()),
+fn sync_if_needed(engine: &mut Engine) -> Result<(), SubmitError> {
+    if engine.has_unsynced() {
+        engine.sync().map_err(SubmitError::from)
+    } else {
+        Ok(())
     }
 }
 
@@ -218,14 +222,14 @@ fn synced(engine: &mut Engine) -> Result<(), SubmitError> {
 enum Next {
     Command(Command),
     /// The timeout expired.
-    Nothing,
+    Timeout,
     /// All senders were dropped.
-    End,
+    Closed,
 }
 
 impl From<Option<Command>> for Next {
     fn from(received: Option<Command>) -> Self {
-        received.map_or(Self::End, Self::Command)
+        received.map_or(Self::Closed, Self::Command)
     }
 }
 
@@ -239,23 +243,23 @@ impl Wake for Unpark {
 }
 
 /// Receives a command with a timeout, which tokio's channel does not offer outside a runtime.
-fn next_within(queue: &mut mpsc::Receiver<Command>, patience: Duration) -> Next {
+fn recv_timeout(queue: &mut mpsc::Receiver<Command>, timeout: Duration) -> Next {
     let start = Instant::now();
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     loop {
         if let Poll::Ready(received) = queue.poll_recv(&mut Context::from_waker(&waker)) {
             return Next::from(received);
         }
-        match patience.checked_sub(start.elapsed()) {
+        match timeout.checked_sub(start.elapsed()) {
             Some(left) => thread::park_timeout(left),
-            None => return Next::Nothing,
+            None => return Next::Timeout,
         }
     }
 }
 
 /// Sends a response, ignoring a dropped receiver. Returns the message if the result is a storage
 /// error.
-fn answer<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
+fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
     let failure = match &result {
         Err(SubmitError::Storage(failure)) => Some(failure.clone()),
         _ => None,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::error::RuleError;
 use super::locks::is_final;
-use super::rule_switch::{broken, required};
+use super::rule_switch::{or_placeholder, violation};
 use super::spec::ChainSpec;
 use super::transaction::{
-    ScriptChecks, SpendContext, check_transaction_in_isolation, check_transaction_in_utxo_context,
+    ScriptChecks, SpendContext, check_transaction_context_free, check_transaction_inputs,
     output_sum,
 };
 use crate::primitives::{
@@ -92,46 +92,46 @@ impl CheckedBlock {
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_block_in_isolation(
+pub fn check_block_context_free(
     spec: &ChainSpec,
     block: Arc<Block>,
 ) -> Result<CheckedBlock, RuleError> {
     let hash = block.hash();
-    check_hashed_block_in_isolation(spec, CheckedBlock::trusted(block, hash))
+    check_hashed_block_context_free(spec, CheckedBlock::trusted(block, hash))
 }
 
 /// Like [`check_block_context_free`], for a block whose hashes are already computed.
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_hashed_block_in_isolation(
+pub fn check_hashed_block_context_free(
     spec: &ChainSpec,
     checked: CheckedBlock,
 ) -> Result<CheckedBlock, RuleError> {
     let block = &checked.block;
-    check_commitment(&checked)?;
+    check_merkle_commitment(&checked)?;
     check_block_size(spec, &checked)?;
     check_coinbase_is_first(&checked)?;
     for tx in &block.transactions {
-        check_transaction_in_isolation(spec, tx)?;
+        check_transaction_context_free(spec, tx)?;
     }
     check_sigops(spec, block)?;
     Ok(checked)
 }
 
-fn check_commitment(checked: &CheckedBlock) -> Result<(), RuleError> {
+fn check_merkle_commitment(checked: &CheckedBlock) -> Result<(), RuleError> {
     let expected = checked.block.header.merkle_root;
     let (found, mutated) = merkle_root(&checked.txids);
     if found != expected {
-        broken(RuleError::MerkleRootMismatch { expected, found })?;
+        violation(RuleError::MerkleRootMismatch { expected, found })?;
     }
     if mutated {
-        broken(RuleError::MerkleTreeMutated)?;
+        violation(RuleError::MerkleTreeMutated)?;
     }
     // No valid transaction is this short: one input and one P2PKH output already need 85 bytes.
     let inner_node = |tx: &Transaction| tx.encoded_len() == INNER_NODE_LEN;
     match checked.block.transactions.iter().position(inner_node) {
-        Some(index) => broken(RuleError::SixtyFourByteTransaction { index }),
+        Some(index) => violation(RuleError::SixtyFourByteTransaction { index }),
         None => Ok(()),
     }
 }
@@ -141,16 +141,16 @@ fn check_block_size(spec: &ChainSpec, checked: &CheckedBlock) -> Result<(), Rule
     if u32::try_from(found).is_ok_and(|found| found <= limit) {
         return Ok(());
     }
-    broken(RuleError::BlockTooLarge { found, limit })
+    violation(RuleError::BlockTooLarge { found, limit })
 }
 
 fn check_coinbase_is_first(checked: &CheckedBlock) -> Result<(), RuleError> {
     if checked.coinbase().is_none() {
-        broken(RuleError::CoinbaseMissing)?;
+        violation(RuleError::CoinbaseMissing)?;
     }
     let mut others = checked.block.transactions.iter().skip(1);
     match others.position(Transaction::is_coinbase) {
-        Some(index) => broken(RuleError::CoinbaseNotFirst { index: index + 1 }),
+        Some(index) => violation(RuleError::CoinbaseNotFirst { index: index + 1 }),
         None => Ok(()),
     }
 }
@@ -164,7 +164,7 @@ fn check_sigops(spec: &ChainSpec, block: &Block) -> Result<(), RuleError> {
     if u32::try_from(found).is_ok_and(|found| found <= spec.max_block_sigops) {
         return Ok(());
     }
-    broken(RuleError::TooManySigops {
+    violation(RuleError::TooManySigops {
         found,
         limit: spec.max_block_sigops,
     })
@@ -211,24 +211,24 @@ fn coinbase_sigops(coinbase: &Transaction) -> usize {
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_block_in_parent_context(
+pub fn check_block_contextual(
     block: &CheckedBlock,
     height: u32,
     median_time_past: u32,
 ) -> Result<(), RuleError> {
     for tx in &block.block.transactions {
         if !is_final(tx, height, median_time_past) {
-            broken(RuleError::NotFinal {
+            violation(RuleError::NotFinal {
                 lock_time: tx.lock_time,
             })?;
         }
     }
     let Some(coinbase) = block.coinbase() else {
-        return broken(RuleError::CoinbaseMissing);
+        return violation(RuleError::CoinbaseMissing);
     };
     let script = coinbase.inputs[0].script_sig.as_bytes();
     if !script.starts_with(&height_push(height)) {
-        broken(RuleError::CoinbaseHeight { height })?;
+        violation(RuleError::CoinbaseHeight { height })?;
     }
     Ok(())
 }
@@ -330,8 +330,7 @@ pub fn connect_block<'a>(
                 diff: &diff,
                 below: view,
             };
-            let (fee, spent) =
-                check_transaction_in_utxo_context(spec, tx, &spend_context, &overlay)?;
+            let (fee, spent) = check_transaction_inputs(spec, tx, &spend_context, &overlay)?;
             fees = add_fee(fees, fee)?;
             if !is_verified(txid) {
                 script_checks.push((index, ScriptChecks::new(tx, &spent)));
@@ -357,7 +356,7 @@ pub fn connect_block<'a>(
 /// Adds a fee to a total, which must not exceed `MAX_MONEY`.
 fn add_fee(sum: Amount, fee: Amount) -> Result<Amount, RuleError> {
     let sum = sum.checked_add(fee).ok_or(RuleError::FeeSum);
-    required(sum, || Amount::MAX)
+    or_placeholder(sum, || Amount::MAX)
 }
 
 /// The coinbase may claim at most the subsidy plus the fees.
@@ -368,12 +367,12 @@ fn check_coinbase_amount(
     fees: Amount,
 ) -> Result<(), RuleError> {
     let Some(coinbase) = block.coinbase() else {
-        return broken(RuleError::CoinbaseMissing);
+        return violation(RuleError::CoinbaseMissing);
     };
     let paid = output_sum(coinbase)?;
     let allowed = add_fee(spec.subsidy_at(height), fees)?;
     if paid > allowed {
-        broken(RuleError::CoinbaseAmount { paid, allowed })?;
+        violation(RuleError::CoinbaseAmount { paid, allowed })?;
     }
     Ok(())
 }
@@ -404,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn b14_coinbase_scripts_count_as_core_counts_them() {
+    fn b14_coinbase_sigops_match_bitcoin_core() {
         let count = |script: &[u8]| {
             let mut tx = ChainSpec::regtest().genesis_block().transactions.remove(0);
             tx.inputs[0].script_sig = crate::primitives::Script::from(script.to_vec());

@@ -251,7 +251,7 @@ pub enum RuleError {
 /// Classifies a rule violation by whether the block hash may be marked invalid (a subset of Bitcoin
 /// Core's `BlockValidationResult`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum BlockValidationResult {
     /// The block is permanently invalid.
     Invalid,
     /// The body does not match the header. The genuine body may still arrive, so the hash must not
@@ -271,12 +271,12 @@ impl RuleError {
     }
 
     /// Whether this violation makes the block permanently invalid.
-    pub const fn verdict(&self) -> Verdict {
+    pub const fn validation_result(&self) -> BlockValidationResult {
         match self {
             Self::MerkleRootMismatch { .. }
             | Self::MerkleTreeMutated
-            | Self::SixtyFourByteTransaction { .. } => Verdict::Mutated,
-            Self::TimeTooNew { .. } => Verdict::Future,
+            | Self::SixtyFourByteTransaction { .. } => BlockValidationResult::Mutated,
+            Self::TimeTooNew { .. } => BlockValidationResult::Future,
             Self::TargetInvalid { .. }
             | Self::TargetAboveLimit { .. }
             | Self::HighHash { .. }
@@ -308,7 +308,7 @@ impl RuleError {
             | Self::FeeSum
             | Self::InputScript { .. }
             | Self::WrongKey { .. }
-            | Self::BadSignature { .. } => Verdict::Invalid,
+            | Self::BadSignature { .. } => BlockValidationResult::Invalid,
         }
     }
 

@@ -3,7 +3,7 @@
 use super::error::RuleError;
 use super::parent_context::ParentContext;
 use super::retarget::required_bits;
-use super::rule_switch::broken;
+use super::rule_switch::violation;
 use super::spec::ChainSpec;
 use crate::primitives::{BlockHash, BlockHeader};
 
@@ -15,7 +15,7 @@ const MIN_BLOCK_VERSION: i32 = 4;
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_header_in_isolation(
+pub fn check_header_context_free(
     spec: &ChainSpec,
     header: &BlockHeader,
     hash: &BlockHash,
@@ -23,16 +23,16 @@ pub fn check_header_in_isolation(
     let bits = header.bits;
     let target = match bits.to_target() {
         Ok(target) => target,
-        Err(reason) => return broken(RuleError::TargetInvalid { bits, reason }),
+        Err(reason) => return violation(RuleError::TargetInvalid { bits, reason }),
     };
     if target > spec.pow_limit_target() {
-        broken(RuleError::TargetAboveLimit {
+        violation(RuleError::TargetAboveLimit {
             found: bits,
             limit: spec.pow_limit,
         })?;
     }
     if !target.is_met_by(hash) {
-        broken(RuleError::HighHash { bits })?;
+        violation(RuleError::HighHash { bits })?;
     }
     Ok(())
 }
@@ -42,16 +42,16 @@ pub fn check_header_in_isolation(
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_header_in_parent_context(
+pub fn check_header_contextual(
     spec: &ChainSpec,
     header: &BlockHeader,
     parent: &ParentContext,
     now: u64,
 ) -> Result<(), RuleError> {
-    check_time_in_parent_context(header.time, parent)?;
+    check_median_time_past(header.time, parent)?;
     let expected = required_bits(spec, parent, header.time).bits;
     if header.bits != expected {
-        broken(RuleError::WrongBits {
+        violation(RuleError::WrongBits {
             expected,
             found: header.bits,
         })?;
@@ -59,16 +59,16 @@ pub fn check_header_in_parent_context(
     // BIP34, BIP65 and BIP66 make lower versions invalid. Versions signal nothing on this chain,
     // but the rule still applies.
     if header.version < MIN_BLOCK_VERSION {
-        broken(RuleError::VersionTooOld(header.version))?;
+        violation(RuleError::VersionTooOld(header.version))?;
     }
     // Checked last, so that a permanently invalid header is never reported as merely too new.
-    check_drift(spec, header.time, now)
+    check_future_drift(spec, header.time, now)
 }
 
 /// The timestamp must be after the median time past of the previous 11 blocks.
-fn check_time_in_parent_context(time: u32, parent: &ParentContext) -> Result<(), RuleError> {
+fn check_median_time_past(time: u32, parent: &ParentContext) -> Result<(), RuleError> {
     if time <= parent.median_time_past {
-        broken(RuleError::TimeTooOld {
+        violation(RuleError::TimeTooOld {
             time,
             median: parent.median_time_past,
         })?;
@@ -77,10 +77,10 @@ fn check_time_in_parent_context(time: u32, parent: &ParentContext) -> Result<(),
 }
 
 /// The timestamp may be at most `max_future_drift` ahead of the local clock.
-fn check_drift(spec: &ChainSpec, time: u32, now: u64) -> Result<(), RuleError> {
+fn check_future_drift(spec: &ChainSpec, time: u32, now: u64) -> Result<(), RuleError> {
     let limit = now.saturating_add(u64::from(spec.max_future_drift));
     if u64::from(time) > limit {
-        broken(RuleError::TimeTooNew { time, limit })?;
+        violation(RuleError::TimeTooNew { time, limit })?;
     }
     Ok(())
 }

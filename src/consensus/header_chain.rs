@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::error::RuleError;
-use super::header::{check_header_in_isolation, check_header_in_parent_context};
+use super::header::{check_header_context_free, check_header_contextual};
 use super::parent_context::{MEDIAN_TIME_SPAN, ParentContext, median_time};
 use super::retarget::required_bits;
 use super::spec::ChainSpec;
@@ -31,7 +31,7 @@ impl HeaderChain {
     }
 
     /// A chain that contains only the genesis block.
-    pub fn of_genesis(spec: &ChainSpec) -> Self {
+    pub fn from_genesis(spec: &ChainSpec) -> Self {
         let header = spec.genesis_block().header;
         let end = ParentContext {
             hash: header.hash(),
@@ -60,7 +60,7 @@ impl HeaderChain {
     }
 
     /// The context for validating a child of the tip.
-    pub const fn end(&self) -> &ParentContext {
+    pub const fn tip_context(&self) -> &ParentContext {
         &self.end
     }
 
@@ -76,8 +76,8 @@ impl HeaderChain {
         hash: &BlockHash,
         now: u64,
     ) -> Result<(), RuleError> {
-        check_header_in_isolation(spec, header, hash)?;
-        check_header_in_parent_context(spec, header, &self.end, now)?;
+        check_header_context_free(spec, header, hash)?;
+        check_header_contextual(spec, header, &self.end, now)?;
         self.times.push_front(header.time);
         self.times.truncate(MEDIAN_TIME_SPAN);
         let mut times: Vec<u32> = self.times.iter().copied().collect();

@@ -17,6 +17,7 @@
 //! | `error`, `rule_switch` | rule violations; disabling a rule for mutation tests |
 
 mod block;
+mod compat;
 mod error;
 mod genesis;
 mod header;
@@ -37,11 +38,13 @@ mod transaction;
 mod tests;
 
 pub use block::{
-    BlockEffect, CheckedBlock, ConnectContext, check_block_in_isolation,
-    check_block_in_parent_context, check_hashed_block_in_isolation, connect_block, height_push,
+    BlockEffect, CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual,
+    check_hashed_block_context_free, connect_block, height_push,
 };
-pub use error::{RuleError, Verdict};
-pub use header::{check_header_in_isolation, check_header_in_parent_context};
+#[allow(deprecated)]
+pub use compat::*;
+pub use error::{BlockValidationResult, RuleError};
+pub use header::{check_header_context_free, check_header_contextual};
 pub use header_chain::HeaderChain;
 pub use locks::{LOCK_TIME_THRESHOLD, has_relative_lock, is_final};
 pub use network_name::{NetworkNameError, check_network_name};
@@ -51,5 +54,5 @@ pub use spec::{BLOCK_VERSION, ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 pub use spec_file::SpecError;
 pub use transaction::{
     COINBASE_SCRIPT_LEN, ScriptChecks, SharedScriptChecks, SpendContext,
-    check_transaction_in_isolation, check_transaction_in_utxo_context,
+    check_transaction_context_free, check_transaction_inputs,
 };

@@ -2,13 +2,13 @@
 
 /// Reserved names: the built-in networks, and the data directory's subdirectories for `quarry
 /// network` nodes and named wallets.
-const TAKEN: [&str; 4] = ["dev", "regtest", "network", "wallets"];
+const RESERVED: [&str; 4] = ["dev", "regtest", "network", "wallets"];
 
 /// An invalid or reserved network name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid network name '{0}': expected 1 to 32 of the characters a-z, 0-9 and -, and none of {taken}",
-    taken = TAKEN.join(", ")
+    taken = RESERVED.join(", ")
 )]
 pub struct NetworkNameError(String);
 
@@ -17,11 +17,12 @@ pub struct NetworkNameError(String);
 /// # Errors
 /// [`NetworkNameError`], which describes the allowed names.
 pub fn check_network_name(name: &str) -> Result<(), NetworkNameError> {
-    let is_right = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
-    let fits = (1..=32).contains(&name.len()) && name.bytes().all(is_right);
-    match fits && !TAKEN.contains(&name) {
-        true => Ok(()),
-        false => Err(NetworkNameError(name.chars().take(80).collect())),
+    let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
+    let fits = (1..=32).contains(&name.len()) && name.bytes().all(is_allowed);
+    if fits && !RESERVED.contains(&name) {
+        Ok(())
+    } else {
+        Err(NetworkNameError(name.chars().take(80).collect()))
     }
 }
 

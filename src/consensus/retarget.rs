@@ -59,9 +59,9 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     let doublings = u32::try_from(overdue).map_or(0, |seconds| seconds / stall_doubling);
     // Start from the rounded base, so that a block that is not late gets exactly the base target.
     let base = base.to_compact();
-    let eased = base.to_target().unwrap_or(limit).double(doublings, limit);
+    let adjusted = base.to_target().unwrap_or(limit).double(doublings, limit);
     RequiredBits {
-        bits: eased.to_compact(),
+        bits: adjusted.to_compact(),
         base,
     }
 }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_week_off_gives_one_easy_block_and_no_storm() {
+    fn week_long_stall_gives_only_one_easy_block() {
         let spec = ChainSpec::dev();
         let week = 604_800;
         let before = parent(NORMAL, 1_800_000_000, 10);
@@ -201,7 +201,7 @@ mod tests {
     // The published vectors use the absolute form: the exponent is the chain's delay since the
     // anchor block.
     #[test]
-    fn h04_the_published_aserti3_2d_vectors() {
+    fn h04_matches_published_aserti3_2d_vectors() {
         let mut limit = [0xff; 32];
         limit[..4].fill(0);
         let limit = Target::from_be_bytes(limit);
@@ -231,7 +231,7 @@ mod tests {
 
     // H4: the result is rounded only once, and extreme exponents clamp to the limit and to 1.
     #[test]
-    fn h04_extremes_end_at_the_limit_and_at_one() {
+    fn h04_extreme_exponents_clamp_to_limit_and_one() {
         let limit = ChainSpec::regtest().pow_limit_target();
         let one = CompactTarget(0x0101_0000).to_target().unwrap();
         assert_eq!(exponential_target(one, i64::MAX, 1, limit), limit);
@@ -246,7 +246,7 @@ mod tests {
         // H7, time warp: for any timestamps, the target is no easier than the elapsed chain time
         // justifies.
         #[test]
-        fn h07_no_sequence_of_times_makes_blocks_easier_than_the_clock_does(steps in proptest::collection::vec(-3_000_i64..=60, 1..200)) {
+        fn h07_timestamps_cannot_make_target_easier_than_chain_time_allows(steps in proptest::collection::vec(-3_000_i64..=60, 1..200)) {
             let spec = ChainSpec::dev();
             let start = CompactTarget(0x1c00_ffff);
             let mut times = vec![1_800_000_000_i64; 11];
@@ -291,7 +291,7 @@ mod tests {
         }
 
         #[test]
-        fn times_with_equal_bits_hold_the_time_and_have_its_bits(latest in 1_000_u32.., behind in 0_u32..1_000, block: u32, at in 0.0..=1.0_f64) {
+        fn times_with_equal_bits_contain_the_time_and_share_its_target(latest in 1_000_u32.., behind in 0_u32..1_000, block: u32, at in 0.0..=1.0_f64) {
             let spec = ChainSpec::dev();
             let context = ParentContext { latest_time: latest, median_time_past: latest - behind, ..parent(CompactTarget(0x1a00_ffff), latest, 10) };
             let time = block.max(context.median_time_past.saturating_add(1));
@@ -303,7 +303,7 @@ mod tests {
         }
 
         #[test]
-        fn h04_the_requirement_is_a_target_for_any_times(time: u32, before: u32, block: u32) {
+        fn h04_required_target_is_valid_for_any_timestamps(time: u32, before: u32, block: u32) {
             let spec = ChainSpec::dev();
             let context = ParentContext { latest_time: time.max(before), latest_time_before: Some(before), ..parent(NORMAL, 1_800_000_000, 0) };
             let required = required_bits(&spec, &context, block);

@@ -17,7 +17,7 @@ use crate::primitives::{Amount, Coin, PubkeyHash, TxIn};
 
 /// The name of the disabled rule.
 #[cfg(feature = "rule-switches")]
-static OFF: RwLock<Option<&'static str>> = RwLock::new(None);
+static DISABLED: RwLock<Option<&'static str>> = RwLock::new(None);
 
 /// Disables one rule for the whole process, by its [`RuleError`] variant name, and re-enables the
 /// previously disabled one.
@@ -29,13 +29,13 @@ pub fn switch_off(rule: Option<&'static str>) {
     if let Some(name) = rule {
         assert!(RuleError::NAMES.contains(&name), "unknown rule '{name}'");
     }
-    *OFF.write().unwrap_or_else(PoisonError::into_inner) = rule;
+    *DISABLED.write().unwrap_or_else(PoisonError::into_inner) = rule;
 }
 
 /// Returns `Err(error)`, unless that rule is disabled.
-pub(super) fn broken(error: RuleError) -> Result<(), RuleError> {
+pub(super) fn violation(error: RuleError) -> Result<(), RuleError> {
     #[cfg(feature = "rule-switches")]
-    if *OFF.read().unwrap_or_else(PoisonError::into_inner) == Some(error.name()) {
+    if *DISABLED.read().unwrap_or_else(PoisonError::into_inner) == Some(error.name()) {
         return Ok(());
     }
     Err(error)
@@ -43,15 +43,15 @@ pub(super) fn broken(error: RuleError) -> Result<(), RuleError> {
 
 /// Like `violation`, for a check whose value is needed later. `placeholder` supplies the value if
 /// the rule is disabled.
-pub(super) fn required<T>(
+pub(super) fn or_placeholder<T>(
     result: Result<T, RuleError>,
-    stand_in: impl FnOnce() -> T,
+    placeholder: impl FnOnce() -> T,
 ) -> Result<T, RuleError> {
-    result.or_else(|error| broken(error).map(|()| stand_in()))
+    result.or_else(|error| violation(error).map(|()| placeholder()))
 }
 
 /// A placeholder for a missing coin, spendable at any time by the key in `input`.
-pub(super) fn stand_in_coin(input: &TxIn, value: Option<Amount>) -> Coin {
+pub(super) fn placeholder_coin(input: &TxIn, value: Option<Amount>) -> Coin {
     let key = parse_script_sig(&input.script_sig);
     Coin {
         value: value.unwrap_or_default(),

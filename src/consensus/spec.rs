@@ -255,7 +255,7 @@ mod tests {
     use crate::primitives::{Block, Decode};
 
     #[test]
-    fn regtest_is_bitcoin_cores() {
+    fn regtest_genesis_matches_bitcoin_core() {
         let genesis = ChainSpec::regtest().genesis_block();
         assert_eq!(
             genesis.hash().to_string(),
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn every_difference_is_told_by_field() {
+    fn differences_are_listed_by_field() {
         let mut other = ChainSpec::dev();
         other.target_spacing = 60;
         other.genesis.time += 1;

@@ -200,11 +200,11 @@ impl ChainSpec {
             // `stall_after` must exceed the allowed drift, or a miner could trigger the emergency
             // adjustment at will by postdating a block. With too small a margin, postdating still
             // pays (docs/reference/difficulty.md). Only about one block in 400 takes six spacings.
-            let waits = self.target_spacing.saturating_mul(6);
+            let margin = self.target_spacing.saturating_mul(6);
             range(
                 "retarget.stall_after",
                 stall_after,
-                self.max_future_drift.saturating_add(waits),
+                self.max_future_drift.saturating_add(margin),
                 31_536_000,
             )?;
         }
@@ -239,15 +239,11 @@ fn value(field: &'static str, found: &str, expected: &str) -> SpecError {
     }
 }
 
-fn range(field: &'static str, found: u32, least: u32, most: u32) -> Result<(), SpecError> {
-    if (least..=most).contains(&found) {
+fn range(field: &'static str, found: u32, min: u32, max: u32) -> Result<(), SpecError> {
+    if (min..=max).contains(&found) {
         return Ok(());
     }
-    Err(value(
-        field,
-        &found.to_string(),
-        &format!("{least} to {most}"),
-    ))
+    Err(value(field, &found.to_string(), &format!("{min} to {max}")))
 }
 
 fn compact(field: &'static str, text: &str) -> Result<CompactTarget, SpecError> {
@@ -294,7 +290,7 @@ mod tests {
     use crate::primitives::PubkeyHash;
 
     #[test]
-    fn file_and_back_is_the_same() {
+    fn spec_round_trips_through_toml() {
         let own = ChainSpec::new_network("mine", PubkeyHash::from_bytes([1; 20]), 1_800_000_000);
         for spec in [ChainSpec::dev(), ChainSpec::regtest(), own] {
             assert_eq!(ChainSpec::from_toml(&spec.to_toml()).as_ref(), Ok(&spec));
@@ -302,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_named() {
+    fn invalid_spec_error_names_the_field() {
         let good = ChainSpec::dev().to_toml();
         for (from, to, field) in [
             ("name = \"dev\"", "name = \"De v\"", "'name'"),

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use super::error::RuleError;
 use super::locks::sequence_lock_passed;
-use super::rule_switch::{broken, required, stand_in_coin};
+use super::rule_switch::{or_placeholder, placeholder_coin, violation};
 use super::spec::ChainSpec;
 use crate::keys::{SighashCache, parse_script_sig, verify};
 use crate::primitives::{
@@ -32,7 +32,7 @@ pub struct SpendContext<'a> {
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_transaction_in_isolation(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
+pub fn check_transaction_context_free(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     check_version(tx)?;
     check_size(spec, tx)?;
     output_sum(tx)?;
@@ -45,22 +45,22 @@ pub fn check_transaction_in_isolation(spec: &ChainSpec, tx: &Transaction) -> Res
 fn check_version(tx: &Transaction) -> Result<(), RuleError> {
     match tx.version {
         1 | 2 => Ok(()),
-        other => broken(RuleError::TransactionVersion(other)),
+        other => violation(RuleError::TransactionVersion(other)),
     }
 }
 
 fn check_size(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     if tx.inputs.is_empty() {
-        broken(RuleError::NoInputs)?;
+        violation(RuleError::NoInputs)?;
     }
     if tx.outputs.is_empty() {
-        broken(RuleError::NoOutputs)?;
+        violation(RuleError::NoOutputs)?;
     }
     let (found, limit) = (tx.encoded_len(), spec.max_tx_size());
     if u32::try_from(found).is_ok_and(|found| found <= limit) {
         return Ok(());
     }
-    broken(RuleError::TransactionTooLarge { found, limit })
+    violation(RuleError::TransactionTooLarge { found, limit })
 }
 
 /// Sums the outputs. Every value and every partial sum must be at most `MAX_MONEY` (CVE-2010-5139,
@@ -70,9 +70,9 @@ pub(super) fn output_sum(tx: &Transaction) -> Result<Amount, RuleError> {
     for (index, output) in tx.outputs.iter().enumerate() {
         let value = output.value.check();
         let value = value.map_err(|reason| RuleError::OutputValue { index, reason });
-        let value = required(value, || Amount::MAX)?;
+        let value = or_placeholder(value, || Amount::MAX)?;
         let more = sum.checked_add(value).ok_or(RuleError::OutputSum);
-        sum = required(more, || Amount::MAX)?;
+        sum = or_placeholder(more, || Amount::MAX)?;
     }
     Ok(sum)
 }
@@ -81,7 +81,7 @@ pub(super) fn output_sum(tx: &Transaction) -> Result<Amount, RuleError> {
 fn check_output_scripts(tx: &Transaction) -> Result<(), RuleError> {
     let other = |output: &TxOut| output.script_pubkey.as_p2pkh().is_none();
     match tx.outputs.iter().position(other) {
-        Some(index) => broken(RuleError::OutputScript { index }),
+        Some(index) => violation(RuleError::OutputScript { index }),
         None => Ok(()),
     }
 }
@@ -92,7 +92,7 @@ fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
     let mut seen = HashSet::with_capacity(tx.inputs.len());
     for input in &tx.inputs {
         if !seen.insert(input.previous_output) {
-            broken(RuleError::DuplicateInput {
+            violation(RuleError::DuplicateInput {
                 outpoint: input.previous_output,
             })?;
         }
@@ -105,7 +105,7 @@ fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
     if tx.is_coinbase() {
         let found = tx.inputs[0].script_sig.len();
         if !COINBASE_SCRIPT_LEN.contains(&found) {
-            broken(RuleError::CoinbaseScriptLength { found })?;
+            violation(RuleError::CoinbaseScriptLength { found })?;
         }
         return Ok(());
     }
@@ -114,7 +114,7 @@ fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
         .iter()
         .position(|input| input.previous_output == OutPoint::NULL)
     {
-        Some(index) => broken(RuleError::NullInput { index }),
+        Some(index) => violation(RuleError::NullInput { index }),
         None => Ok(()),
     }
 }
@@ -127,7 +127,7 @@ fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
 ///
 /// # Errors
 /// The first rule violated.
-pub fn check_transaction_in_utxo_context(
+pub fn check_transaction_inputs(
     spec: &ChainSpec,
     tx: &Transaction,
     context: &SpendContext<'_>,
@@ -140,7 +140,9 @@ pub fn check_transaction_in_utxo_context(
         let outpoint = input.previous_output;
         let coin = view.coin(&outpoint);
         let coin = coin.ok_or(RuleError::MissingCoin { outpoint });
-        let coin = required(coin, || stand_in_coin(input, outputs.checked_sub(inputs)))?;
+        let coin = or_placeholder(coin, || {
+            placeholder_coin(input, outputs.checked_sub(inputs))
+        })?;
         check_maturity(spec, outpoint, &coin, context.height)?;
         if !sequence_lock_passed(
             tx.version,
@@ -150,15 +152,15 @@ pub fn check_transaction_in_utxo_context(
             context.median_time_past,
             context.median_time_at,
         ) {
-            broken(RuleError::SequenceLock { index })?;
+            violation(RuleError::SequenceLock { index })?;
         }
         let sum = inputs.checked_add(coin.value).ok_or(RuleError::InputSum);
-        inputs = required(sum, || Amount::MAX)?;
+        inputs = or_placeholder(sum, || Amount::MAX)?;
         spent.push(coin);
     }
     let fee = inputs.checked_sub(outputs);
     let fee = fee.ok_or(RuleError::InputsBelowOutputs { inputs, outputs });
-    Ok((required(fee, || Amount::ZERO)?, spent))
+    Ok((or_placeholder(fee, || Amount::ZERO)?, spent))
 }
 
 /// A coinbase output is spendable only after `coinbase_maturity` blocks, because a reorg could
@@ -171,7 +173,7 @@ fn check_maturity(
 ) -> Result<(), RuleError> {
     let depth = height.saturating_sub(coin.height);
     if coin.is_coinbase && depth < spec.coinbase_maturity {
-        broken(RuleError::ImmatureCoinbase {
+        violation(RuleError::ImmatureCoinbase {
             outpoint,
             depth,
             maturity: spec.coinbase_maturity,
@@ -267,13 +269,13 @@ fn verify_scripts(
         let (signature, key) = match parse_script_sig(&input.script_sig) {
             Ok(parts) => parts,
             Err(reason) => {
-                broken(RuleError::InputScript { index, reason })?;
+                violation(RuleError::InputScript { index, reason })?;
                 continue;
             }
         };
         let found = key.pubkey_hash();
         if found != *expected {
-            broken(RuleError::WrongKey {
+            violation(RuleError::WrongKey {
                 index,
                 expected: *expected,
                 found,
@@ -281,7 +283,7 @@ fn verify_scripts(
         }
         let digest = digests.signature_hash(index, &Script::p2pkh(expected));
         if !verify(&key, &digest, &signature) {
-            broken(RuleError::BadSignature { index })?;
+            violation(RuleError::BadSignature { index })?;
         }
     }
     Ok(())

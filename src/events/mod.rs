@@ -14,7 +14,7 @@ use crate::primitives::{Amount, Block, BlockHash, Encode, Transaction, Txid};
 const MAX_EVENTS: usize = 8_192;
 /// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
 /// transaction data, and a full block can cause 20,000 of them.
-const REMOVED_AS_ONE: usize = 4;
+const REMOVALS_PER_EVENT: usize = 4;
 /// Maximum serialized size of the blocks and transactions held by retained events.
 const MAX_BYTES: usize = 32 << 20;
 
@@ -159,50 +159,50 @@ pub struct Lagged {
     pub missed: u64,
 }
 
-struct Kept {
+struct Retained {
     event: Arc<Event>,
     bytes: usize,
     /// Cost towards the count limit: 1 for a mempool removal, `REMOVALS_PER_EVENT` otherwise.
-    parts: usize,
+    cost: usize,
 }
 
 #[derive(Default)]
 struct Ring {
-    kept: VecDeque<Kept>,
+    retained: VecDeque<Retained>,
     bytes: usize,
-    parts: usize,
+    cost: usize,
     /// Sequence number of the next event. The retained events immediately precede it.
     next: u64,
 }
 
 impl Ring {
     fn first(&self) -> u64 {
-        self.next - self.kept.len() as u64
+        self.next - self.retained.len() as u64
     }
 
     fn push(&mut self, event: Event) {
-        let bytes = weight(&event);
-        let parts = match &event {
+        let bytes = payload_size(&event);
+        let cost = match &event {
             Event::Mempool(MempoolEvent::Removed { .. }) => 1,
             Event::Mempool(MempoolEvent::Added { .. }) | Event::Chain(_) | Event::Peer(_) => {
-                REMOVED_AS_ONE
+                REMOVALS_PER_EVENT
             }
         };
-        self.kept.push_back(Kept {
+        self.retained.push_back(Retained {
             event: Arc::new(event),
             bytes,
-            parts,
+            cost,
         });
         self.bytes += bytes;
-        self.parts += parts;
+        self.cost += cost;
         self.next += 1;
         // The newest event stays even if it alone is over the limit.
-        while self.kept.len() > 1
-            && (self.parts > MAX_EVENTS * REMOVED_AS_ONE || self.bytes > MAX_BYTES)
+        while self.retained.len() > 1
+            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT || self.bytes > MAX_BYTES)
         {
-            if let Some(oldest) = self.kept.pop_front() {
+            if let Some(oldest) = self.retained.pop_front() {
                 self.bytes -= oldest.bytes;
-                self.parts -= oldest.parts;
+                self.cost -= oldest.cost;
             }
         }
     }
@@ -282,7 +282,7 @@ impl EventLog {
 }
 
 /// Serialized size of the block or transaction that an event holds.
-fn weight(event: &Event) -> usize {
+fn payload_size(event: &Event) -> usize {
     match event {
         Event::Chain(
             ChainEvent::Connected { block, .. } | ChainEvent::Disconnected { block, .. },
@@ -328,7 +328,7 @@ impl EventReader {
             return Some(Err(Lagged { missed }));
         }
         let at = usize::try_from(self.next - first).ok()?;
-        let event = Arc::clone(&ring.kept.get(at)?.event);
+        let event = Arc::clone(&ring.retained.get(at)?.event);
         let number = self.next;
         self.next += 1;
         Some(Ok((number, event)))
@@ -347,7 +347,7 @@ mod tests {
     /// block with more transactions than the log retains must not make it lag, because it would
     /// then revalidate all its entries.
     #[test]
-    fn who_publishes_many_events_misses_none() {
+    fn publisher_does_not_lag_behind_its_own_events() {
         let log = EventLog::default();
         let (mut own, mut other) = (log.subscribe(), log.subscribe());
         let many = 0..=u32::try_from(MAX_EVENTS).unwrap();
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_largest_block_takes_out_of_the_mempool_is_kept() {
+    fn removals_of_a_full_block_are_retained() {
         let log = EventLog::default();
         let mut reader = log.subscribe();
         log.publish(event(1));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_resume_by_number_and_learn_of_gaps() {
+    fn subscribers_resume_by_sequence_number_and_detect_gaps() {
         let log = EventLog::default();
         let mut slow = log.subscribe();
         let total = u32::try_from(MAX_EVENTS).unwrap() + 10;

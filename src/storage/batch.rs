@@ -33,8 +33,8 @@ impl<'s> Batch<'s> {
         let column_family = self.store.column(column);
         match checksum::suffix(column, key, value) {
             Some(checksum) => {
-                let row = [value, &checksum].concat();
-                self.inner.put_cf(column_family, key, row);
+                let entry = [value, &checksum].concat();
+                self.inner.put_cf(column_family, key, entry);
             }
             None => self.inner.put_cf(column_family, key, value),
         }
@@ -62,8 +62,8 @@ impl<'s> Batch<'s> {
         let key = keys::block(height, hash);
         self.put(column::UNDO, &key, &codec::encode(undo));
         for (index, txid) in (0_u32..).zip(txids) {
-            let place = [&hash.as_bytes()[..], &index.to_be_bytes()].concat();
-            self.put(column::TRANSACTIONS, txid.as_bytes(), &place);
+            let location = [&hash.as_bytes()[..], &index.to_be_bytes()].concat();
+            self.put(column::TRANSACTIONS, txid.as_bytes(), &location);
         }
     }
 

@@ -13,7 +13,7 @@ const LEN: usize = size_of::<u32>();
 
 /// Whether an entry has a checksum. Only the schema version has none, so that older programs can
 /// read it.
-fn is_sealed(column: &str, key: &[u8]) -> bool {
+fn has_checksum(column: &str, key: &[u8]) -> bool {
     column != column::META || key != meta::SCHEMA
 }
 
@@ -28,24 +28,24 @@ fn checksum(column: &str, key: &[u8], value: &[u8]) -> [u8; LEN] {
 
 /// The checksum to append to `value`, if the entry has one.
 pub(super) fn suffix(column: &'static str, key: &[u8], value: &[u8]) -> Option<[u8; LEN]> {
-    is_sealed(column, key).then(|| checksum(column, key, value))
+    has_checksum(column, key).then(|| checksum(column, key, value))
 }
 
 /// Verifies the checksum of a stored value and returns the value without it.
-pub(super) fn open<'v>(
+pub(super) fn verify<'v>(
     column: &'static str,
     key: &[u8],
-    row: &'v [u8],
+    entry: &'v [u8],
 ) -> Result<&'v [u8], StorageError> {
-    if !is_sealed(column, key) {
-        return Ok(row);
+    if !has_checksum(column, key) {
+        return Ok(entry);
     }
-    let Some((value, found)) = row.split_last_chunk::<LEN>() else {
+    let Some((value, found)) = entry.split_last_chunk::<LEN>() else {
         let reason = format!(
             "the value is too short for a checksum ({} bytes)",
-            row.len()
+            entry.len()
         );
-        return Err(StorageError::damaged(column, key, reason));
+        return Err(StorageError::corrupt(column, key, reason));
     };
     let expected = checksum(column, key, value);
     if *found == expected {
@@ -53,16 +53,16 @@ pub(super) fn open<'v>(
     }
     let (found, expected) = (hex::encode(found), hex::encode(expected));
     let reason = format!("checksum mismatch: computed {expected}, stored {found}");
-    Err(StorageError::damaged(column, key, reason))
+    Err(StorageError::corrupt(column, key, reason))
 }
 
 /// Like [`verify`], for an owned buffer.
-pub(super) fn open_owned(
+pub(super) fn verify_owned(
     column: &'static str,
     key: &[u8],
-    mut row: Vec<u8>,
+    mut entry: Vec<u8>,
 ) -> Result<Vec<u8>, StorageError> {
-    let length = open(column, key, &row)?.len();
-    row.truncate(length);
-    Ok(row)
+    let length = verify(column, key, &entry)?.len();
+    entry.truncate(length);
+    Ok(entry)
 }

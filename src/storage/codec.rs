@@ -26,8 +26,8 @@ pub(super) fn decode<T: DeserializeOwned>(
         Ok((record, used)) if used == bytes.len() => Ok(record),
         Ok((_, used)) => {
             let reason = format!("{} trailing bytes after the record", bytes.len() - used);
-            Err(StorageError::damaged(column, key, reason))
+            Err(StorageError::corrupt(column, key, reason))
         }
-        Err(error) => Err(StorageError::damaged(column, key, error.to_string())),
+        Err(error) => Err(StorageError::corrupt(column, key, error.to_string())),
     }
 }

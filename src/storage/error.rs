@@ -64,11 +64,11 @@ pub enum StorageError {
 impl StorageError {
     /// A corruption error for a record of `column` that does not decode.
     pub(super) fn undecodable(column: &'static str, key: &[u8], reason: &DecodeError) -> Self {
-        Self::damaged(column, key, reason.to_string())
+        Self::corrupt(column, key, reason.to_string())
     }
 
     /// A corruption error for a record of `column`.
-    pub(super) fn damaged(column: &'static str, key: &[u8], reason: String) -> Self {
+    pub(super) fn corrupt(column: &'static str, key: &[u8], reason: String) -> Self {
         Self::Damaged {
             column,
             key: hex::encode(key),
@@ -79,7 +79,7 @@ impl StorageError {
 
 /// OS error messages for disk failures, each with its remedy. RocksDB reports the OS error only as
 /// text, so it has to be matched by substring.
-const ADVICE: [(&str, &str); 4] = [
+const DISK_FAILURES: [(&str, &str); 4] = [
     (
         "No space left on device",
         "; free some disk space and restart: no acknowledged data was lost",
@@ -100,12 +100,12 @@ const ADVICE: [(&str, &str); 4] = [
 
 /// Whether an error message contains an OS disk error (full, over quota, read-only or I/O error).
 /// The database itself may then be intact.
-pub fn tells_of_disk(error: &str) -> bool {
-    ADVICE.iter().any(|(name, _)| error.contains(name))
+pub fn mentions_disk_failure(error: &str) -> bool {
+    DISK_FAILURES.iter().any(|(name, _)| error.contains(name))
 }
 
 fn with_advice(error: &rocksdb::Error) -> String {
     let text: &str = error.as_ref();
-    let advice = ADVICE.iter().find(|(name, _)| text.contains(name));
+    let advice = DISK_FAILURES.iter().find(|(name, _)| text.contains(name));
     format!("{text}{}", advice.map_or("", |(_, advice)| advice))
 }

@@ -26,6 +26,7 @@
 mod batch;
 mod checksum;
 mod codec;
+mod compat;
 mod error;
 mod keys;
 mod options;
@@ -35,6 +36,8 @@ mod store;
 mod tests;
 
 pub use batch::Batch;
-pub use error::{StorageError, tells_of_disk};
+#[allow(deprecated)]
+pub use compat::*;
+pub use error::{StorageError, mentions_disk_failure};
 pub use records::{BodyState, HeaderRecord, TransactionRecord};
-pub use store::{Difference, Durability, HistoryRow, Identity, SCHEMA_VERSION, Scan, Store};
+pub use store::{Difference, Durability, HistoryEntry, Identity, SCHEMA_VERSION, Scan, Store};

@@ -9,7 +9,7 @@ use super::keys::column;
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
 /// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
 /// than a shard, so the filter or index of a large SST file would be read on every lookup.
-const BLOCK_CACHE_PARTS_LOG2: i32 = 1;
+const BLOCK_CACHE_SHARD_BITS: i32 = 1;
 /// Memtable size per column family. Larger memtables delay flushes; smaller ones create many SST
 /// files.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
@@ -19,10 +19,11 @@ const ALL_WRITE_BUFFERS_BYTES: usize = 64 << 20;
 /// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
 /// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
 /// filters.
-const MERGE_FILES: i32 = 32;
-/// Level-0 file counts at which RocksDB slows writes down and stops them until compaction catches
-/// up.
-const TOO_MANY_FILES: (i32, i32) = (3 * MERGE_FILES, 4 * MERGE_FILES);
+const L0_COMPACTION_TRIGGER: i32 = 32;
+/// Level-0 file count at which RocksDB slows writes down.
+const L0_SLOWDOWN_TRIGGER: i32 = 3 * L0_COMPACTION_TRIGGER;
+/// Level-0 file count at which RocksDB stops writes until compaction catches up.
+const L0_STOP_TRIGGER: i32 = 4 * L0_COMPACTION_TRIGGER;
 /// Maximum total size of the write-ahead log, which bounds recovery time.
 const MAX_WAL_BYTES: u64 = 64 << 20;
 /// Maximum number of open files. Also capped at half the process limit, to leave descriptors for
@@ -73,9 +74,9 @@ pub(super) fn column_options(name: &str) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-    options.set_level_zero_file_num_compaction_trigger(MERGE_FILES);
-    options.set_level_zero_slowdown_writes_trigger(TOO_MANY_FILES.0);
-    options.set_level_zero_stop_writes_trigger(TOO_MANY_FILES.1);
+    options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
+    options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
+    options.set_level_zero_stop_writes_trigger(L0_STOP_TRIGGER);
     options
 }
 
@@ -86,7 +87,7 @@ pub(super) fn shared_cache() -> Cache {
         .get_or_init(|| {
             let mut options = LruCacheOptions::default();
             options.set_capacity(BLOCK_CACHE_BYTES);
-            options.set_num_shard_bits(BLOCK_CACHE_PARTS_LOG2);
+            options.set_num_shard_bits(BLOCK_CACHE_SHARD_BITS);
             Cache::new_lru_cache_opts(&options)
         })
         .clone()

@@ -86,7 +86,7 @@ pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, St
         .map_err(|error| StorageError::undecodable(column::HEADERS, key, &error))?;
     if header.hash().as_bytes() != key {
         let reason = "the header's hash does not match the key".to_owned();
-        return Err(StorageError::damaged(column::HEADERS, key, reason));
+        return Err(StorageError::corrupt(column::HEADERS, key, reason));
     }
     Ok(HeaderRecord {
         header,

@@ -46,7 +46,7 @@ fn filled() -> (TempDir, Store) {
 /// A lock file that cannot be opened, for example one created by root, must not be reported as held
 /// by another process.
 #[test]
-fn a_lock_that_cannot_be_opened_is_held_by_nobody() {
+fn unopenable_lock_file_is_not_reported_as_in_use() {
     let (dir, store) = filled();
     let open = || Store::open(dir.path(), &ChainId::ZERO, "spec");
     assert!(matches!(open(), Err(StorageError::InUse(_))));
@@ -77,7 +77,7 @@ fn read_all(store: &Store) -> Result<(), StorageError> {
     Ok(())
 }
 
-fn damaged_column(error: &StorageError) -> &'static str {
+fn corrupt_column(error: &StorageError) -> &'static str {
     match error {
         StorageError::Damaged { column, .. } => column,
         other => panic!("{other}"),
@@ -85,39 +85,39 @@ fn damaged_column(error: &StorageError) -> &'static str {
 }
 
 #[test]
-fn d07_a_value_with_any_bit_changed_is_damage() {
+fn d07_flipped_bit_in_value_is_detected() {
     let (_dir, store) = filled();
     read_all(&store).unwrap();
-    let rows = store.dump();
+    let entries = store.dump();
     for name in column::ALL {
-        assert!(rows.iter().any(|(column, ..)| *column == name), "{name}");
+        assert!(entries.iter().any(|(column, ..)| *column == name), "{name}");
     }
-    for (column, key, row) in &rows {
+    for (column, key, entry) in &entries {
         if *column == column::META && *key != meta::COIN_STATS {
             // The identity records are checked when the database is opened.
             continue;
         }
-        let last = row.len() - 1;
+        let last = entry.len() - 1;
         for at in [0, last / 2, last - 4, last] {
-            let mut changed = row.clone();
+            let mut changed = entry.clone();
             changed[at] ^= 0x10;
             store.put_raw(column, key, &changed);
             let error = read_all(&store).expect_err(column);
-            assert_eq!(damaged_column(&error), *column);
+            assert_eq!(corrupt_column(&error), *column);
         }
-        store.put_raw(column, key, &row[..3]);
-        assert_eq!(damaged_column(&read_all(&store).unwrap_err()), *column);
-        store.put_raw(column, key, row);
+        store.put_raw(column, key, &entry[..3]);
+        assert_eq!(corrupt_column(&read_all(&store).unwrap_err()), *column);
+        store.put_raw(column, key, entry);
     }
     read_all(&store).unwrap();
 }
 
 /// A value and its checksum, copied to another key, fail verification.
 #[test]
-fn d07_a_value_under_another_key_is_damage() {
+fn d07_value_moved_to_another_key_is_detected() {
     let (_dir, store) = filled();
-    let rows = store.dump();
-    let (_, _, coin) = rows
+    let entries = store.dump();
+    let (_, _, coin) = entries
         .iter()
         .find(|(name, ..)| *name == column::COINS)
         .unwrap();
@@ -127,12 +127,12 @@ fn d07_a_value_under_another_key_is_damage() {
     };
     store.put_raw(column::COINS, &super::keys::outpoint(&elsewhere), coin);
     let error = store.coins(&[elsewhere]).unwrap_err();
-    assert_eq!(damaged_column(&error), column::COINS);
+    assert_eq!(corrupt_column(&error), column::COINS);
 }
 
 /// RocksDB creates column families one at a time, so a crash can leave only some of them.
 #[test]
-fn d01_a_database_that_never_had_all_columns_is_told_from_a_damaged_one() {
+fn d01_interrupted_database_creation_is_recognized() {
     let dir = TempDir::new().unwrap();
     assert!(!Store::lacks_columns(dir.path()), "no database exists yet");
     let mut options = rocksdb::Options::default();
@@ -149,19 +149,19 @@ fn d01_a_database_that_never_had_all_columns_is_told_from_a_damaged_one() {
 /// A database that lost its schema version must not be labelled with the network that opens it.
 /// Otherwise a reindex for its real network would reject its blocks.
 #[test]
-fn d09_a_database_without_a_schema_is_new_only_if_it_is_empty() {
+fn d09_non_empty_database_without_schema_version_is_rejected() {
     let (dir, store) = filled();
     store.delete_raw(column::META, meta::SCHEMA);
-    let rows = store.dump();
+    let entries = store.dump();
     drop(store);
     let other = ChainId::from_bytes([1; 32]);
     let error = Store::open(dir.path(), &other, "other").err().unwrap();
-    assert_eq!(damaged_column(&error), column::META);
-    assert!(Store::open_read_only(dir.path()).unwrap().dump() == rows);
+    assert_eq!(corrupt_column(&error), column::META);
+    assert!(Store::open_read_only(dir.path()).unwrap().dump() == entries);
 }
 
 #[test]
-fn d09_an_older_schema_is_refused_with_what_to_do() {
+fn d09_older_schema_is_rejected_with_reindex_advice() {
     let (dir, store) = filled();
     let older = super::SCHEMA_VERSION - 1;
     store.put_raw(column::META, meta::SCHEMA, &older.to_be_bytes());
@@ -175,7 +175,7 @@ fn d09_an_older_schema_is_refused_with_what_to_do() {
 
 /// Schema 2 had checksums, and keyed bodies by hash alone.
 #[test]
-fn d09_bodies_of_the_schema_before_are_read() {
+fn d09_schema_2_bodies_are_salvaged() {
     let (_dir, store) = filled();
     let genesis = ChainSpec::regtest().genesis_block();
     let (hash, body) = (genesis.hash(), genesis.to_bytes());
@@ -183,15 +183,15 @@ fn d09_bodies_of_the_schema_before_are_read() {
     store.delete_raw(column::BODIES, &super::keys::block(0, &hash));
     assert_eq!(store.salvage_body(0, &hash), None);
     let sum = super::checksum::suffix(column::BODIES, hash.as_bytes(), &body).unwrap();
-    let row = [&body[..], &sum].concat();
-    store.put_raw(column::BODIES, hash.as_bytes(), &row);
+    let entry = [&body[..], &sum].concat();
+    store.put_raw(column::BODIES, hash.as_bytes(), &entry);
     assert_eq!(store.salvage_body(0, &hash), Some(body));
 }
 
 /// Reading one page of a million-entry history does not scan the other entries.
 #[test]
-fn r09_a_history_of_a_million_rows_is_read_by_pages() {
-    const ROWS: u32 = 1_000_000;
+fn r09_history_page_does_not_scan_whole_history() {
+    const ENTRIES: u32 = 1_000_000;
     const PAGE: usize = 50;
     let (_dir, store) = filled();
     let owner = PubkeyHash::from_bytes([9; 20]);
@@ -201,29 +201,29 @@ fn r09_a_history_of_a_million_rows_is_read_by_pages() {
         Txid::from_bytes(bytes)
     };
     // A thousand transactions in each of a thousand blocks.
-    let row = |number: u32| (number / 1_000, number % 1_000, txid(number));
-    for block in 0..ROWS / 1_000 {
+    let entry = |number: u32| (number / 1_000, number % 1_000, txid(number));
+    for block in 0..ENTRIES / 1_000 {
         let mut batch = store.batch();
         for number in block * 1_000..(block + 1) * 1_000 {
-            let (height, place, txid) = row(number);
-            batch.put_history(&owner, height, place, &txid);
+            let (height, index, txid) = entry(number);
+            batch.put_history(&owner, height, index, &txid);
         }
         store.commit(batch, Durability::Buffered).unwrap();
     }
     let begin = std::time::Instant::now();
     let mut pages = 0;
-    for newest in [ROWS, ROWS / 2, 1_007, PAGE as u32 / 2] {
-        let (height, place, _) = row(newest);
-        let before = (newest < ROWS).then_some((height, place));
+    for newest in [ENTRIES, ENTRIES / 2, 1_007, PAGE as u32 / 2] {
+        let (height, index, _) = entry(newest);
+        let before = (newest < ENTRIES).then_some((height, index));
         let page = store.history_before(&owner, before, PAGE).unwrap();
         let oldest = newest.saturating_sub(PAGE as u32);
-        let expected: Vec<_> = (oldest..newest).rev().map(row).collect();
+        let expected: Vec<_> = (oldest..newest).rev().map(entry).collect();
         assert_eq!(page, expected, "before {newest}");
         pages += 1;
     }
     let by_page = begin.elapsed() / pages;
     let begin = std::time::Instant::now();
-    assert_eq!(store.history_len(&owner).unwrap(), ROWS as usize);
+    assert_eq!(store.history_len(&owner).unwrap(), ENTRIES as usize);
     let all = begin.elapsed();
     assert!(
         by_page < all / 10,

@@ -3,11 +3,11 @@
 
 use std::collections::HashSet;
 
-use super::BlockTree;
+use super::BlockIndex;
 use crate::primitives::BlockHash;
 use crate::storage::BodyState;
 
-impl BlockTree {
+impl BlockIndex {
     /// Marks a block invalid and its descendants as having an invalid ancestor.
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
         if let Some(entry) = self.entries.get_mut(hash) {
@@ -15,7 +15,7 @@ impl BlockTree {
         }
         self.refresh_from(hash);
         if self.is_active(hash) {
-            self.find_rivals_below(hash);
+            self.restore_pruned_candidates(hash);
         }
         self.choose_best_headers();
     }
@@ -27,14 +27,14 @@ impl BlockTree {
         hash: &BlockHash,
         has_body: &mut dyn FnMut(&BlockHash) -> bool,
     ) -> Vec<BlockHash> {
-        let mut family = self.family(hash);
+        let mut subtree = self.subtree(hash);
         let mut at = *hash;
-        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.bad_ancestor) {
+        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.invalid_ancestor) {
             at = entry.record.header.prev_block;
-            family.push(at);
+            subtree.push(at);
         }
         let mut changed = Vec::new();
-        for hash in family {
+        for hash in subtree {
             if let Some(entry) = self.entries.get_mut(&hash)
                 && entry.record.state == BodyState::Invalid
             {
@@ -63,7 +63,7 @@ impl BlockTree {
     }
 
     /// A block and its descendants, parents first.
-    fn family(&self, hash: &BlockHash) -> Vec<BlockHash> {
+    fn subtree(&self, hash: &BlockHash) -> Vec<BlockHash> {
         let mut found = vec![*hash];
         let mut done = 0;
         while let Some(next) = found.get(done) {
@@ -77,38 +77,39 @@ impl BlockTree {
     /// Propagates a change of a block's validity to its descendants, the tip candidates and the
     /// header tips.
     fn refresh_from(&mut self, hash: &BlockHash) {
-        let mut family = self.family(hash);
-        for below in &family {
+        let mut subtree = self.subtree(hash);
+        for below in &subtree {
             let parent = self.get(below).map(|record| record.header.prev_block);
-            let bad = parent.is_some_and(|parent| self.is_bad(&parent));
+            let bad = parent.is_some_and(|parent| self.is_invalid(&parent));
             if let Some(entry) = self.entries.get_mut(below) {
-                entry.bad_ancestor = bad;
+                entry.invalid_ancestor = bad;
             }
         }
-        family.extend(self.get(hash).map(|record| record.header.prev_block));
-        for one in &family {
-            self.consider(one);
-            self.consider_header_tip(one);
+        subtree.extend(self.get(hash).map(|record| record.header.prev_block));
+        for one in &subtree {
+            self.update_candidate(one);
+            self.update_header_tip(one);
         }
     }
 
     /// Adds a header to the valid header tips or removes it, according to its current state.
-    fn consider_header_tip(&mut self, hash: &BlockHash) {
+    fn update_header_tip(&mut self, hash: &BlockHash) {
         let Some(entry) = self.entries.get(hash) else {
             return;
         };
         let end = (entry.record.chainwork, *hash);
         let mut children = entry.children.iter();
-        match !entry.is_bad() && children.all(|child| self.is_bad(child)) {
-            true => self.header_tips.insert(end),
-            false => self.header_tips.remove(&end),
-        };
+        if !entry.is_invalid() && children.all(|child| self.is_invalid(child)) {
+            self.header_tips.insert(end);
+        } else {
+            self.header_tips.remove(&end);
+        }
     }
 
     /// Restores the pruned tip candidates that have at least the work of the parent of `hash`, an
     /// active block being invalidated. Visits only blocks with that much work, however many
     /// branches end lower.
-    fn find_rivals_below(&mut self, hash: &BlockHash) {
+    fn restore_pruned_candidates(&mut self, hash: &BlockHash) {
         let parent = self.get(hash).map(|record| record.header.prev_block);
         let parent = parent.and_then(|parent| self.get(&parent));
         let least = parent.map(|record| record.chainwork);
@@ -121,7 +122,7 @@ impl BlockTree {
             if let Some(record) = record.filter(|record| Some(record.chainwork) >= least)
                 && seen.insert(hash)
             {
-                self.consider(&hash);
+                self.update_candidate(&hash);
                 open.push(record.header.prev_block);
             }
         }
@@ -180,42 +181,46 @@ mod tests {
     }
 
     /// Compares the index's incremental state with a brute-force scan of all headers.
-    fn check(tree: &BlockTree) {
-        let entries = tree.entries.iter();
-        let valid = entries.filter(|(_, entry)| !entry.is_bad());
+    fn check(block_index: &BlockIndex) {
+        let entries = block_index.entries.iter();
+        let valid = entries.filter(|(_, entry)| !entry.is_invalid());
         let (mut best, mut ends) = (None, BTreeSet::new());
         for (hash, entry) in valid {
             let work = entry.record.chainwork;
             let received = entry.record.received.filter(|_| entry.has_body());
             best = best.max(received.map(|received| (work, Reverse(received), *hash)));
-            if entry.children.iter().all(|child| tree.is_bad(child)) {
+            if entry
+                .children
+                .iter()
+                .all(|child| block_index.is_invalid(child))
+            {
                 ends.insert((work, *hash));
             }
         }
-        assert_eq!(tree.candidates.last().copied(), best);
-        assert_eq!(tree.header_tips, ends);
-        let (header, record) = tree.best_header();
-        assert!(!tree.is_bad(&header));
+        assert_eq!(block_index.candidates.last().copied(), best);
+        assert_eq!(block_index.header_tips, ends);
+        let (header, record) = block_index.best_header();
+        assert!(!block_index.is_invalid(&header));
         assert_eq!(Some(record.chainwork), ends.last().map(|(work, _)| *work));
     }
 
     /// Activates the best chain, as the engine does after each change.
-    fn follow(tree: &mut BlockTree) {
-        let best = tree
+    fn activate_best(block_index: &mut BlockIndex) {
+        let best = block_index
             .best_candidate()
             .expect("the genesis block is a candidate");
-        let (_, connect, fork_height) = tree.route(&best);
-        tree.set_active(fork_height, &connect);
+        let (_, connect, fork_height) = block_index.route(&best);
+        block_index.set_active(fork_height, &connect);
     }
 
     proptest! {
         /// After any sequence of insertions, invalidations and reconsiderations, the index picks
         /// the same best chains as a brute-force scan.
         #[test]
-        fn b21_marks_leave_the_best_chains(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
+        fn b21_best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
             let first = first_record();
             let mut hashes = vec![first.header.hash()];
-            let mut tree = BlockTree::new(hashes[0], vec![(hashes[0], first)]);
+            let mut block_index = BlockIndex::new(hashes[0], vec![(hashes[0], first)]);
             let mut bodies = HashSet::from([hashes[0]]);
             for (number, (step, pick)) in (1..).zip(steps) {
                 // Mostly pick a recent block, so that chains grow long.
@@ -224,30 +229,30 @@ mod tests {
                     0..5 => *pick.get(&hashes[near..]),
                     _ => *pick.get(&hashes),
                 };
-                let known = *tree.get(&hash).expect("the block is in the index");
+                let known = *block_index.get(&hash).expect("the block is in the index");
                 match step {
-                    0..6 if !tree.is_bad(&hash) => {
+                    0..6 if !block_index.is_invalid(&hash) => {
                         let record = record_after(&known, number);
                         let hash = record.header.hash();
-                        tree.insert(hash, record);
+                        block_index.insert(hash, record);
                         hashes.push(hash);
                         if step > 0 {
                             bodies.insert(hash);
-                            tree.body_stored(&hash, 1);
+                            block_index.body_stored(&hash, 1);
                         }
                     }
-                    6 if !tree.is_bad(&hash) && bodies.insert(hash) => {
-                        tree.body_stored(&hash, 1);
+                    6 if !block_index.is_invalid(&hash) && bodies.insert(hash) => {
+                        block_index.body_stored(&hash, 1);
                     }
-                    7 | 8 if known.height > 0 => tree.mark_invalid(&hash),
+                    7 | 8 if known.height > 0 => block_index.mark_invalid(&hash),
                     9 => {
-                        tree.clear_invalid(&hash, &mut |hash| bodies.contains(hash));
+                        block_index.clear_invalid(&hash, &mut |hash| bodies.contains(hash));
                     }
                     _ => {}
                 }
-                check(&tree);
-                follow(&mut tree);
-                check(&tree);
+                check(&block_index);
+                activate_best(&mut block_index);
+                check(&block_index);
             }
         }
     }

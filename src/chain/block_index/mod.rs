@@ -28,7 +28,7 @@ struct Entry {
     /// freed.
     children: Box<[BlockHash]>,
     /// Whether an ancestor is invalid (`BLOCK_FAILED_CHILD`).
-    bad_ancestor: bool,
+    invalid_ancestor: bool,
     /// Arrival order of the block's body since startup; 0 if it was stored before.
     arrival: u64,
     /// Median time past of the block.
@@ -45,8 +45,8 @@ impl Entry {
         self.children = children.into();
     }
 
-    fn is_bad(&self) -> bool {
-        self.bad_ancestor || self.record.state == BodyState::Invalid
+    fn is_invalid(&self) -> bool {
+        self.invalid_ancestor || self.record.state == BodyState::Invalid
     }
 
     fn has_body(&self) -> bool {
@@ -55,7 +55,7 @@ impl Entry {
 }
 
 /// The tree of all known headers.
-pub(crate) struct BlockTree {
+pub(crate) struct BlockIndex {
     /// Entries are boxed, because a hash map leaves up to half of its millions of slots empty.
     entries: HashMap<BlockHash, Box<Entry>>,
     /// The active chain by height.
@@ -70,16 +70,16 @@ pub(crate) struct BlockTree {
     next_received: u64,
     next_arrival: u64,
     /// Number of updates of the active chain.
-    moves: u64,
+    tip_change_count: u64,
     /// Number of those updates that disconnected blocks.
-    retreats: u64,
+    rollback_count: u64,
 }
 
-impl BlockTree {
+impl BlockIndex {
     /// Builds the index from stored headers, which must be ordered parents first. If there is more
     /// than the genesis block, call [`BlockIndex::restore_active`] next.
     pub fn new(genesis: BlockHash, records: Vec<(BlockHash, HeaderRecord)>) -> Self {
-        let mut tree = Self {
+        let mut block_index = Self {
             entries: HashMap::with_capacity(records.len()),
             active: vec![genesis],
             best_headers: vec![genesis],
@@ -89,13 +89,13 @@ impl BlockTree {
             next_received: 0,
             // Bodies stored before startup have arrival 0 and sort first.
             next_arrival: 1,
-            moves: 0,
-            retreats: 0,
+            tip_change_count: 0,
+            rollback_count: 0,
         };
         for (hash, record) in records {
-            tree.add(hash, record);
+            block_index.add(hash, record);
         }
-        tree
+        block_index
     }
 
     /// Adds a header whose parent is known.
@@ -106,11 +106,11 @@ impl BlockTree {
 
     fn add(&mut self, hash: BlockHash, mut record: HeaderRecord) {
         let parent = record.header.prev_block;
-        let (mut bad_ancestor, mut transactions) = (false, 0);
+        let (mut invalid_ancestor, mut transactions) = (false, 0);
         if let Some(entry) = self.entries.get_mut(&parent) {
             entry.add_child(hash);
             self.leaves.remove(&(Reverse(entry.record.height), parent));
-            (bad_ancestor, transactions) = (entry.is_bad(), entry.transactions);
+            (invalid_ancestor, transactions) = (entry.is_invalid(), entry.transactions);
             // An invalid flag is committed immediately, so a crash can leave a block recorded as
             // received although its parent's body was never written.
             record.received = record.received.filter(|_| entry.record.received.is_some());
@@ -121,12 +121,12 @@ impl BlockTree {
         let entry = Entry {
             record,
             children: Box::default(),
-            bad_ancestor,
+            invalid_ancestor,
             arrival: 0,
             median_time: self.median_time_of(&record),
             transactions: transactions + u64::from(record.tx_count.unwrap_or(0)),
         };
-        if !entry.is_bad() {
+        if !entry.is_invalid() {
             self.header_tips.insert((record.chainwork, hash));
             if let Some(parent_record) = self.get(&parent) {
                 let parent_tip = (parent_record.chainwork, parent);
@@ -135,19 +135,20 @@ impl BlockTree {
         }
         self.entries.insert(hash, Box::new(entry));
         self.leaves.insert((Reverse(record.height), hash));
-        self.consider(&hash);
+        self.update_candidate(&hash);
     }
 
     /// Adds a block to the tip candidates or removes it, according to its current state.
-    fn consider(&mut self, hash: &BlockHash) {
+    fn update_candidate(&mut self, hash: &BlockHash) {
         if let Some(entry) = self.entries.get(hash)
             && let Some(received) = entry.record.received
         {
             let rank = (entry.record.chainwork, Reverse(received), *hash);
-            match entry.has_body() && !entry.is_bad() {
-                true => self.candidates.insert(rank),
-                false => self.candidates.remove(&rank),
-            };
+            if entry.has_body() && !entry.is_invalid() {
+                self.candidates.insert(rank);
+            } else {
+                self.candidates.remove(&rank);
+            }
         }
     }
 
@@ -175,8 +176,8 @@ impl BlockTree {
 
     /// The number of updates of the active chain since startup, and how many of them disconnected
     /// blocks.
-    pub const fn moves(&self) -> (u64, u64) {
-        (self.moves, self.retreats)
+    pub const fn change_counts(&self) -> (u64, u64) {
+        (self.tip_change_count, self.rollback_count)
     }
 
     /// The sequence number (Bitcoin Core's `nSequenceId`) for the next block whose body and
@@ -186,10 +187,10 @@ impl BlockTree {
     }
 
     /// Whether a block is header-only, is not invalid, and has no child with a stored body.
-    pub fn is_plain(&self, hash: &BlockHash) -> bool {
+    pub fn awaits_body(&self, hash: &BlockHash) -> bool {
         self.entries.get(hash).is_some_and(|entry| {
             entry.record.state == BodyState::HeaderOnly
-                && !entry.is_bad()
+                && !entry.is_invalid()
                 && !entry.children.iter().any(|child| self.has_body(child))
         })
     }
@@ -199,8 +200,10 @@ impl BlockTree {
     }
 
     /// Whether the block or an ancestor of it is invalid.
-    pub fn is_bad(&self, hash: &BlockHash) -> bool {
-        self.entries.get(hash).is_some_and(|entry| entry.is_bad())
+    pub fn is_invalid(&self, hash: &BlockHash) -> bool {
+        self.entries
+            .get(hash)
+            .is_some_and(|entry| entry.is_invalid())
     }
 
     pub fn has_body(&self, hash: &BlockHash) -> bool {
@@ -252,8 +255,8 @@ impl BlockTree {
     /// Updates the active chain after a route, or its first part, has been committed.
     pub fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
         let shared = fork_height as usize + 1;
-        self.moves += 1;
-        self.retreats += u64::from(shared < self.active.len());
+        self.tip_change_count += 1;
+        self.rollback_count += u64::from(shared < self.active.len());
         self.active.truncate(shared);
         self.active.extend_from_slice(connected);
         for hash in connected {
@@ -332,7 +335,7 @@ impl BlockTree {
             if let Some(entry) = self.entries.get_mut(&hash) {
                 (entry.record.received, entry.transactions) = (Some(received), transactions);
             }
-            self.consider(&hash);
+            self.update_candidate(&hash);
             linked.push(hash);
         }
         linked
@@ -357,13 +360,13 @@ impl BlockTree {
         // `moved` is sorted worst first, so the rotation gives the best sequence number to the
         // preferred block.
         let moved: Vec<Rank> = self.candidates.split_off(&rank).into_iter().collect();
-        let mut places: Vec<u64> = moved.iter().map(|(_, place, _)| place.0).collect();
-        places.rotate_right(1);
-        for ((_, _, hash), received) in moved.iter().zip(places) {
+        let mut positions: Vec<u64> = moved.iter().map(|(_, position, _)| position.0).collect();
+        positions.rotate_right(1);
+        for ((_, _, hash), received) in moved.iter().zip(positions) {
             if let Some(entry) = self.entries.get_mut(hash) {
                 entry.record.received = Some(received);
             }
-            self.consider(hash);
+            self.update_candidate(hash);
         }
         moved.into_iter().map(|(_, _, hash)| hash).collect()
     }
@@ -374,14 +377,15 @@ impl BlockTree {
             return;
         };
         let (current, record) = self.best_header();
-        if !self.is_bad(&current) && record.chainwork >= work {
+        if !self.is_invalid(&current) && record.chainwork >= work {
             return;
         }
         // On equal work, prefer the active chain, so that no blocks are downloaded for a tie.
         let (tip, active) = self.tip();
-        let best = match active.chainwork >= work && !self.is_bad(&tip) {
-            true => tip,
-            false => highest,
+        let best = if active.chainwork >= work && !self.is_invalid(&tip) {
+            tip
+        } else {
+            highest
         };
         let (shared, path) = self.path_to(&self.best_headers, &best);
         self.best_headers.truncate(shared);
@@ -410,7 +414,7 @@ impl BlockTree {
 
     /// The path from `old_tip` to the active tip through their common ancestor at height `lowest`.
     /// Returns that ancestor, the disconnected blocks and the connected blocks, both lowest first.
-    pub fn way_from(
+    pub fn path_from(
         &self,
         old_tip: &BlockHash,
         lowest: u32,

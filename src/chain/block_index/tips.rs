@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use super::{BlockTree, Entry};
+use super::{BlockIndex, Entry};
 use crate::primitives::BlockHash;
 use crate::storage::{BodyState, HeaderRecord};
 
@@ -35,7 +35,7 @@ pub struct ChainTip {
     pub status: TipStatus,
 }
 
-impl BlockTree {
+impl BlockIndex {
     /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
     /// block of those branches once, and does not walk the active or best header chain.
     pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
@@ -69,30 +69,30 @@ impl BlockTree {
 
     /// Walks back from `hash` and returns the first `Some` result of `decide`. `known` memoizes the
     /// result for the visited blocks, so that a branch with many tips is walked once.
-    fn first_below<T: Copy>(
+    fn find_ancestor<T: Copy>(
         &self,
         hash: &BlockHash,
         known: &mut HashMap<BlockHash, T>,
         mut decide: impl FnMut(&BlockHash, &HeaderRecord) -> Option<T>,
     ) -> Option<T> {
-        let mut way = Vec::new();
+        let mut path = Vec::new();
         let mut at = *hash;
         let found = loop {
             let record = self.get(&at)?;
             if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, record)) {
                 break found;
             }
-            way.push(at);
+            path.push(at);
             at = record.header.prev_block;
         };
         // Skip the tip itself: no other walk passes through it.
-        known.extend(way.into_iter().skip(1).map(|passed| (passed, found)));
+        known.extend(path.into_iter().skip(1).map(|passed| (passed, found)));
         Some(found)
     }
 
     /// Number of blocks that the chain ending at `hash` shares with the active chain.
     fn shared_len(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, u32>) -> u32 {
-        let shared = self.first_below(hash, known, |at, record| {
+        let shared = self.find_ancestor(hash, known, |at, record| {
             if self.is_active(at) {
                 return Some(record.height + 1);
             }
@@ -108,9 +108,12 @@ impl BlockTree {
 
     /// Whether every block between the fork point and `hash` has been connected at some time.
     fn was_connected(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, bool>) -> bool {
-        let found = self.first_below(hash, known, |at, record| match self.is_active(at) {
-            true => Some(true),
-            false => (record.state != BodyState::Connected).then_some(false),
+        let found = self.find_ancestor(hash, known, |at, record| {
+            if self.is_active(at) {
+                Some(true)
+            } else {
+                (record.state != BodyState::Connected).then_some(false)
+            }
         });
         found.unwrap_or(false)
     }
@@ -124,7 +127,7 @@ impl BlockTree {
     ) -> TipStatus {
         if is_active_tip {
             TipStatus::Active
-        } else if entry.is_bad() {
+        } else if entry.is_invalid() {
             TipStatus::Invalid
         } else if entry.record.received.is_none() {
             TipStatus::HeadersOnly
@@ -149,7 +152,7 @@ mod tests {
     ///       └── s2  └── s3 … s40         a sibling of each
     /// ```
     #[test]
-    fn a_branch_with_many_ends_is_walked_once() {
+    fn branch_with_many_tips_is_walked_once() {
         let chain = TestChain::new();
         let genesis = chain.reader().tip().hash;
         let left = chain.extend(40);
@@ -163,19 +166,20 @@ mod tests {
             chain.submit(&block).unwrap();
             parent = block.hash();
         }
-        let tree = chain.reader().shared().tree();
-        let tips = tree.tips(0);
+        let block_index = chain.reader().shared().block_index();
+        let tips = block_index.tips(0);
         assert_eq!(tips.len(), 41);
         let (mut known, mut steps) = (HashMap::new(), 0);
         for tip in &tips[1..] {
-            let status = match tip.hash == left[39].hash() {
-                true => TipStatus::ValidFork,
-                false => TipStatus::ValidHeaders,
+            let status = if tip.hash == left[39].hash() {
+                TipStatus::ValidFork
+            } else {
+                TipStatus::ValidHeaders
             };
             assert_eq!((tip.branch_len, tip.status), (tip.height, status));
-            let fork = tree.first_below(&tip.hash, &mut known, |at, _| {
+            let fork = block_index.find_ancestor(&tip.hash, &mut known, |at, _| {
                 steps += 1;
-                tree.is_active(at).then_some(*at)
+                block_index.is_active(at).then_some(*at)
             });
             assert_eq!(fork, Some(genesis));
         }

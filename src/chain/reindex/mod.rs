@@ -22,17 +22,17 @@ use tokio::sync::oneshot;
 
 use super::engine::{BlockAccepted, Engine};
 use super::error::{ChainError, SubmitError};
-use super::ibd::CatchUp;
+use super::ibd::IbdPipeline;
 use super::prepared::PreparedBlock;
-use super::writer::explain;
+use super::writer::to_chain_error;
 use crate::consensus::ChainSpec;
 use crate::events::EventLog;
 use crate::primitives::{BlockHash, BlockHeader, CoinStats, unix_now};
 use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
-use source::Known;
+use source::SourceIndex;
 
 /// Number of headers accepted per write batch.
-const HEADERS_AT_ONCE: usize = 500;
+const HEADERS_PER_BATCH: usize = 500;
 
 /// Selects the blocks to import from the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,15 +67,15 @@ pub struct Reindexed {
 
 impl Reindexed {
     /// Whether the source contained no blocks.
-    pub fn has_nothing(&self) -> bool {
+    pub fn source_was_empty(&self) -> bool {
         self.blocks == 0 && self.old_height.is_none()
     }
 
     /// Whether all stored blocks were recovered and the new chain is at least as high as the old
     /// one.
     pub fn is_complete(&self) -> bool {
-        let is_whole = self.damaged == 0 && self.above_gap == 0 && self.unreadable == 0;
-        is_whole && self.old_height.is_none_or(|old| old <= self.stats.height)
+        let all_recovered = self.damaged == 0 && self.above_gap == 0 && self.unreadable == 0;
+        all_recovered && self.old_height.is_none_or(|old| old <= self.stats.height)
     }
 }
 
@@ -117,19 +117,17 @@ pub fn reindex(
     spec: &ChainSpec,
     progress: &mut Progress<'_>,
 ) -> Result<Outcome, ReindexError> {
-    let opened = match repair {
-        true => Store::open_repaired(source),
-        false => Store::open_read_only(source),
+    let opened = if repair {
+        Store::open_repaired(source)
+    } else {
+        Store::open_read_only(source)
     };
     let source = opened.map_err(|error| ReindexError::Source(error.into()))?;
     check_source(&source, spec).map_err(ReindexError::Source)?;
-    let of_target = |error: StorageError| ReindexError::Target(error.into());
-    let target = Store::open(target, &spec.chain_id(), &spec.to_toml()).map_err(of_target)?;
+    let target_error = |error: StorageError| ReindexError::Target(error.into());
+    let target = Store::open(target, &spec.chain_id(), &spec.to_toml()).map_err(target_error)?;
     let spec = Arc::new(spec.clone());
-    let blocks = match repair {
-        true => Blocks::Found,
-        false => Blocks::All,
-    };
+    let blocks = if repair { Blocks::Found } else { Blocks::All };
     let (outcome, _) =
         rebuild(&source, target, &spec, blocks, progress).map_err(ReindexError::Target)?;
     Ok(outcome)
@@ -153,7 +151,7 @@ fn check_source(source: &Store, spec: &ChainSpec) -> Result<(), ChainError> {
             path: source.path().to_owned(),
             stored_spec: identity.spec.unwrap_or_default(),
         };
-        return Err(explain(error, source.path(), spec));
+        return Err(to_chain_error(error, source.path(), spec));
     }
     Ok(())
 }
@@ -169,25 +167,25 @@ pub(super) fn rebuild(
     blocks: Blocks,
     progress: &mut Progress<'_>,
 ) -> Result<(Outcome, Engine), ChainError> {
-    let known = Known::read(source, &spec.genesis_block().header, blocks);
+    let known = SourceIndex::read(source, &spec.genesis_block().header, blocks);
     // Do not reject previously accepted blocks because the system clock has since gone back.
     let now = unix_now().max(u64::from(known.latest_time));
     let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false, now)?;
-    for headers in known.parents_first.chunks(HEADERS_AT_ONCE) {
+    for headers in known.parents_first.chunks(HEADERS_PER_BATCH) {
         let headers: Vec<_> = headers
             .iter()
             .map(|hash| known.headers[hash].header)
             .collect();
-        take_headers(&mut engine, &headers, now)?;
+        import_headers(&mut engine, &headers, now)?;
     }
     let total = known.bodies.len() as u64;
     let shared = Arc::clone(engine.shared());
-    let mut rebuilding = Rebuilding {
+    let mut importer = Importer {
         source,
         known: &known,
         engine,
-        catch_up: CatchUp::new(&shared),
-        answers: VecDeque::new(),
+        ibd: IbdPipeline::new(&shared),
+        results: VecDeque::new(),
         now,
         done: Reindexed {
             stats: CoinStats::EMPTY,
@@ -195,33 +193,38 @@ pub(super) fn rebuild(
             blocks: 0,
             damaged: known.lost_headers,
             invalid: 0,
-            above_gap: known.astray,
+            above_gap: known.unconnected,
             unreadable: known.unreadable,
         },
     };
-    let mut goes_on = true;
+    let mut should_continue = true;
     for (hash, count) in known.bodies.iter().zip(1_u64..) {
-        rebuilding.take(hash)?;
-        goes_on = progress(count, total);
-        if !goes_on {
+        importer.import(hash)?;
+        should_continue = progress(count, total);
+        if !should_continue {
             break;
         }
     }
-    rebuilding.settle()?;
-    let Rebuilding {
+    importer.commit_all()?;
+    let Importer {
         engine, mut done, ..
-    } = rebuilding;
+    } = importer;
     engine.flush()?;
     done.stats = engine.stats;
-    let outcome = match goes_on {
-        true => Outcome::Done(done),
-        false => Outcome::Stopped,
+    let outcome = if should_continue {
+        Outcome::Done(done)
+    } else {
+        Outcome::Stopped
     };
     Ok((outcome, engine))
 }
 
 /// Imports headers. An invalid header excludes only itself and its descendants.
-fn take_headers(engine: &mut Engine, headers: &[BlockHeader], now: u64) -> Result<(), ChainError> {
+fn import_headers(
+    engine: &mut Engine,
+    headers: &[BlockHeader],
+    now: u64,
+) -> Result<(), ChainError> {
     let mut take = |headers: &[BlockHeader]| match engine.accept_headers(headers, now) {
         Ok(_) => Ok(true),
         Err(SubmitError::Storage(error)) => Err(ChainError::Damaged(error)),
@@ -238,30 +241,30 @@ fn take_headers(engine: &mut Engine, headers: &[BlockHeader], now: u64) -> Resul
 }
 
 /// Imports block bodies into the new database, batched through the IBD pipeline where possible.
-struct Rebuilding<'a> {
+struct Importer<'a> {
     source: &'a Store,
-    known: &'a Known,
+    known: &'a SourceIndex,
     engine: Engine,
-    catch_up: CatchUp<'a>,
+    ibd: IbdPipeline<'a>,
     /// Pending results of the staged blocks.
-    answers: VecDeque<oneshot::Receiver<Result<BlockAccepted, SubmitError>>>,
+    results: VecDeque<oneshot::Receiver<Result<BlockAccepted, SubmitError>>>,
     now: u64,
     done: Reindexed,
 }
 
-impl Rebuilding<'_> {
+impl Importer<'_> {
     /// Imports a block, unless an earlier run already did.
-    fn take(&mut self, hash: &BlockHash) -> Result<(), ChainError> {
+    fn import(&mut self, hash: &BlockHash) -> Result<(), ChainError> {
         let known = &self.known.headers[hash];
-        let is_next = self.catch_up.last() == Some(known.header.prev_block);
+        let is_next = self.ibd.last() == Some(known.header.prev_block);
         if !is_next {
             // The block index lookups below reflect only committed blocks.
-            self.settle()?;
+            self.commit_all()?;
         }
         let (state, is_linked) = {
-            let tree = self.engine.shared().tree();
-            let record = tree.get(hash);
-            let parent = record.and_then(|record| tree.get(&record.header.prev_block));
+            let block_index = self.engine.shared().block_index();
+            let record = block_index.get(hash);
+            let parent = record.and_then(|record| block_index.get(&record.header.prev_block));
             let is_linked = parent.is_some_and(|parent| parent.received.is_some());
             (record.map(|record| record.state), is_next || is_linked)
         };
@@ -286,21 +289,19 @@ impl Rebuilding<'_> {
         let Some(block) = raw.and_then(|raw| PreparedBlock::decode(spec, raw).ok()) else {
             // Not corruption if the block is marked invalid: a body rejected on arrival is never
             // stored.
-            let was_refused = known.state == BodyState::Invalid;
-            self.done.damaged += u64::from(!was_refused);
+            let was_rejected = known.state == BodyState::Invalid;
+            self.done.damaged += u64::from(!was_rejected);
             return Ok(());
         };
-        let (reply, answer) = oneshot::channel();
-        let staged = self
-            .catch_up
-            .stage(&mut self.engine, block, reply, self.now);
+        let (reply, response) = oneshot::channel();
+        let staged = self.ibd.stage(&mut self.engine, block, reply, self.now);
         match staged {
             Ok(None) => {
-                self.answers.push_back(answer);
-                self.hear()?;
+                self.results.push_back(response);
+                self.count_results()?;
             }
             Ok(Some((block, _))) => {
-                self.settle()?;
+                self.commit_all()?;
                 let outcome = self.engine.accept_block(block, self.now);
                 self.count(outcome)?;
             }
@@ -310,16 +311,16 @@ impl Rebuilding<'_> {
     }
 
     /// Commits the staged blocks and counts their results.
-    fn settle(&mut self) -> Result<(), ChainError> {
-        let written = self.catch_up.settle(&mut self.engine, self.now);
+    fn commit_all(&mut self) -> Result<(), ChainError> {
+        let written = self.ibd.commit_all(&mut self.engine, self.now);
         written.map_err(failure)?;
-        self.hear()
+        self.count_results()
     }
 
     /// Counts the results that have arrived so far.
-    fn hear(&mut self) -> Result<(), ChainError> {
-        while let Some(Ok(outcome)) = self.answers.front_mut().map(|answer| answer.try_recv()) {
-            self.answers.pop_front();
+    fn count_results(&mut self) -> Result<(), ChainError> {
+        while let Some(Ok(outcome)) = self.results.front_mut().map(|response| response.try_recv()) {
+            self.results.pop_front();
             self.count(outcome)?;
         }
         Ok(())

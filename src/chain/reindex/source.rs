@@ -7,7 +7,7 @@ use crate::primitives::{BlockHash, BlockHeader, Decode, HEADER_LEN};
 use crate::storage::{BodyState, Store};
 
 /// A header recovered from the source.
-pub(super) struct KnownHeader {
+pub(super) struct SourceHeader {
     pub header: BlockHeader,
     pub height: u32,
     received: Option<u64>,
@@ -15,8 +15,8 @@ pub(super) struct KnownHeader {
 }
 
 /// All headers that could be recovered from the source.
-pub(super) struct Known {
-    pub headers: HashMap<BlockHash, KnownHeader>,
+pub(super) struct SourceIndex {
+    pub headers: HashMap<BlockHash, SourceHeader>,
     /// All descendants of the genesis block, parents before children.
     pub parents_first: Vec<BlockHash>,
     /// The blocks to import, in order.
@@ -26,17 +26,17 @@ pub(super) struct Known {
     /// Number of blocks whose header could not be recovered.
     pub lost_headers: u64,
     /// Number of stored blocks that do not connect to the genesis block. They are not imported.
-    pub astray: u64,
+    pub unconnected: u64,
     pub unreadable: u64,
 }
 
-impl Known {
+impl SourceIndex {
     pub fn read(source: &Store, genesis: &BlockHeader, blocks: Blocks) -> Self {
         let mut headers = HashMap::new();
         let mut damaged = Vec::new();
         let header_scan = source.scan_headers(&mut |hash, record| match record {
             Some(record) => {
-                let known = KnownHeader {
+                let known = SourceHeader {
                     header: record.header,
                     height: record.height,
                     received: record.received,
@@ -54,7 +54,7 @@ impl Known {
         });
         let mut lost = HashSet::new();
         // A lost header that the height index or a child refers to can be recovered from its body.
-        let below = |known: &KnownHeader| {
+        let below = |known: &SourceHeader| {
             let height = known.height.checked_sub(1)?;
             Some((height, known.header.prev_block))
         };
@@ -81,7 +81,7 @@ impl Known {
                 lost.insert(hash);
                 continue;
             };
-            let known = KnownHeader {
+            let known = SourceHeader {
                 header,
                 height,
                 received: None,
@@ -100,20 +100,20 @@ impl Known {
                 known.state = BodyState::Connected;
             }
         }
-        let first = genesis.hash();
-        let parents_first = parents_first(&headers, first);
-        let (bodies, astray) = match blocks {
+        let genesis_hash = genesis.hash();
+        let parents_first = parents_first(&headers, genesis_hash);
+        let (bodies, unconnected) = match blocks {
             Blocks::All | Blocks::Found => {
                 let bodies = body_order(&headers, &active, &parents_first);
                 let stored = headers.iter().filter(|(hash, known)| {
-                    **hash != first && known.state != BodyState::HeaderOnly
+                    **hash != genesis_hash && known.state != BodyState::HeaderOnly
                 });
-                let astray = stored.count() - bodies.len();
-                (bodies, astray)
+                let unconnected = stored.count() - bodies.len();
+                (bodies, unconnected)
             }
             // The height index may name a block that could not be recovered.
             Blocks::Active => {
-                let known = |hash: &BlockHash| *hash != first && headers.contains_key(hash);
+                let known = |hash: &BlockHash| *hash != genesis_hash && headers.contains_key(hash);
                 (active.into_iter().filter(known).collect(), 0)
             }
         };
@@ -125,20 +125,23 @@ impl Known {
             headers,
             old_height,
             lost_headers: lost.len() as u64,
-            astray: astray as u64,
+            unconnected: unconnected as u64,
             unreadable: header_scan.unreadable + height_scan.unreadable,
         }
     }
 }
 
 /// All descendants of the genesis block, parents before children.
-fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) -> Vec<BlockHash> {
+fn parents_first(
+    headers: &HashMap<BlockHash, SourceHeader>,
+    genesis_hash: BlockHash,
+) -> Vec<BlockHash> {
     let mut children: HashMap<BlockHash, Vec<BlockHash>> = HashMap::new();
     for (hash, known) in headers {
         let siblings = children.entry(known.header.prev_block).or_default();
         siblings.push(*hash);
     }
-    let mut order = vec![first];
+    let mut order = vec![genesis_hash];
     let mut at = 0;
     while let Some(hash) = order.get(at) {
         let mut next = children.remove(hash).unwrap_or_default();
@@ -155,21 +158,21 @@ fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) ->
 /// order is unknown. A parent always precedes its children, even if its own position is unreadable
 /// or `preciousblock` changed the order.
 fn body_order(
-    headers: &HashMap<BlockHash, KnownHeader>,
+    headers: &HashMap<BlockHash, SourceHeader>,
     active: &[BlockHash],
     parents_first: &[BlockHash],
 ) -> Vec<BlockHash> {
     let rank: HashMap<_, _> = active.iter().zip(0_usize..).collect();
-    let mut places: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
+    let mut positions: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
     // Walk back from the leaves, giving each parent a position no later than its children's.
     for hash in parents_first.iter().rev() {
         let known = &headers[hash];
         let rank = rank.get(hash).copied().unwrap_or(usize::MAX);
         let own = (rank, known.received.unwrap_or(u64::MAX));
-        let place = places.get(hash).map_or(own, |above| own.min(*above));
-        places.insert(*hash, place);
-        let parent = places.entry(known.header.prev_block).or_insert(place);
-        *parent = place.min(*parent);
+        let position = positions.get(hash).map_or(own, |above| own.min(*above));
+        positions.insert(*hash, position);
+        let parent = positions.entry(known.header.prev_block).or_insert(position);
+        *parent = position.min(*parent);
     }
     let mut bodies: Vec<_> = parents_first
         .iter()
@@ -177,6 +180,6 @@ fn body_order(
         .copied()
         .collect();
     // The sort is stable, so that parents stay before their children.
-    bodies.sort_by_key(|hash| places[hash]);
+    bodies.sort_by_key(|hash| positions[hash]);
     bodies
 }

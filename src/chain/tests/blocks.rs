@@ -16,7 +16,7 @@ pub(super) fn first_output(tx: &Transaction) -> OutPoint {
 
 /// Submits an invalid block, both as a proposal and normally, and returns the reject reason.
 /// Asserts that the state is unchanged.
-pub(super) fn refusal(chain: &TestChain, block: &Block) -> &'static str {
+pub(super) fn reject_reason(chain: &TestChain, block: &Block) -> &'static str {
     let before = active_state(chain);
     let now = chain.clock.load(Ordering::Relaxed);
     let proposed = chain.reader().check_proposal(block.clone(), now);
@@ -56,46 +56,46 @@ pub(super) fn output(units: u64) -> TxOut {
 /// B1: duplicating a whole subtree, not just one transaction, also leaves the merkle root
 /// unchanged.
 #[test]
-fn b01_a_repeated_subtree_never_marks_the_hash() {
+fn b01_duplicated_subtree_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(6);
-    let payments = base[..5]
+    let spends = base[..5]
         .iter()
         .map(|block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]));
-    let honest = chain.block_on(tip(&chain), payments.collect(), 0);
+    let honest = chain.block_on(tip(&chain), spends.collect(), 0);
     let mut repeated = honest.clone();
     repeated
         .transactions
         .extend_from_within(honest.transactions.len() - 2..);
     assert_eq!(repeated.compute_merkle_root().0, honest.header.merkle_root);
     for _ in 0..2 {
-        assert_eq!(refusal(&chain, &repeated), "bad-txns-duplicate");
+        assert_eq!(reject_reason(&chain, &repeated), "bad-txns-duplicate");
     }
     assert!(is_new_tip(chain.submit(&honest)));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B2, CVE-2018-17144: the first case crashed Bitcoin Core 0.14, and the second allowed inflation
 /// in 0.15.
 #[test]
-fn b02_a_coin_is_spent_once_in_a_transaction() {
+fn b02_duplicate_inputs_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(2);
     let parent = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
-    let fresh = first_output(&parent);
-    let of_this_block = pay(2, &[fresh, fresh], &[(3, 100 * COIN)]);
+    let new_coin = first_output(&parent);
+    let of_this_block = pay(2, &[new_coin, new_coin], &[(3, 100 * COIN)]);
     let older = coinbase_coin(&base[1]);
     let of_an_older_one = pay(1, &[older, older], &[(3, 100 * COIN)]);
     for transactions in [vec![parent, of_this_block], vec![of_an_older_one]] {
         let block = chain.block_on(tip(&chain), transactions, 0);
-        assert_eq!(refusal(&chain, &block), "bad-txns-inputs-duplicate");
+        assert_eq!(reject_reason(&chain, &block), "bad-txns-inputs-duplicate");
     }
 }
 
 /// B3: values above `MAX_MONEY`, values that are negative as signed integers, and sums that
 /// overflow 64 bits.
 #[test]
-fn b03_values_and_their_sum_stay_in_the_range_of_money() {
+fn b03_output_values_and_totals_are_limited_to_max_money() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let max = Amount::MAX.units();
@@ -112,38 +112,38 @@ fn b03_values_and_their_sum_stay_in_the_range_of_money() {
         tx.outputs = values.iter().map(|units| output(*units)).collect();
         sign_input(&mut tx, 0, &testing::key(1));
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
         let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
             block.transactions[0].outputs = values.iter().map(|units| output(*units)).collect();
         });
         let reason = reason.replace("bad-txns-in-belowout", "bad-cb-amount");
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
     }
 }
 
 /// B4: the coinbase may claim up to the subsidy plus fees.
 #[test]
-fn b04_a_coinbase_takes_at_most_subsidy_and_fees() {
+fn b04_coinbase_claims_at_most_subsidy_plus_fees() {
     let chain = TestChain::new();
     let base = chain.extend(3);
-    let with_fee = |coin, taken: u64| {
+    let with_fee = |coin, accepted: u64| {
         let tx = pay(1, &[coin], &[(2, 50 * COIN - 7)]);
         chain.block_with(tip(&chain), vec![tx], 0, |block| {
-            block.transactions[0].outputs[0].value = UncheckedAmount(taken);
+            block.transactions[0].outputs[0].value = UncheckedAmount(accepted);
         })
     };
     let coin = |index: usize| coinbase_coin(&base[index]);
-    let refused = with_fee(coin(0), 50 * COIN + 8);
-    assert_eq!(refusal(&chain, &refused), "bad-cb-amount");
+    let rejected = with_fee(coin(0), 50 * COIN + 8);
+    assert_eq!(reject_reason(&chain, &rejected), "bad-cb-amount");
     assert!(is_new_tip(chain.submit(&with_fee(coin(0), 50 * COIN + 7))));
     assert!(is_new_tip(chain.submit(&with_fee(coin(1), 1))));
     assert!(is_new_tip(chain.submit(&with_fee(coin(2), 0))));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B5: the first regtest halving applies to submitted blocks.
 #[test]
-fn b05_the_first_block_after_the_halving_takes_half() {
+fn b05_subsidy_is_halved_at_the_halving_height() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
     chain.extend(149);
     let takes = |units: u64| {
@@ -151,37 +151,40 @@ fn b05_the_first_block_after_the_halving_takes_half() {
             block.transactions[0].outputs[0].value = UncheckedAmount(units);
         })
     };
-    assert_eq!(refusal(&chain, &takes(50 * COIN)), "bad-cb-amount");
-    assert_eq!(refusal(&chain, &takes(25 * COIN + 1)), "bad-cb-amount");
+    assert_eq!(reject_reason(&chain, &takes(50 * COIN)), "bad-cb-amount");
+    assert_eq!(
+        reject_reason(&chain, &takes(25 * COIN + 1)),
+        "bad-cb-amount"
+    );
     assert!(is_new_tip(chain.submit(&takes(25 * COIN))));
 }
 
 /// B6: exactly one coinbase, and it comes first.
 #[test]
-fn b06_the_coinbase_is_first_and_alone() {
+fn b06_block_has_one_coinbase_in_first_position() {
     let chain = TestChain::new();
     let base = chain.extend(1);
-    let payment = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
+    let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
     let block = |change: &dyn Fn(&mut Block)| {
-        chain.block_with(tip(&chain), vec![payment.clone()], 0, |block| change(block))
+        chain.block_with(tip(&chain), vec![spend.clone()], 0, |block| change(block))
     };
     let none = block(&|block| block.transactions.clear());
-    assert_eq!(refusal(&chain, &none), "bad-cb-missing");
+    assert_eq!(reject_reason(&chain, &none), "bad-cb-missing");
     let payment_only = block(&|block| drop(block.transactions.remove(0)));
-    assert_eq!(refusal(&chain, &payment_only), "bad-cb-missing");
+    assert_eq!(reject_reason(&chain, &payment_only), "bad-cb-missing");
     let swapped = block(&|block| block.transactions.swap(0, 1));
-    assert_eq!(refusal(&chain, &swapped), "bad-cb-missing");
+    assert_eq!(reject_reason(&chain, &swapped), "bad-cb-missing");
     let two = block(&|block| {
         let mut second = block.transactions[0].clone();
         second.outputs[0].value = UncheckedAmount(1);
         block.transactions.push(second);
     });
-    assert_eq!(refusal(&chain, &two), "bad-cb-multiple");
+    assert_eq!(reject_reason(&chain, &two), "bad-cb-multiple");
 }
 
 /// B7: the coinbase script must be 2 to 100 bytes long.
 #[test]
-fn b07_the_length_of_a_coinbase_script() {
+fn b07_coinbase_script_length_is_limited() {
     let chain = TestChain::new();
     let sized = |len: usize| {
         let height = chain.reader().tip().height + 1;
@@ -191,11 +194,11 @@ fn b07_the_length_of_a_coinbase_script() {
             block.transactions[0].inputs[0].script_sig = script.into();
         })
     };
-    for refused in [0, 1, 101, 300] {
-        assert_eq!(refusal(&chain, &sized(refused)), "bad-cb-length");
+    for rejected in [0, 1, 101, 300] {
+        assert_eq!(reject_reason(&chain, &sized(rejected)), "bad-cb-length");
     }
-    for taken in [2, 100] {
-        assert!(is_new_tip(chain.submit(&sized(taken))), "{taken}");
+    for accepted in [2, 100] {
+        assert!(is_new_tip(chain.submit(&sized(accepted))), "{accepted}");
     }
 }
 
@@ -221,7 +224,7 @@ fn b08_the_coinbase_begins_with_its_height() {
         &[],
     ] {
         let block = begins(wrong);
-        assert_eq!(refusal(&chain, &block), "bad-cb-height", "{wrong:?}");
+        assert_eq!(reject_reason(&chain, &block), "bad-cb-height", "{wrong:?}");
     }
     assert!(is_new_tip(chain.submit(&begins(&[1, 17]))));
     // Heights up to 16 must use `OP_1` to `OP_16`, not a one-byte push.
@@ -229,12 +232,12 @@ fn b08_the_coinbase_begins_with_its_height() {
     let block = young.block_with(tip(&young), Vec::new(), 0, |block| {
         block.transactions[0].inputs[0].script_sig = vec![1, 1, 0].into();
     });
-    assert_eq!(refusal(&young, &block), "bad-cb-height");
+    assert_eq!(reject_reason(&young, &block), "bad-cb-height");
 }
 
 /// B13: a block of exactly 1,000,000 bytes is valid, and one more byte is not.
 #[test]
-fn b13_the_largest_block_and_one_byte_more() {
+fn b13_block_size_limit_is_exact() {
     let chain = TestChain::new();
     let mint = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.transactions[0].outputs = vec![output(COIN / 100); 2_400];
@@ -259,14 +262,14 @@ fn b13_the_largest_block_and_one_byte_more() {
             assert_eq!(block.encoded_len(), target);
         })
     };
-    assert_eq!(refusal(&chain, &sized(1_000_001)), "bad-blk-length");
+    assert_eq!(reject_reason(&chain, &sized(1_000_001)), "bad-blk-length");
     assert!(is_new_tip(chain.submit(&sized(1_000_000))));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B14: both P2PKH outputs and opcodes in the coinbase script count as sigops.
 #[test]
-fn b14_twenty_thousand_signature_operations_and_one_more() {
+fn b14_sigop_limit_is_exact() {
     let chain = TestChain::new();
     let counted = |outputs: usize, script: &[u8]| {
         let height = chain.reader().tip().height + 1;
@@ -276,13 +279,13 @@ fn b14_twenty_thousand_signature_operations_and_one_more() {
             coinbase.inputs[0].script_sig = [&height_push(height)[..], script].concat().into();
         })
     };
-    let refused = [
+    let rejected = [
         counted(20_001, &[0; 4]),
         counted(20_000, &[0, 0xac]),
         counted(19_981, &[0, 0xae]),
     ];
-    for block in &refused {
-        assert_eq!(refusal(&chain, block), "bad-blk-sigops");
+    for block in &rejected {
+        assert_eq!(reject_reason(&chain, block), "bad-blk-sigops");
     }
     assert!(is_new_tip(chain.submit(&counted(20_000, &[0; 4]))));
     assert!(is_new_tip(chain.submit(&counted(19_980, &[0, 0xae]))));
@@ -292,7 +295,7 @@ fn b14_twenty_thousand_signature_operations_and_one_more() {
 /// B18: a high-S signature, which Bitcoin Core accepts in blocks, is rejected (a deliberate
 /// restriction).
 #[test]
-fn b18_a_high_s_is_refused() {
+fn b18_high_s_signature_is_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let mut tx = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -326,7 +329,7 @@ fn with_high_s(script: &[u8]) -> Vec<u8> {
 
 /// T1: blocks with malformed transactions or null outpoints are rejected.
 #[test]
-fn t01_malformed_transactions_in_blocks() {
+fn t01_malformed_transactions_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let coin = coinbase_coin(&base[0]);
@@ -356,13 +359,13 @@ fn t01_malformed_transactions_in_blocks() {
         (with(&|tx| tx.version = i32::MIN), "bad-txns-version"),
     ] {
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
     }
 }
 
 /// T6: only P2PKH outputs are valid, in coinbases as in other transactions.
 #[test]
-fn t06_other_output_scripts_are_refused_in_blocks() {
+fn t06_non_p2pkh_outputs_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let hash = key_hash(2);
@@ -383,10 +386,10 @@ fn t06_other_output_scripts_are_refused_in_blocks() {
         tx.outputs[0].script_pubkey = script.clone().into();
         sign_input(&mut tx, 0, &testing::key(1));
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), "bad-txns-vout-not-p2pkh");
+        assert_eq!(reject_reason(&chain, &block), "bad-txns-vout-not-p2pkh");
         let coinbase = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
             block.transactions[0].outputs[0].script_pubkey = script.clone().into();
         });
-        assert_eq!(refusal(&chain, &coinbase), "bad-txns-vout-not-p2pkh");
+        assert_eq!(reject_reason(&chain, &coinbase), "bad-txns-vout-not-p2pkh");
     }
 }

@@ -7,9 +7,9 @@ use super::*;
 use crate::storage::{Durability, Store};
 
 #[test]
-fn d09_another_network_and_schema_are_refused() {
+fn d09_locked_or_other_network_database_is_rejected() {
     let chain = TestChain::new();
-    let refused = open(
+    let rejected = open(
         chain.dir.path(),
         ChainSpec {
             target_spacing: 7,
@@ -21,7 +21,7 @@ fn d09_another_network_and_schema_are_refused() {
     );
     // The running chain holds the lock, which is checked before the network.
     assert!(matches!(
-        refused,
+        rejected,
         Err(ChainError::Storage(crate::storage::StorageError::InUse(_)))
     ));
     let dir = {
@@ -46,7 +46,7 @@ fn d09_another_network_and_schema_are_refused() {
 /// A crash during database creation can leave it without identity records or without a genesis
 /// block.
 #[test]
-fn d01_a_database_without_a_block_is_no_damage() {
+fn d01_database_without_blocks_is_not_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     let spec = ChainSpec::regtest();
     let look = || inspect(dir.path(), &spec, true, &mut |_| {}).unwrap();
@@ -76,29 +76,29 @@ fn d01_a_database_without_a_block_is_no_damage() {
 
 /// A lost entry has no checksum to fail, so `inspect` must detect it by counting entries.
 #[test]
-fn d07_a_lost_row_is_found_by_counting() {
+fn d07_inspect_detects_lost_entry_by_count() {
     let chain = TestChain::new();
     chain.extend(5);
     let (spec, store) = (chain.reader().spec(), chain.reader().store());
-    let is_sound = || {
+    let is_consistent = || {
         let found = inspect(chain.dir.path(), spec, true, &mut |_| {}).unwrap();
         let found = found.expect("there are blocks");
         found.contradiction.is_none() && found.miscounted().next().is_none()
     };
-    assert!(is_sound());
-    for (column, key, row) in store.dump() {
+    assert!(is_consistent());
+    for (column, key, entry) in store.dump() {
         if matches!(column, "coins" | "address_coins" | "heights" | "undo") {
             store.delete_raw(column, &key);
-            assert!(!is_sound(), "{column}/{}", hex::encode(&key));
-            store.put_raw(column, &key, &row);
+            assert!(!is_consistent(), "{column}/{}", hex::encode(&key));
+            store.put_raw(column, &key, &entry);
         }
     }
-    assert!(is_sound());
+    assert!(is_consistent());
 }
 
 /// Each run that writes leaves small SST files. Compaction at startup keeps their number bounded.
 #[test]
-fn many_short_sessions_leave_few_files() {
+fn many_restarts_leave_few_sst_files() {
     let mut chain = TestChain::new();
     for _ in 0..40 {
         chain.extend(1);
@@ -112,12 +112,12 @@ fn many_short_sessions_leave_few_files() {
     let count = tables.count();
     assert!(count <= 9 * 10, "{count} files after 40 sessions");
     assert_eq!(chain.reader().tip().height, 40);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// A series of blocks is fsynced at its last block, and every 500 blocks in between.
 #[test]
-fn only_the_last_of_blocks_that_follow_each_other_waits_for_the_disk() {
+fn deferred_commits_are_fsynced_periodically_and_at_the_last_block() {
     let dir = tempfile::tempdir().unwrap();
     let spec = ChainSpec::regtest();
     let now = u64::from(spec.genesis.time);
@@ -139,7 +139,7 @@ fn only_the_last_of_blocks_that_follow_each_other_waits_for_the_disk() {
 /// Connecting old blocks may defer the fsync, but reorgs and manual changes must be durable before
 /// they are acknowledged.
 #[test]
-fn b21_leaving_old_blocks_waits_for_the_disk() {
+fn b21_reorgs_and_manual_changes_are_fsynced_during_ibd() {
     let source = TestChain::new();
     let blocks = source.extend(3);
     let spec = source.reader().spec();
@@ -170,20 +170,20 @@ fn b21_leaving_old_blocks_waits_for_the_disk() {
 }
 
 #[test]
-fn a_followed_block_is_taken_like_any_other() {
+fn block_with_deferred_sync_is_accepted_and_persisted() {
     let mut chain = TestChain::new();
     let first = chain.block_on(tip(&chain), Vec::new(), 0);
-    let taken = chain.handle().submit_followed_block_blocking(first.clone());
-    assert_eq!(taken, Ok(BlockAccepted::NewTip { height: 1 }));
+    let accepted = chain.handle().submit_unsynced_block_blocking(first.clone());
+    assert_eq!(accepted, Ok(BlockAccepted::NewTip { height: 1 }));
     chain.extend(1);
     chain.restart();
     assert_eq!(chain.reader().tip().height, 2);
     assert_eq!(chain.reader().hash_at(1), Some(first.hash()));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 #[test]
-fn regtest_blocks_survive_their_bytes() {
+fn stored_blocks_round_trip() {
     let chain = TestChain::new();
     let blocks = chain.extend(3);
     for block in blocks {

@@ -16,7 +16,7 @@ fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHead
 
 /// H1: a header with insufficient work or the wrong target is not stored.
 #[test]
-fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
+fn h01_headers_with_invalid_work_are_not_stored() {
     let chain = TestChain::new();
     chain.extend(1);
     let dump = chain.reader().store().dump();
@@ -40,10 +40,10 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
         (of_bits(0x1d00_ffff), "high-hash"),
         (harder, "bad-diffbits"),
     ] {
-        let judged = chain.handle().check_header(&header);
-        assert_eq!(judged.unwrap_err().reject_reason(), reason, "{header:?}");
-        let taken = chain.handle().submit_headers_blocking(vec![header]);
-        assert_eq!(taken.unwrap_err().reject_reason(), reason);
+        let validated = chain.handle().check_header(&header);
+        assert_eq!(validated.unwrap_err().reject_reason(), reason, "{header:?}");
+        let accepted = chain.handle().submit_headers_blocking(vec![header]);
+        assert_eq!(accepted.unwrap_err().reject_reason(), reason);
         assert_eq!(chain.reader().header_info(&header.hash()), None);
     }
     assert_eq!(chain.reader().store().dump(), dump);
@@ -51,12 +51,12 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
 
 /// H1: versions made obsolete by BIP34, BIP66 and BIP65, and negative versions.
 #[test]
-fn h01_retired_versions_are_refused() {
+fn h01_obsolete_versions_are_rejected() {
     let chain = TestChain::new();
     for version in [i32::MIN, -1, 0, 1, 2, 3] {
         let header = header(&chain, |header| header.version = version);
-        let refused = chain.handle().check_header(&header).unwrap_err();
-        assert_eq!(refused.reject_reason(), "bad-version", "{version}");
+        let rejected = chain.handle().check_header(&header).unwrap_err();
+        assert_eq!(rejected.reject_reason(), "bad-version", "{version}");
     }
     for version in [4, i32::MAX] {
         let header = header(&chain, |header| header.version = version);
@@ -66,14 +66,14 @@ fn h01_retired_versions_are_refused() {
 
 /// H2: the timestamp must exceed the median time past by at least one second.
 #[test]
-fn h02_the_median_of_times_is_too_old_and_a_second_later_is_not() {
+fn h02_timestamp_must_exceed_median_time_past() {
     let chain = TestChain::new();
     for count in 0..13 {
         let median = chain.reader().tip().median_time_past;
         for (time, reason) in [(median, Some("time-too-old")), (median + 1, None)] {
             let header = header(&chain, |header| header.time = time);
-            let refused = chain.handle().check_header(&header).err();
-            let found = refused.map(|error| error.reject_reason());
+            let rejected = chain.handle().check_header(&header).err();
+            let found = rejected.map(|error| error.reject_reason());
             assert_eq!(found, reason, "after {count} blocks");
         }
         chain.extend(1);
@@ -83,28 +83,28 @@ fn h02_the_median_of_times_is_too_old_and_a_second_later_is_not() {
 /// H3: a future header is not stored. The future check runs last, so a permanently invalid header
 /// is never reported as too new.
 #[test]
-fn h03_what_is_early_and_wrong_is_wrong() {
+fn h03_invalid_future_header_is_reported_as_invalid() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let early = u32::try_from(limit + 1).unwrap();
     let both = header(&chain, |header| {
         (header.time, header.version) = (early, 1);
     });
-    let refused = chain.handle().submit_headers_blocking(vec![both]);
-    assert_eq!(refused.unwrap_err().reject_reason(), "bad-version");
+    let rejected = chain.handle().submit_headers_blocking(vec![both]);
+    assert_eq!(rejected.unwrap_err().reject_reason(), "bad-version");
     let only_early = header(&chain, |header| header.time = early);
-    let refused = chain.handle().submit_headers_blocking(vec![only_early]);
-    assert_eq!(refused, Err(SubmitError::Future { time: early, limit }));
+    let rejected = chain.handle().submit_headers_blocking(vec![only_early]);
+    assert_eq!(rejected, Err(SubmitError::Future { time: early, limit }));
     assert_eq!(chain.reader().header_info(&only_early.hash()), None);
     chain.clock.fetch_add(1, Ordering::Relaxed);
-    let taken = chain.handle().submit_headers_blocking(vec![only_early]);
-    assert_eq!(taken.unwrap().new, 1);
+    let accepted = chain.handle().submit_headers_blocking(vec![only_early]);
+    assert_eq!(accepted.unwrap().new, 1);
 }
 
 /// H7: as in Bitcoin Core's regtest, timestamps may decrease as far as the median time past allows,
 /// and the target does not change. `consensus::retarget` tests networks that retarget.
 #[test]
-fn h07_times_may_go_back_as_far_as_the_median() {
+fn h07_timestamps_may_decrease_to_median_time_past() {
     let chain = TestChain::new();
     chain.extend(11);
     let far = u32::try_from(chain.clock.load(Ordering::Relaxed) + 7000).unwrap();
@@ -115,13 +115,13 @@ fn h07_times_may_go_back_as_far_as_the_median() {
         });
         chain.submit(&block).unwrap();
     }
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// H8: the clock jumps a day and a year in both directions, to before genesis and to `u64::MAX`,
 /// and back.
 #[test]
-fn h08_a_clock_that_jumps_stops_nothing() {
+fn h08_chain_survives_clock_jumps() {
     const DAY: u64 = 86_400;
     let mut chain = TestChain::new();
     chain.extend(3);
@@ -152,18 +152,18 @@ fn h08_a_clock_that_jumps_stops_nothing() {
             ));
         }
         chain.restart();
-        assert_sound(&chain);
+        assert_consistent(&chain);
         // With the clock corrected, blocks are accepted again.
         chain.clock.store(right, Ordering::Relaxed);
         chain.extend(1);
     }
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// H9: blocks are accepted up to the 32-bit timestamp limit. After that, every block is rejected as
 /// too old.
 #[test]
-fn h09_time_ends_in_2106_with_a_verdict() {
+fn h09_timestamp_limit_in_2106_rejects_blocks_without_overflow() {
     let last = |chain: &TestChain| {
         chain.block_with(tip(chain), Vec::new(), 0, |block| {
             block.header.time = u32::MAX
@@ -182,9 +182,9 @@ fn h09_time_ends_in_2106_with_a_verdict() {
         let block = last(&chain);
         chain.submit(&block).unwrap();
     }
-    let refused = chain.submit(&last(&chain)).unwrap_err();
-    assert_eq!(refused.reject_reason(), "time-too-old");
-    assert_sound(&chain);
+    let rejected = chain.submit(&last(&chain)).unwrap_err();
+    assert_eq!(rejected.reject_reason(), "time-too-old");
+    assert_consistent(&chain);
 }
 
 /// P12: a headers request with an unknown locator or an unreachable stop hash gets a bounded
@@ -195,7 +195,7 @@ fn h09_time_ends_in_2106_with_a_verdict() {
 ///                    └── b1 … b5
 /// ```
 #[test]
-fn p12_strange_locators_and_stops_get_a_bounded_answer() {
+fn p12_unknown_locators_and_stop_hashes_get_bounded_response() {
     let chain = TestChain::new();
     let blocks = chain.extend(40);
     let mut side = Vec::new();

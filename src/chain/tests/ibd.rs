@@ -5,41 +5,50 @@ use crate::primitives::{OutPoint, Transaction};
 
 /// How blocks are submitted.
 #[derive(Clone, Copy, PartialEq)]
-enum Way {
+enum Mode {
     /// Recent blocks, each committed separately.
-    New,
+    Recent,
     /// Old blocks, waiting for each result before sending the next.
     OneByOne,
     /// Old blocks, all pipelined.
-    Many,
+    Pipelined,
     /// Old blocks, pipelined after their headers.
     HeadersFirst,
 }
 
-const WAYS: [Way; 4] = [Way::New, Way::OneByOne, Way::Many, Way::HeadersFirst];
+const MODES: [Mode; 4] = [
+    Mode::Recent,
+    Mode::OneByOne,
+    Mode::Pipelined,
+    Mode::HeadersFirst,
+];
 
 /// Submits the blocks and returns the result for each.
-fn feed(chain: &TestChain, blocks: &[Block], way: Way) -> Vec<Result<BlockAccepted, SubmitError>> {
-    if way == Way::New {
+fn feed(
+    chain: &TestChain,
+    blocks: &[Block],
+    mode: Mode,
+) -> Vec<Result<BlockAccepted, SubmitError>> {
+    if mode == Mode::Recent {
         let time = blocks.last().unwrap().header.time;
         chain.clock.store(u64::from(time), Ordering::Relaxed);
     }
-    if way == Way::HeadersFirst {
+    if mode == Mode::HeadersFirst {
         let headers = blocks.iter().map(|block| block.header).collect();
         chain.handle().submit_headers_blocking(headers).unwrap();
     }
-    match way {
-        Way::New | Way::OneByOne => blocks.iter().map(|block| chain.submit(block)).collect(),
-        Way::Many | Way::HeadersFirst => {
+    match mode {
+        Mode::Recent | Mode::OneByOne => blocks.iter().map(|block| chain.submit(block)).collect(),
+        Mode::Pipelined | Mode::HeadersFirst => {
             let spec = chain.reader().spec();
             let send = |block: &Block| {
                 let block = PreparedBlock::decode(spec, block.to_bytes()).unwrap();
                 chain.handle().send_block_blocking(block).unwrap()
             };
-            let answers: Vec<_> = blocks.iter().map(send).collect();
-            answers
+            let results: Vec<_> = blocks.iter().map(send).collect();
+            results
                 .into_iter()
-                .map(BlockAnswer::wait_blocking)
+                .map(PendingBlockResult::wait_blocking)
                 .collect()
         }
     }
@@ -77,16 +86,16 @@ fn everything(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
 
 /// Every database entry and every submission result must be identical in all modes.
 #[test]
-fn the_state_does_not_depend_on_how_blocks_are_grouped() {
+fn state_does_not_depend_on_batching() {
     let blocks = spending_blocks();
     let mut states = Vec::new();
-    for way in WAYS {
+    for mode in MODES {
         let mut chain = TestChain::new();
-        let answers = feed(&chain, &blocks, way);
-        for (height, answer) in (1..).zip(answers) {
-            assert_eq!(answer, Ok(BlockAccepted::NewTip { height }));
+        let results = feed(&chain, &blocks, mode);
+        for (height, result) in (1..).zip(results) {
+            assert_eq!(result, Ok(BlockAccepted::NewTip { height }));
         }
-        assert_sound(&chain);
+        assert_consistent(&chain);
         let state = everything(&chain);
         chain.restart();
         assert_eq!(everything(&chain), state);
@@ -102,7 +111,7 @@ fn the_state_does_not_depend_on_how_blocks_are_grouped() {
 /// 0 ── 1 ── … ── 6 ── 7 (a bad signature) ── 8 ── …
 /// ```
 #[test]
-fn a_bad_block_among_many_is_refused_as_if_it_had_come_alone() {
+fn invalid_block_in_batch_is_rejected_as_if_submitted_alone() {
     let mut blocks = spending_blocks();
     {
         let source = TestChain::new();
@@ -136,25 +145,25 @@ fn a_bad_block_among_many_is_refused_as_if_it_had_come_alone() {
         }
     }
     let mut outcomes = Vec::new();
-    for way in WAYS {
+    for mode in MODES {
         let chain = TestChain::new();
-        let answers = feed(&chain, &blocks, way);
-        assert!(answers[..6].iter().all(Result::is_ok));
+        let results = feed(&chain, &blocks, mode);
+        assert!(results[..6].iter().all(Result::is_ok));
         assert!(
             matches!(
-                answers[6],
+                results[6],
                 Err(SubmitError::Invalid(RuleError::BadSignature { .. }))
             ),
             "{:?}",
-            answers[6]
+            results[6]
         );
-        assert!(answers[7..].iter().all(Result::is_err), "{answers:?}");
+        assert!(results[7..].iter().all(Result::is_err), "{results:?}");
         assert_eq!(tip(&chain), blocks[5].hash());
-        assert_sound(&chain);
+        assert_consistent(&chain);
         outcomes.push(active_state(&chain));
         // The chain can still be extended.
         chain.extend(2);
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
     for outcome in &outcomes {
         assert_eq!(outcome, &outcomes[0]);
@@ -170,19 +179,19 @@ fn rebuilt(source: &TestChain, block: Block) -> Block {
 
 /// At any moment the disk holds a prefix of the chain that includes all acknowledged blocks.
 #[test]
-fn d01_a_kill_leaves_the_first_blocks() {
+fn d01_crash_leaves_prefix_with_all_acknowledged_blocks() {
     let blocks = spending_blocks();
     let chain = TestChain::new();
     let spec = chain.reader().spec().clone();
-    let answers: Vec<_> = blocks
+    let results: Vec<_> = blocks
         .iter()
         .map(|block| {
             let block = PreparedBlock::decode(&spec, block.to_bytes()).unwrap();
             chain.handle().send_block_blocking(block).unwrap()
         })
         .collect();
-    for (answered, answer) in (1..).zip(answers) {
-        answer.wait_blocking().unwrap();
+    for (acknowledged, result) in (1..).zip(results) {
+        result.wait_blocking().unwrap();
         let copy = tempfile::TempDir::new().unwrap();
         for file in std::fs::read_dir(chain.dir.path()).unwrap() {
             let file = file.unwrap();
@@ -190,9 +199,13 @@ fn d01_a_kill_leaves_the_first_blocks() {
         }
         let (handle, writer) = open(copy.path(), (*spec).clone(), ChainOptions::default()).unwrap();
         let tip = handle.reader().tip();
-        assert!(tip.height >= answered, "{} of {answered}", tip.height);
+        assert!(
+            tip.height >= acknowledged,
+            "{} of {acknowledged}",
+            tip.height
+        );
         assert_eq!(tip.hash, blocks[tip.height as usize - 1].hash());
-        assert!(handle.reader().audit(&mut |_| {}).unwrap().is_sound());
+        assert!(handle.reader().audit(&mut |_| {}).unwrap().is_consistent());
         handle.stop_blocking();
         drop(handle);
         writer.join().unwrap();
@@ -205,7 +218,7 @@ fn d01_a_kill_leaves_the_first_blocks() {
 ///       └── b2 ── … ── b13
 /// ```
 #[test]
-fn a_reorg_among_many_blocks_ends_in_the_same_state() {
+fn reorg_gives_same_state_with_and_without_batching() {
     let blocks = spending_blocks();
     let source = TestChain::new();
     for block in &blocks {
@@ -214,18 +227,18 @@ fn a_reorg_among_many_blocks_ends_in_the_same_state() {
     let mut all = blocks.clone();
     all.extend(branch(&source, blocks[0].hash(), 12, 5));
     let mut states = Vec::new();
-    for way in [Way::New, Way::OneByOne, Way::Many] {
+    for mode in [Mode::Recent, Mode::OneByOne, Mode::Pipelined] {
         let chain = TestChain::new();
-        let answers = feed(&chain, &all, way);
-        assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+        let results = feed(&chain, &all, mode);
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
         assert_eq!(tip(&chain), all.last().unwrap().hash());
-        assert_sound(&chain);
+        assert_consistent(&chain);
         chain
             .handle()
             .invalidate_block_blocking(all[12].hash())
             .unwrap();
         assert_eq!(tip(&chain), blocks[11].hash());
-        assert_sound(&chain);
+        assert_consistent(&chain);
         states.push(everything(&chain));
     }
     for state in &states {

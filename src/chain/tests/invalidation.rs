@@ -5,8 +5,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use super::activation::Change;
-use super::engine::{Engine, Pending};
+use super::activation::TipChange;
+use super::engine::{Engine, PendingWrite};
 use super::*;
 use crate::consensus::CheckedBlock;
 use crate::primitives::OutPoint;
@@ -14,13 +14,13 @@ use crate::storage::Store;
 
 /// B21: disconnecting blocks restores every database entry, and so does reconnecting them.
 #[test]
-fn b21_invalidating_and_reconsidering_restores_every_row() {
+fn b21_invalidate_and_reconsider_restore_every_entry() {
     for depth in [1, 6, 100] {
         let mut chain = TestChain::new();
         let base = chain.extend(2);
         let before = active_state(&chain);
-        let payment = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
-        let first = chain.block_on(tip(&chain), vec![payment], 0);
+        let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
+        let first = chain.block_on(tip(&chain), vec![spend], 0);
         chain.submit(&first).unwrap();
         chain.extend(depth - 1);
         let after = active_state(&chain);
@@ -40,7 +40,7 @@ fn b21_invalidating_and_reconsidering_restores_every_row() {
             .reconsider_block_blocking(first.hash())
             .unwrap();
         assert_eq!(active_state(&chain), after);
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
@@ -50,16 +50,16 @@ proptest! {
     /// Disconnecting inverts connecting for random transactions. Each is generated from a coin that
     /// selects the payer, a maximum input count and a payee.
     #[test]
-    fn taking_blocks_back_undoes_them_on_every_column(
+    fn disconnect_inverts_connect_in_every_column_family(
         blocks in prop::collection::vec(prop::collection::vec((any::<Index>(), 1_usize..4, 1_u8..4), 0..6), 1..8),
         first in any::<Index>(),
     ) {
         let chain = TestChain::new();
         let mut coins: Vec<(u8, OutPoint, u64)> = Vec::new();
         let (mut hashes, mut states) = (Vec::new(), vec![active_state(&chain)]);
-        for payments in blocks {
+        for spends in blocks {
             let mut txs = Vec::new();
-            for (payer, most, payee) in payments {
+            for (payer, most, payee) in spends {
                 if coins.is_empty() {
                     break;
                 }
@@ -100,7 +100,7 @@ proptest! {
 ///  └── b1 ── b2 ── b3 (coinbase overpays)
 /// ```
 #[test]
-fn reconsidering_a_truly_invalid_block_judges_it_again() {
+fn reconsidered_invalid_block_is_rejected_again() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -123,7 +123,7 @@ fn reconsidering_a_truly_invalid_block_judges_it_again() {
         assert_eq!(chain.submit(&b3), Err(SubmitError::KnownInvalid(b3.hash())));
         let best = chain.reader().best_header().hash;
         assert!(chain.reader().missing_blocks_towards(&best, 9).is_empty());
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
@@ -134,7 +134,7 @@ fn reconsidering_a_truly_invalid_block_judges_it_again() {
 ///  └── b1 (body arrives late) ── b2 (invalidated meanwhile) ── b3
 /// ```
 #[test]
-fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
+fn block_invalidated_before_parent_body_arrives_can_be_reconsidered() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -162,7 +162,7 @@ fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
     assert_eq!(tip(&chain), b[2].hash());
     chain.restart();
     assert_eq!(tip(&chain), b[2].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// The node crashes after marking b2 invalid but before writing b1's body, which triggered the
@@ -171,7 +171,7 @@ fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
 /// 0 ── b1 (body arrives last) ── b2 (coinbase overpays)
 /// ```
 #[test]
-fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
+fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let source = TestChain::new();
     let b1 = branch(&source, tip(&source), 1, 1).remove(0);
     let b2 = source.block_with(b1.hash(), Vec::new(), 1, |block| {
@@ -189,22 +189,24 @@ fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
     let headers = [b1.header, b2.header];
     engine.accept_headers(&headers, now).unwrap();
     engine.accept_block(received(&b2), now).unwrap();
-    let changed = engine.shared().tree_mut().body_stored(&b1.hash(), 1);
+    let changed = engine.shared().block_index_mut().body_stored(&b1.hash(), 1);
     let checked = CheckedBlock::trusted(Arc::new(b1.clone()), b1.hash());
-    let pending = Pending {
+    let pending = PendingWrite {
         block: Some(checked),
         raw: b1.to_bytes(),
         changed,
-        followed: false,
+        defer_sync: false,
     };
-    engine.step(&mut Change::new(Some(&pending)), now).unwrap();
-    assert!(engine.shared().tree().is_bad(&b2.hash()));
+    engine
+        .step(&mut TipChange::new(Some(&pending)), now)
+        .unwrap();
+    assert!(engine.shared().block_index().is_invalid(&b2.hash()));
     drop(engine);
 
     let mut engine = open();
     engine.reconsider(&b2.hash(), now).unwrap();
     assert_eq!(engine.stats.height, 0, "the body of b1 is not stored");
-    let taken = engine.accept_block(received(&b1), now);
-    assert_eq!(taken, Ok(BlockAccepted::NewTip { height: 1 }));
-    assert!(engine.shared().tree().is_bad(&b2.hash()));
+    let accepted = engine.accept_block(received(&b1), now);
+    assert_eq!(accepted, Ok(BlockAccepted::NewTip { height: 1 }));
+    assert!(engine.shared().block_index().is_invalid(&b2.hash()));
 }

@@ -22,18 +22,18 @@ use crate::primitives::{Amount, Block, BlockHash, COIN, Decode, Encode, Txid, Un
 
 /// All database entries that depend only on the active chain.
 fn active_state(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-    let mut rows = chain.reader().store().dump();
-    rows.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
-    rows
+    let mut entries = chain.reader().store().dump();
+    entries.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
+    entries
 }
 
 fn tip(chain: &TestChain) -> BlockHash {
     chain.reader().tip().hash
 }
 
-fn assert_sound(chain: &TestChain) {
+fn assert_consistent(chain: &TestChain) {
     let audit = chain.reader().audit(&mut |_| {}).unwrap();
-    assert!(audit.is_sound(), "{audit:?}");
+    assert!(audit.is_consistent(), "{audit:?}");
     let reader = chain.reader();
     let height = reader.tip().height;
     let hashes = (0..=height).filter_map(|height| reader.hash_at(height));
@@ -57,10 +57,10 @@ fn assert_pages_are_the_history(chain: &TestChain) {
         let (mut found, mut before) = (Vec::new(), None);
         loop {
             let page = chain.reader().history_before(&owner, before, 2).unwrap();
-            let Some((height, place, _)) = page.last() else {
+            let Some((height, index, _)) = page.last() else {
                 break;
             };
-            before = Some((*height, *place));
+            before = Some((*height, *index));
             found.extend(page);
         }
         assert_eq!(found, history);
@@ -117,7 +117,7 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     let mut events = chain.handle().subscribe();
     assert_eq!(chain.submit(&b[2]), Ok(BlockAccepted::NewTip { height: 3 }));
     assert_eq!(tip(&chain), b[2].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
     let mut names = Vec::new();
     while let Some(Ok((_, event))) = events.try_next() {
         names.push(match &*event {
@@ -147,13 +147,13 @@ fn state_depends_on_the_active_chain_alone() {
     let fork = tip(&chain);
     let coin = coinbase_coin(&base[0]);
     // Both branches confirm the same transaction, at different heights.
-    let payment = pay(1, &[coin], &[(2, 10 * COIN), (1, 40 * COIN)]);
-    let a1 = chain.block_on(fork, vec![payment.clone()], 1);
+    let spend = pay(1, &[coin], &[(2, 10 * COIN), (1, 40 * COIN)]);
+    let a1 = chain.block_on(fork, vec![spend.clone()], 1);
     chain.submit(&a1).unwrap();
     let spent_again = pay(
         2,
         &[crate::primitives::OutPoint {
-            txid: payment.txid(),
+            txid: spend.txid(),
             vout: 0,
         }],
         &[(3, 10 * COIN)],
@@ -162,7 +162,7 @@ fn state_depends_on_the_active_chain_alone() {
     chain.submit(&a2).unwrap();
 
     let b = branch(&chain, fork, 1, 2);
-    let b2 = chain.block_on(b[0].hash(), vec![payment.clone(), spent_again.clone()], 2);
+    let b2 = chain.block_on(b[0].hash(), vec![spend.clone(), spent_again.clone()], 2);
     chain
         .handle()
         .submit_headers_blocking(vec![b2.header])
@@ -199,12 +199,8 @@ fn state_depends_on_the_active_chain_alone() {
         straight.submit(block).unwrap();
     }
     assert_eq!(active_state(&chain), active_state(&straight));
-    assert_sound(&chain);
-    let found = chain
-        .reader()
-        .transaction(&payment.txid())
-        .unwrap()
-        .unwrap();
+    assert_consistent(&chain);
+    let found = chain.reader().transaction(&spend.txid()).unwrap().unwrap();
     assert_eq!((found.block, found.height, found.index), (b2.hash(), 5, 1));
     let history = chain.reader().address_history(&key_hash(3), 5).unwrap();
     assert_eq!(history, [(5, 2, spent_again.txid())]);
@@ -231,13 +227,13 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
         chain.submit(block).unwrap();
     }
     let before = active_state(&chain);
-    let refused = chain.submit(&b4).unwrap_err();
+    let rejected = chain.submit(&b4).unwrap_err();
     assert!(
         matches!(
-            refused,
+            rejected,
             SubmitError::Invalid(RuleError::CoinbaseAmount { .. })
         ),
-        "{refused}"
+        "{rejected}"
     );
     assert_eq!(tip(&chain), a[2].hash());
     assert_eq!(active_state(&chain), before);
@@ -249,21 +245,21 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
         chain.submit(&child),
         Err(SubmitError::InvalidParent(b4.hash()))
     );
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B1: a mutated block does not get its hash marked invalid, so the genuine body is accepted
 /// afterwards.
 #[test]
-fn b01_a_mutated_body_never_marks_the_hash() {
+fn b01_mutated_body_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(4);
     let coin = |index: usize| coinbase_coin(&base[index]);
-    let payments = vec![
+    let spends = vec![
         pay(1, &[coin(0)], &[(2, 50 * COIN)]),
         pay(1, &[coin(1)], &[(2, 50 * COIN)]),
     ];
-    let honest = chain.block_on(tip(&chain), payments, 0);
+    let honest = chain.block_on(tip(&chain), spends, 0);
     let mut repeated = honest.clone();
     repeated.transactions.push(honest.transactions[2].clone());
     assert_eq!(
@@ -284,7 +280,7 @@ fn b01_a_mutated_body_never_marks_the_hash() {
 
 /// H3: a block with a future timestamp is rejected, then accepted once the clock catches up.
 #[test]
-fn h03_a_future_block_is_taken_later() {
+fn h03_future_block_is_accepted_later() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
@@ -305,7 +301,7 @@ fn h03_a_future_block_is_taken_later() {
 }
 
 #[test]
-fn an_unknown_parent_is_told_apart() {
+fn block_with_unknown_parent_is_rejected_and_not_stored() {
     let chain = TestChain::new();
     let other = TestChain::new();
     let blocks = other.extend(2);
@@ -320,7 +316,7 @@ fn an_unknown_parent_is_told_apart() {
 /// B2, B3, B10, B12 and the contextual rules: each block violates one rule and leaves the state
 /// unchanged.
 #[test]
-fn single_faults_are_named_and_change_nothing() {
+fn rule_violations_report_their_reason_and_change_nothing() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let fork = tip(&chain);
@@ -378,8 +374,8 @@ fn single_faults_are_named_and_change_nothing() {
     ];
     for (salt, (reason, transactions)) in (100..).zip(cases) {
         let block = chain.block_on(fork, transactions, salt);
-        let refused = chain.submit(&block).unwrap_err();
-        assert_eq!(refused.reject_reason(), reason, "{refused}");
+        let rejected = chain.submit(&block).unwrap_err();
+        assert_eq!(rejected.reject_reason(), reason, "{rejected}");
         assert_eq!(active_state(&chain), before);
     }
     // B11: a transaction may spend an earlier one in the same block.
@@ -389,11 +385,11 @@ fn single_faults_are_named_and_change_nothing() {
         chain.submit(&block),
         Ok(BlockAccepted::NewTip { height: 4 })
     );
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 #[test]
-fn b09_coinbases_mature() {
+fn b09_immature_coinbase_spend_is_rejected() {
     let spec = ChainSpec {
         name: "mature".into(),
         coinbase_maturity: 3,
@@ -403,9 +399,9 @@ fn b09_coinbases_mature() {
     let base = chain.extend(2);
     let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
     let early = chain.block_on(tip(&chain), vec![spend.clone()], 0);
-    let refused = chain.submit(&early).unwrap_err();
+    let rejected = chain.submit(&early).unwrap_err();
     assert!(matches!(
-        refused,
+        rejected,
         SubmitError::Invalid(RuleError::ImmatureCoinbase {
             depth: 2,
             maturity: 3,
@@ -419,7 +415,7 @@ fn b09_coinbases_mature() {
 
 /// After the headers, bodies in any order lead to the same state.
 #[test]
-fn any_order_of_bodies_ends_in_one_state() {
+fn body_arrival_order_does_not_affect_state() {
     let source = TestChain::new();
     let genesis = tip(&source);
     source.extend(2);
@@ -441,7 +437,7 @@ fn any_order_of_bodies_ends_in_one_state() {
 }
 
 #[test]
-fn tips_tell_what_each_branch_is() {
+fn chain_tips_report_branch_length_and_status() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(3);

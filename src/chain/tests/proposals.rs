@@ -8,11 +8,11 @@ use super::*;
 ///       └── p        not on the tip
 /// ```
 #[test]
-fn a_proposal_needs_no_work_and_changes_nothing() {
+fn proposal_needs_no_proof_of_work_and_changes_nothing() {
     let chain = TestChain::new();
     let blocks = chain.extend(2);
-    let payment = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
-    let block = chain.block_on(tip(&chain), vec![payment], 0);
+    let spend = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
+    let block = chain.block_on(tip(&chain), vec![spend], 0);
     let mut without_work = block.clone();
     let target = block.header.bits.to_target().unwrap();
     while target.is_met_by(&without_work.hash()) {
@@ -20,8 +20,8 @@ fn a_proposal_needs_no_work_and_changes_nothing() {
     }
     let propose = |block: &Block| {
         let now = chain.clock.load(Ordering::Relaxed);
-        let judged = chain.reader().check_proposal(block.clone(), now);
-        judged.map_err(|error| error.reject_reason())
+        let validated = chain.reader().check_proposal(block.clone(), now);
+        validated.map_err(|error| error.reject_reason())
     };
     let before = chain.reader().store().dump();
     let known = chain.reader().header_count();

@@ -20,7 +20,7 @@ const DERIVED: [&str; 6] = [
 pub(super) fn busy_chain() -> (TestChain, Vec<Block>) {
     let chain = TestChain::new();
     let mut blocks = chain.extend(9);
-    let payments = vec![
+    let spends = vec![
         pay(
             1,
             &[coinbase_coin(&blocks[0])],
@@ -32,12 +32,12 @@ pub(super) fn busy_chain() -> (TestChain, Vec<Block>) {
             &[(2, 99 * COIN)],
         ),
     ];
-    let block = chain.block_on(tip(&chain), payments, 0);
+    let block = chain.block_on(tip(&chain), spends, 0);
     chain.submit(&block).unwrap();
     blocks.push(block);
     let side = chain.block_on(blocks[0].hash(), Vec::new(), 7);
     chain.submit(&side).unwrap();
-    assert_sound(&chain);
+    assert_consistent(&chain);
     (chain, blocks)
 }
 
@@ -66,13 +66,13 @@ fn key_of(height: u32, block: &Block) -> Vec<u8> {
 
 /// All entries of the database in `dir` that depend only on the active chain.
 fn state_in(dir: &std::path::Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-    let mut rows = Store::open_read_only(dir).unwrap().dump();
-    rows.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
-    rows
+    let mut entries = Store::open_read_only(dir).unwrap().dump();
+    entries.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
+    entries
 }
 
 #[test]
-fn d10_a_reindex_in_any_number_of_runs_gives_the_same_chain() {
+fn d10_resumed_reindex_gives_same_chain() {
     let (chain, _) = busy_chain();
     let expected = active_state(&chain);
     for runs in [1, 2, 10] {
@@ -89,7 +89,7 @@ fn d10_a_reindex_in_any_number_of_runs_gives_the_same_chain() {
 ///  └── b1 ── b2      equal work
 /// ```
 #[test]
-fn d10_the_first_received_of_equal_branches_wins_again() {
+fn d10_reindex_preserves_tie_break() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     // The order of reception decides, whichever hash is lower.
@@ -108,7 +108,7 @@ fn d10_the_first_received_of_equal_branches_wins_again() {
 ///  └── b1 ── b2        preferred before a3 arrived
 /// ```
 #[test]
-fn d10_a_block_that_was_preferred_is_taken_after_its_parent() {
+fn d10_reindex_imports_precious_block_after_its_parent() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -132,7 +132,7 @@ fn d10_a_block_that_was_preferred_is_taken_after_its_parent() {
 ///       └── c2 ── c3                the header of c2 is corrupt
 /// ```
 #[test]
-fn d07_a_lost_place_of_a_block_costs_nothing_that_builds_on_it() {
+fn d07_reindex_recovers_descendants_of_block_with_lost_index_entry() {
     let (chain, blocks) = busy_chain();
     let expected = active_state(&chain);
     let side = branch(&chain, blocks[0].hash(), 2, 8);
@@ -149,29 +149,29 @@ fn d07_a_lost_place_of_a_block_costs_nothing_that_builds_on_it() {
 }
 
 #[test]
-fn d07_a_dropped_row_of_any_column_is_found_by_the_audit_and_mended_by_a_reindex() {
+fn d07_lost_entry_is_detected_by_audit_and_repaired_by_reindex() {
     let (chain, blocks) = busy_chain();
     let expected = active_state(&chain);
     let store = chain.reader().store();
-    for (column, key, row) in store.dump() {
+    for (column, key, entry) in store.dump() {
         if !DERIVED.contains(&column) {
             continue;
         }
         store.delete_raw(column, &key);
         let audit = chain.reader().audit(&mut |_| {}).unwrap();
-        assert!(!audit.is_sound(), "{column}/{}", hex::encode(&key));
-        store.put_raw(column, &key, &row);
+        assert!(!audit.is_consistent(), "{column}/{}", hex::encode(&key));
+        store.put_raw(column, &key, &entry);
     }
-    assert_sound(&chain);
+    assert_consistent(&chain);
     let lost = blocks[3].hash();
-    let rows = store.dump();
-    let row = rows.iter().find(|(_, key, _)| *key == lost.as_bytes());
-    let (column, key, row) = row.expect("the header is stored");
+    let entries = store.dump();
+    let entry = entries.iter().find(|(_, key, _)| *key == lost.as_bytes());
+    let (column, key, entry) = entry.expect("the header is stored");
     store.delete_raw(column, key);
     let audit = chain.reader().audit(&mut |_| {}).unwrap();
     let named = format!("height 4: the header of {lost} is missing");
     assert_eq!(audit.faults.first(), Some(&named));
-    store.put_raw(column, key, row);
+    store.put_raw(column, key, entry);
     for (column, key, _) in store.dump() {
         if DERIVED.contains(&column) {
             store.delete_raw(column, &key);
@@ -184,12 +184,12 @@ fn d07_a_dropped_row_of_any_column_is_found_by_the_audit_and_mended_by_a_reindex
 
 /// A deleted entry that reappears has a valid checksum, so only the audit's digests detect it.
 #[test]
-fn d07_a_row_that_came_back_is_found_by_the_audit() {
+fn d07_audit_detects_resurrected_entry() {
     let chain = TestChain::new();
     let blocks = chain.extend(2);
     let before = active_state(&chain);
-    let payment = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
-    let block = chain.block_on(tip(&chain), vec![payment], 0);
+    let spend = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
+    let block = chain.block_on(tip(&chain), vec![spend], 0);
     chain.submit(&block).unwrap();
     let after = active_state(&chain);
     let store = chain.reader().store();
@@ -198,14 +198,14 @@ fn d07_a_row_that_came_back_is_found_by_the_audit() {
             .iter()
             .any(|(other, name, _)| other == column && name == key)
     });
-    let (column, key, row) = gone.next().expect("a spent coin");
-    store.put_raw(column, key, row);
-    assert!(!chain.reader().audit(&mut |_| {}).unwrap().is_sound());
+    let (column, key, entry) = gone.next().expect("a spent coin");
+    store.put_raw(column, key, entry);
+    assert!(!chain.reader().audit(&mut |_| {}).unwrap().is_consistent());
 }
 
 /// The startup check detects the loss of any record of the tip.
 #[test]
-fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
+fn d07_startup_check_rejects_inconsistent_tip() {
     let (chain, blocks) = busy_chain();
     let genesis = chain.reader().spec().genesis_block().hash();
     let store = chain.reader().store();
@@ -222,21 +222,21 @@ fn d07_a_tip_whose_records_disagree_is_refused_at_the_opening() {
         ("undo", key_of(10, &blocks[9])),
         ("transactions", txid.as_bytes().to_vec()),
     ] {
-        let rows = store.dump();
-        let row = rows
+        let entries = store.dump();
+        let entry = entries
             .iter()
             .find(|(name, found, _)| *name == column && *found == key);
-        let (_, _, row) = row.expect("the entry exists");
+        let (_, _, entry) = entry.expect("the entry exists");
         store.delete_raw(column, &key);
         let error = check().map(|_| ()).expect_err(column);
         assert!(matches!(error, ChainError::Damaged(_)), "{column}: {error}");
-        store.put_raw(column, &key, row);
+        store.put_raw(column, &key, entry);
     }
     check().unwrap();
 }
 
 #[test]
-fn d06_damaged_headers_and_bodies_cost_only_what_builds_on_them() {
+fn d06_corrupt_block_loses_only_its_descendants() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
     // Lost headers are recovered from the bodies.
@@ -262,7 +262,7 @@ fn d06_damaged_headers_and_bodies_cost_only_what_builds_on_them() {
 /// Headers and height index entries are lost above some block, but all bodies are intact. The
 /// reindex must recover those blocks, because the old database is deleted after a complete run.
 #[test]
-fn d07_the_record_of_the_coins_leads_to_blocks_that_have_lost_header_and_height() {
+fn d07_reindex_finds_unindexed_blocks_from_utxo_set_tip() {
     for first_lost in [1, 8] {
         let (chain, blocks) = busy_chain();
         let expected = active_state(&chain);
@@ -280,7 +280,7 @@ fn d07_the_record_of_the_coins_leads_to_blocks_that_have_lost_header_and_height(
 
 /// A reindex revalidates blocks that were marked invalid.
 #[test]
-fn d07_a_wrong_mark_does_not_survive_a_reindex() {
+fn d07_reindex_clears_wrong_invalid_flag() {
     let (chain, blocks) = busy_chain();
     chain
         .handle()
@@ -292,26 +292,26 @@ fn d07_a_wrong_mark_does_not_survive_a_reindex() {
 }
 
 #[test]
-fn d07_full_verification_names_the_row() {
+fn d07_revalidation_reports_differing_entry() {
     let (chain, blocks) = busy_chain();
     let check = || {
         let scratch = tempfile::TempDir::new().unwrap();
         let found = chain.reader().revalidate(scratch.path(), &mut |_, _| true);
         found.unwrap().unwrap()
     };
-    assert!(check().is_sound());
+    assert!(check().is_consistent());
     let store = chain.reader().store();
     let key = key_of(3, &blocks[2]);
     store.delete_raw("undo", &key);
     let found = check();
-    assert!(!found.is_sound() && found.difference_count == 1);
+    assert!(!found.is_consistent() && found.difference_count == 1);
     assert_eq!(found.differences[0].column, "undo");
     assert_eq!(found.differences[0].key, hex::encode(key));
     assert_eq!(found.differences[0].what, "is missing");
 }
 
 #[test]
-fn d09_a_reindex_refuses_another_networks_blocks() {
+fn d09_reindex_rejects_other_network() {
     let (chain, _) = busy_chain();
     let target = tempfile::TempDir::new().unwrap();
     let other = ChainSpec::regtest();
@@ -319,9 +319,9 @@ fn d09_a_reindex_refuses_another_networks_blocks() {
     // Otherwise an empty import would count as complete, and the old database would be deleted.
     for schema in [SCHEMA_VERSION, 2, 1] {
         store.put_raw("meta", b"schema", &schema.to_be_bytes());
-        for (column, key, row) in store.dump() {
+        for (column, key, entry) in store.dump() {
             if schema == 1 && column == "meta" && key != b"schema" {
-                store.put_raw(column, &key, &row[..row.len() - 4]);
+                store.put_raw(column, &key, &entry[..entry.len() - 4]);
             }
         }
         let (from, to) = (chain.dir.path(), target.path());
@@ -339,7 +339,7 @@ fn d09_a_reindex_refuses_another_networks_blocks() {
 /// A database that lost its chain ID may belong to another network. No block is imported then, and
 /// the run must not count as complete, or the old database would be deleted.
 #[test]
-fn d09_blocks_that_do_not_lead_to_the_first_one_are_missed() {
+fn d09_reindex_is_incomplete_if_blocks_do_not_connect_to_genesis() {
     let (chain, _) = busy_chain();
     chain.reader().store().delete_raw("meta", b"chain-id");
     let target = tempfile::TempDir::new().unwrap();
@@ -353,18 +353,18 @@ fn d09_blocks_that_do_not_lead_to_the_first_one_are_missed() {
 
 /// Schema 1 had no checksums and no height in body keys. A reindex still reads it.
 #[test]
-fn d09_a_reindex_reads_the_first_schema() {
+fn d09_reindex_reads_schema_1() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
-    for (column, key, row) in store.dump() {
-        let row = &row[..row.len() - 4];
+    for (column, key, entry) in store.dump() {
+        let entry = &entry[..entry.len() - 4];
         match column {
             "meta" if key == b"schema" => {}
             "bodies" | "undo" => {
                 store.delete_raw(column, &key);
-                store.put_raw(column, &key[4..], row);
+                store.put_raw(column, &key[4..], entry);
             }
-            _ => store.put_raw(column, &key, row),
+            _ => store.put_raw(column, &key, entry),
         }
     }
     store.put_raw("meta", b"schema", &1_u32.to_be_bytes());
@@ -375,20 +375,20 @@ fn d09_a_reindex_reads_the_first_schema() {
 
 /// A corrupt UTXO causes a storage error, never a validation result.
 #[test]
-fn d07_an_edited_coin_is_an_error_and_no_answer() {
+fn d07_corrupt_utxo_is_a_storage_error() {
     let (mut chain, blocks) = busy_chain();
     // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     let store = chain.reader().store();
     let coin = coinbase_coin(&blocks[4]);
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
-    let rows = store.dump();
-    let row = rows
+    let entries = store.dump();
+    let entry = entries
         .iter()
         .find(|(column, found, _)| *column == "coins" && *found == key);
-    let mut row = row.expect("the coin is unspent").2.clone();
-    row[0] ^= 1;
-    store.put_raw("coins", &key, &row);
+    let mut entry = entry.expect("the coin is unspent").2.clone();
+    entry[0] ^= 1;
+    store.put_raw("coins", &key, &entry);
     let error = chain.reader().coins(&[coin]).unwrap_err();
     assert!(
         matches!(
@@ -411,23 +411,23 @@ fn d07_an_edited_coin_is_an_error_and_no_answer() {
 /// An unreadable body must not be treated as missing: the block stays invalid and the node reports
 /// corruption.
 #[test]
-fn d07_taking_back_a_mark_does_not_take_an_unreadable_body_for_a_missing_one() {
+fn d07_reconsider_does_not_treat_unreadable_body_as_missing() {
     let (chain, blocks) = busy_chain();
     let last = blocks[9].hash();
     chain.handle().invalidate_block_blocking(last).unwrap();
     let store = chain.reader().store();
     let key = key_of(10, &blocks[9]);
-    let rows = store.dump();
-    let row = rows
+    let entries = store.dump();
+    let entry = entries
         .iter()
         .find(|(column, found, _)| *column == "bodies" && *found == key);
-    let mut row = row.expect("the body is still stored").2.clone();
-    row[100] ^= 1;
-    store.put_raw("bodies", &key, &row);
-    let refused = chain.handle().reconsider_block_blocking(last);
+    let mut entry = entry.expect("the body is still stored").2.clone();
+    entry[100] ^= 1;
+    store.put_raw("bodies", &key, &entry);
+    let rejected = chain.handle().reconsider_block_blocking(last);
     assert!(
-        matches!(refused, Err(SubmitError::Storage(_))),
-        "{refused:?}"
+        matches!(rejected, Err(SubmitError::Storage(_))),
+        "{rejected:?}"
     );
     let record = chain.reader().store().header(&last).unwrap();
     assert_eq!(record.map(|record| record.state), Some(BodyState::Invalid));
@@ -436,7 +436,7 @@ fn d07_taking_back_a_mark_does_not_take_an_unreadable_body_for_a_missing_one() {
 
 /// A repairing reindex recovers intact bodies even if all headers and the height index are lost.
 #[test]
-fn d07_blocks_are_found_that_nothing_else_tells_of() {
+fn d07_repair_recovers_bodies_without_headers_or_heights() {
     let (chain, _) = busy_chain();
     let store = chain.reader().store();
     for (column, key, _) in store.dump() {

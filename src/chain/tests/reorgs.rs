@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::activation::Change;
-use super::engine::{Engine, Pending};
+use super::activation::TipChange;
+use super::engine::{Engine, PendingWrite};
 use super::*;
 use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{OutPoint, Transaction, UncheckedAmount};
@@ -16,13 +16,13 @@ fn paying_branch(
     parent: BlockHash,
     len: u32,
     salt: u32,
-    payment: impl Fn(&Block) -> Option<Transaction>,
+    spend: impl Fn(&Block) -> Option<Transaction>,
 ) -> Vec<Block> {
     let mut blocks: Vec<Block> = Vec::new();
     for _ in 0..len {
         let on = blocks.last().map_or(parent, Block::hash);
-        let payments = blocks.last().and_then(&payment).into_iter().collect();
-        let block = chain.block_on(on, payments, salt);
+        let spends = blocks.last().and_then(&spend).into_iter().collect();
+        let block = chain.block_on(on, spends, salt);
         chain
             .handle()
             .submit_headers_blocking(vec![block.header])
@@ -38,7 +38,7 @@ fn paying_branch(
 ///  └── b1 ── b2 (coinbase overpays) ── b3 ── b4
 /// ```
 #[test]
-fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
+fn b19_invalid_block_inside_heavier_branch_changes_nothing() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -66,13 +66,13 @@ fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
     assert_eq!(chain.submit(&b2), Err(SubmitError::KnownInvalid(b2.hash())));
     chain.restart();
     assert_eq!(active_state(&chain), before);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B20: a resubmitted invalid block and its child are rejected from the block index, without
 /// database access.
 #[test]
-fn b20_an_invalid_block_is_not_judged_again() {
+fn b20_invalid_block_is_not_revalidated() {
     let mut chain = TestChain::new();
     let base = chain.extend(1);
     let bad = chain.block_with(base[0].hash(), Vec::new(), 0, |block| {
@@ -104,7 +104,7 @@ fn b20_an_invalid_block_is_not_judged_again() {
 ///       └── b1 … bn ── b(n+1)
 /// ```
 #[test]
-fn b21_reorganisations_of_any_depth_end_in_the_state_of_the_winner() {
+fn b21_reorg_of_any_depth_yields_state_of_winning_branch() {
     for depth in [1, 6, 100, 1_088] {
         let mut chain = TestChain::new();
         let base = chain.extend(1);
@@ -146,13 +146,13 @@ fn b21_reorganisations_of_any_depth_end_in_the_state_of_the_winner() {
         );
         chain.restart();
         assert_eq!(active_state(&chain), old);
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
 /// Summarizes the pending events: `-3` for a block disconnected at height 3, `+3` for one
 /// connected.
-fn told(events: &mut EventReader) -> Vec<String> {
+fn published_events(events: &mut EventReader) -> Vec<String> {
     let events = std::iter::from_fn(|| events.try_next());
     let names = events.filter_map(|event| match &*event.unwrap().1 {
         Event::Chain(ChainEvent::Disconnected { height, .. }) => Some(format!("-{height}")),
@@ -168,7 +168,10 @@ fn told(events: &mut EventReader) -> Vec<String> {
     names.collect()
 }
 
-fn way(down: std::ops::RangeInclusive<u32>, up: std::ops::RangeInclusive<u32>) -> Vec<String> {
+fn reorg_events(
+    down: std::ops::RangeInclusive<u32>,
+    up: std::ops::RangeInclusive<u32>,
+) -> Vec<String> {
     let down = down.rev().map(|height| format!("-{height}"));
     down.chain(up.map(|height| format!("+{height}"))).collect()
 }
@@ -179,7 +182,7 @@ fn way(down: std::ops::RangeInclusive<u32>, up: std::ops::RangeInclusive<u32>) -
 ///  └── b1 … b100 ── b101
 /// ```
 #[test]
-fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
+fn b21_multi_batch_reorg_is_published_as_one() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(100);
@@ -188,16 +191,16 @@ fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
         chain.submit(block).unwrap();
     }
     let mut events = chain.handle().subscribe();
-    let moves = chain.reader().moves();
+    let tip_change_count = chain.reader().tip_change_count();
     chain.submit(&b[100]).unwrap();
     assert!(
-        chain.reader().moves() > moves + 2,
+        chain.reader().tip_change_count() > tip_change_count + 2,
         "expected several batches"
     );
-    let mut expected = way(1..=100, 1..=101);
+    let mut expected = reorg_events(1..=100, 1..=101);
     expected.extend(["reorg 100/101".to_owned(), "tip 101".to_owned()]);
-    assert_eq!(told(&mut events), expected);
-    assert_sound(&chain);
+    assert_eq!(published_events(&mut events), expected);
+    assert_consistent(&chain);
 }
 
 /// S1: a reorg, such as after a network partition, can outlast the shutdown, so it is deferred to
@@ -207,7 +210,7 @@ fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
 ///  └── b1 ── b2 ── b3 ── b4          b4 is stored, and activated at the next startup
 /// ```
 #[test]
-fn s01_a_reorganisation_is_left_to_the_next_start() {
+fn s01_shutdown_defers_reorg_to_next_startup() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -215,7 +218,7 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
     for block in &b[..2] {
         chain.submit(block).unwrap();
     }
-    chain.handle().begin_end();
+    chain.handle().begin_shutdown();
     let a3 = chain.extend(1);
     assert_eq!(tip(&chain), a3[0].hash());
     for block in &b[2..] {
@@ -228,7 +231,7 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
     assert_eq!(tip(&chain), a3[0].hash());
     chain.restart();
     assert_eq!(tip(&chain), b[3].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B19, B21: the last block of a long branch is invalid, after batches were already committed.
@@ -239,7 +242,7 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
 ///  └── b1 … b100 ── b101 (coinbase overpays)
 /// ```
 #[test]
-fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
+fn b21_partly_committed_reorg_to_invalid_branch_is_reverted() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(100);
@@ -248,36 +251,40 @@ fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
         chain.submit(block).unwrap();
     }
     let before = active_state(&chain);
-    assert_eq!(chain.reader().retreats(), 0, "the chain has only grown");
+    assert_eq!(
+        chain.reader().rollback_count(),
+        0,
+        "the chain has only grown"
+    );
     let bad = chain.block_with(b[99].hash(), Vec::new(), 1, |block| {
         block.transactions[0].outputs[0].value = UncheckedAmount(51 * COIN);
     });
     let mut events = chain.handle().subscribe();
-    let refused = chain.submit(&bad);
+    let rejected = chain.submit(&bad);
     assert!(matches!(
-        refused,
+        rejected,
         Err(SubmitError::Invalid(RuleError::CoinbaseAmount { .. }))
     ));
     assert_eq!(tip(&chain), a[99].hash());
     assert!(
-        chain.reader().retreats() > 1,
+        chain.reader().rollback_count() > 1,
         "blocks were disconnected in between"
     );
-    let told = told(&mut events);
-    let turned_at = told.iter().find_map(|name| name.strip_prefix("tip "));
+    let published = published_events(&mut events);
+    let turned_at = published.iter().find_map(|name| name.strip_prefix("tip "));
     let turned_at: u32 = turned_at.unwrap().parse().unwrap();
-    assert!((1..=100).contains(&turned_at), "{told:?}");
-    let mut expected = way(1..=100, 1..=turned_at);
+    assert!((1..=100).contains(&turned_at), "{published:?}");
+    let mut expected = reorg_events(1..=100, 1..=turned_at);
     expected.push(format!("reorg 100/{turned_at}"));
     expected.push(format!("tip {turned_at}"));
-    expected.extend(way(1..=turned_at, 1..=100));
+    expected.extend(reorg_events(1..=turned_at, 1..=100));
     expected.push(format!("reorg {turned_at}/100"));
     expected.push("tip 100".to_owned());
-    assert_eq!(told, expected);
+    assert_eq!(published, expected);
     assert_eq!(active_state(&chain), before);
     chain.restart();
     assert_eq!(active_state(&chain), before);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B21: after a crash between two batches, startup continues to the best chain. The invalid flag
@@ -287,14 +294,14 @@ fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
 ///  └── b1 … b100
 /// ```
 #[test]
-fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
+fn b21_crash_between_batches_recovers_old_or_new_chain() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = source.extend(200);
     let b = branch(&source, genesis, 100, 1);
     let spec = source.reader().spec();
     let now = u64::from(a[199].header.time);
-    let (mut stayed, mut went) = (0, 0);
+    let (mut on_old_chain, mut on_new_chain) = (0, 0);
     for steps in 0.. {
         let dir = tempfile::tempdir().unwrap();
         let open = || {
@@ -307,31 +314,35 @@ fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
             engine.accept_block(block, now).unwrap();
         }
         let marked = a[0].hash();
-        engine.shared().tree_mut().mark_invalid(&marked);
-        let mark = Pending {
+        engine.shared().block_index_mut().mark_invalid(&marked);
+        let mark = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed: vec![marked],
-            followed: false,
+            defer_sync: false,
         };
-        let mut change = Change::new(Some(&mark));
+        let mut change = TipChange::new(Some(&mark));
         let is_over = (0..steps).any(|_| !engine.step(&mut change, now).unwrap());
         drop(engine);
         let engine = open();
-        let is_marked = engine.shared().tree().is_bad(&marked);
+        let is_marked = engine.shared().block_index().is_invalid(&marked);
         let end = if is_marked { &b[99] } else { &a[199] };
         assert_eq!(engine.stats.tip, end.hash(), "after {steps} batches");
-        (stayed, went) = match is_marked {
-            true => (stayed, went + 1),
-            false => (stayed + 1, went),
+        (on_old_chain, on_new_chain) = if is_marked {
+            (on_old_chain, on_new_chain + 1)
+        } else {
+            (on_old_chain + 1, on_new_chain)
         };
         let reader = ChainReader::new(Arc::clone(engine.shared()));
-        assert!(reader.audit(&mut |_| {}).unwrap().is_sound());
+        assert!(reader.audit(&mut |_| {}).unwrap().is_consistent());
         if is_over {
             break;
         }
     }
-    assert!(stayed > 2 && went > 2, "{stayed} stayed, {went} went");
+    assert!(
+        on_old_chain > 2 && on_new_chain > 2,
+        "{on_old_chain} on the old chain, {on_new_chain} on the new"
+    );
 }
 
 /// B22: on equal work, the branch whose bodies were complete first wins, regardless of header order
@@ -341,7 +352,7 @@ fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
 ///  └── b1 ── b2
 /// ```
 #[test]
-fn b22_the_first_whole_branch_wins_a_tie() {
+fn b22_first_complete_branch_wins_tie() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = branch(&source, genesis, 2, 1);
@@ -378,7 +389,7 @@ fn b22_the_first_whole_branch_wins_a_tie() {
                 }
                 chain.restart();
                 assert_eq!(tip(&chain), winner.hash());
-                assert_sound(&chain);
+                assert_consistent(&chain);
             }
         }
     }
@@ -391,7 +402,7 @@ fn b22_the_first_whole_branch_wins_a_tie() {
 ///  └── c
 /// ```
 #[test]
-fn b22_a_preferred_block_comes_first_and_the_others_in_their_order() {
+fn b22_precious_block_wins_tie_and_others_keep_their_order() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let [a, b, c] = [1, 2, 3].map(|salt| {
@@ -415,7 +426,7 @@ fn b22_a_preferred_block_comes_first_and_the_others_in_their_order() {
 ///  └── h1 ── h2      headers only, several of these
 /// ```
 #[test]
-fn b22_the_active_chain_has_the_best_of_equal_headers() {
+fn b22_active_chain_is_best_header_chain_on_equal_work() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -431,7 +442,7 @@ fn b22_the_active_chain_has_the_best_of_equal_headers() {
 /// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
 /// (`cargo test --release b23_ -- --nocapture`); `consensus` tests that the cost is linear.
 #[test]
-fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
+fn b23_full_blocks_of_inputs_or_chained_transactions_connect() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 1,
@@ -480,5 +491,5 @@ fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
         .collect();
     let block = chain.block_on(tip(&chain), family, 0);
     timed("5,150 chained transactions", &chain, &block);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }

@@ -1,6 +1,6 @@
 //! Block failure scenarios (B): missing inputs, coinbase maturity and lock times.
 
-use super::blocks::{first_output, is_new_tip, refusal};
+use super::blocks::{first_output, is_new_tip, reject_reason};
 use super::*;
 use crate::consensus::ChainSpec;
 use crate::keys::sign_input;
@@ -16,14 +16,14 @@ fn locked(coin: OutPoint, version: i32, sequence: u32, lock_time: u32) -> Transa
 
 /// B9: regtest's coinbase maturity is 100 blocks.
 #[test]
-fn b09_depth_99_is_too_early_and_100_is_not() {
+fn b09_regtest_coinbase_matures_at_depth_100() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
     let first = chain.extend(1).remove(0);
     let spend = pay(1, &[coinbase_coin(&first)], &[(2, 50 * COIN)]);
     chain.extend(98);
     let early = chain.block_on(tip(&chain), vec![spend.clone()], 0);
     assert_eq!(
-        refusal(&chain, &early),
+        reject_reason(&chain, &early),
         "bad-txns-premature-spend-of-coinbase"
     );
     chain.extend(1);
@@ -36,7 +36,7 @@ fn b09_depth_99_is_too_early_and_100_is_not() {
 
 /// B10, B11: an input must be unspent at its position in the block.
 #[test]
-fn b10_only_what_is_unspent_by_then_is_spent() {
+fn b10_missing_or_spent_inputs_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let coin = coinbase_coin(&base[0]);
@@ -64,14 +64,14 @@ fn b10_only_what_is_unspent_by_then_is_spent() {
     ];
     for (case, transactions) in cases.into_iter().enumerate() {
         let block = chain.block_on(tip(&chain), transactions, 0);
-        let reason = refusal(&chain, &block);
+        let reason = reject_reason(&chain, &block);
         assert_eq!(reason, "bad-txns-inputs-missingorspent", "case {case}");
     }
 }
 
 /// B11: a block may contain a chain of dependent transactions, parents first.
 #[test]
-fn b11_children_after_their_parents() {
+fn b11_chained_transactions_in_one_block_are_accepted() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let mut family = vec![pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)])];
@@ -81,7 +81,7 @@ fn b11_children_after_their_parents() {
     }
     let block = chain.block_on(tip(&chain), family, 0);
     assert!(is_new_tip(chain.submit(&block)));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 /// B12: a block cannot spend a coin created on another branch.
@@ -94,18 +94,18 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(1);
-    let made = pay(1, &[coinbase_coin(&a[0])], &[(2, 50 * COIN)]);
-    let a2 = chain.block_on(tip(&chain), vec![made.clone()], 0);
+    let created = pay(1, &[coinbase_coin(&a[0])], &[(2, 50 * COIN)]);
+    let a2 = chain.block_on(tip(&chain), vec![created.clone()], 0);
     chain.submit(&a2).unwrap();
     let before = active_state(&chain);
     let b = branch(&chain, genesis, 2, 1);
     for block in &b {
         chain.submit(block).unwrap();
     }
-    for coin in [first_output(&made), coinbase_coin(&a[0])] {
+    for coin in [first_output(&created), coinbase_coin(&a[0])] {
         let spender = pay(1, &[coin], &[(3, COIN)]);
         let b3 = chain.block_on(b[1].hash(), vec![spender], 0);
-        assert_eq!(refusal(&chain, &b3), "bad-txns-inputs-missingorspent");
+        assert_eq!(reject_reason(&chain, &b3), "bad-txns-inputs-missingorspent");
     }
     assert_eq!(tip(&chain), a2.hash());
     assert_eq!(active_state(&chain), before);
@@ -113,7 +113,7 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
 
 /// B15: lock times are compared with the median time past, not the block's timestamp (BIP113).
 #[test]
-fn b15_absolute_locks() {
+fn b15_absolute_lock_times_use_median_time_past() {
     let chain = TestChain::new();
     let base = chain.extend(12);
     let (height, median) = (13, chain.reader().tip().median_time_past);
@@ -123,14 +123,14 @@ fn b15_absolute_locks() {
     assert!(median + 1 < own_time);
     for lock in [height, height + 1, median, median + 1, own_time, u32::MAX] {
         let block = block(locked(coin, 1, 0, lock));
-        assert_eq!(refusal(&chain, &block), "bad-txns-nonfinal", "{lock}");
+        assert_eq!(reject_reason(&chain, &block), "bad-txns-nonfinal", "{lock}");
     }
     // The lock time also applies to the coinbase.
     let own = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.transactions[0].lock_time = height;
         block.transactions[0].inputs[0].sequence = 0;
     });
-    assert_eq!(refusal(&chain, &own), "bad-txns-nonfinal");
+    assert_eq!(reject_reason(&chain, &own), "bad-txns-nonfinal");
     for (index, (sequence, lock)) in [(0, height - 1), (0, median - 1), (SEQUENCE_FINAL, u32::MAX)]
         .into_iter()
         .enumerate()
@@ -144,7 +144,7 @@ fn b15_absolute_locks() {
 /// B16: relative lock times apply to version 2 but not version 1. Other versions are always
 /// rejected.
 #[test]
-fn b16_relative_locks_in_blocks() {
+fn b16_relative_lock_times_are_enforced_for_version_2() {
     /// BIP68: the lock counts units of 512 s.
     const TIME: u32 = 1 << 22;
     let chain = TestChain::new();
@@ -161,9 +161,13 @@ fn b16_relative_locks_in_blocks() {
         (old, TIME | 1),
     ] {
         let unmet = block(locked(coin, 2, sequence, 0));
-        assert_eq!(refusal(&chain, &unmet), "non-BIP68-final", "{sequence:#x}");
+        assert_eq!(
+            reject_reason(&chain, &unmet),
+            "non-BIP68-final",
+            "{sequence:#x}"
+        );
         let unknown = block(locked(coin, -1, sequence, 0));
-        assert_eq!(refusal(&chain, &unknown), "bad-txns-version");
+        assert_eq!(reject_reason(&chain, &unknown), "bad-txns-version");
     }
     // Advance the median time past beyond the lock, with blocks 512 s apart.
     let start = chain.reader().tip().header.time;
@@ -190,7 +194,7 @@ fn b16_relative_locks_in_blocks() {
 ///       └── b2 ── b3 ── b4      b2 has the coinbase of a2
 /// ```
 #[test]
-fn b17_equal_coinbases_of_two_branches_are_one_coin() {
+fn b17_identical_coinbase_on_two_branches_survives_reorgs() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let a2 = chain.block_on(base[0].hash(), Vec::new(), 5);
@@ -212,18 +216,18 @@ fn b17_equal_coinbases_of_two_branches_are_one_coin() {
     let b4 = chain.block_on(b3.hash(), Vec::new(), 6);
     assert!(is_new_tip(chain.submit(&b4)));
     assert!(unspent(&chain));
-    assert_sound(&chain);
+    assert_consistent(&chain);
     // Reorg back with `invalidateblock`: the coin is spent again.
     chain.handle().invalidate_block_blocking(b2.hash()).unwrap();
     assert_eq!(tip(&chain), a3.hash());
     assert!(!unspent(&chain));
-    assert_sound(&chain);
+    assert_consistent(&chain);
     // A repeated coinbase fails the BIP34 height check before it could overwrite a coin (BIP30).
     let mut again = chain.block_on(a3.hash(), Vec::new(), 7);
     again.transactions[0] = base[0].transactions[0].clone();
     again.header.merkle_root = again.compute_merkle_root().0;
     solve(&mut again.header);
-    assert_eq!(refusal(&chain, &again), "bad-cb-height");
+    assert_eq!(reject_reason(&chain, &again), "bad-cb-height");
     let older = chain.reader().coins(&[coinbase_coin(&base[0])]).unwrap();
     assert!(older[0].is_some());
 }

@@ -6,15 +6,15 @@
 //! from the undo data; wrong undo data makes the sums differ. Consensus rules are not checked
 //! again: `revalidate` does that.
 
-use super::column_digest::{RowSum, address_coin_row, history_row};
-use super::startup::is_own_body;
+use super::column_digest::{ColumnDigest, address_coin_entry, history_entry};
+use super::startup::body_matches_header;
 use crate::chain::connect::touched_addresses;
 use crate::chain::reader::ChainReader;
 use crate::primitives::{Block, BlockHash, BlockUndo, CoinStats, OutPoint, Transaction, coins_of};
 use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
 
 /// Maximum number of inconsistencies reported in detail.
-const MAX_FAULTS: usize = 20;
+const MAX_REPORTED: usize = 20;
 
 /// The stored chain state compared with the state recomputed from the blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,24 +39,24 @@ pub struct ColumnAudit {
     /// Name of the column family.
     pub column: &'static str,
     /// Digest of the stored entries.
-    pub stored: RowSum,
+    pub stored: ColumnDigest,
     /// Digest of the entries recomputed from the blocks.
-    pub recomputed: RowSum,
+    pub recomputed: ColumnDigest,
 }
 
 impl ColumnAudit {
     /// Whether the stored entries match the recomputed ones.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         self.stored == self.recomputed
     }
 }
 
 impl Audit {
     /// Whether all statistics and digests match and no inconsistency was found.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         self.recorded == self.stored
             && self.stored == self.recomputed
-            && self.columns.iter().all(ColumnAudit::is_sound)
+            && self.columns.iter().all(ColumnAudit::is_consistent)
             && self.fault_count == 0
     }
 }
@@ -70,29 +70,29 @@ impl ChainReader {
     /// the result.
     pub fn audit(&self, progress: &mut dyn FnMut(u32)) -> Result<Audit, StorageError> {
         let recorded = self.coin_stats()?;
-        let mut fold = Fold::new(self.store(), &recorded);
+        let mut replay = Replay::new(self.store(), &recorded);
         for height in 0..=recorded.height {
-            if let Err(error) = fold.block(height) {
+            if let Err(error) = replay.block(height) {
                 // A corrupt block or record. The digests will not match either.
-                fold.fault(format!("height {height}: {error}"));
+                replay.report(format!("height {height}: {error}"));
             }
             progress(height);
         }
-        let mut stored = Sums::default();
-        let mut stored_coins = at(&recorded);
-        fold.read_columns(&mut stored, &mut stored_coins);
-        if fold.parent != Some(recorded.tip) {
-            let found = fold.parent.unwrap_or_default();
-            fold.fault(format!(
+        let mut stored = Digests::default();
+        let mut stored_coins = empty_stats_at(&recorded);
+        replay.read_columns(&mut stored, &mut stored_coins);
+        if replay.parent != Some(recorded.tip) {
+            let found = replay.parent.unwrap_or_default();
+            replay.report(format!(
                 "the height index ends at block {found}, but the recorded tip is {}",
                 recorded.tip
             ));
         }
-        let columns = fold.sums.named().into_iter().zip(stored.named());
+        let columns = replay.digests.named().into_iter().zip(stored.named());
         Ok(Audit {
             recorded,
             stored: stored_coins,
-            recomputed: fold.coins,
+            recomputed: replay.coins,
             columns: columns
                 .map(|((column, recomputed), (_, stored))| ColumnAudit {
                     column,
@@ -100,14 +100,14 @@ impl ChainReader {
                     recomputed,
                 })
                 .collect(),
-            faults: fold.faults,
-            fault_count: fold.fault_count,
+            faults: replay.faults,
+            fault_count: replay.fault_count,
         })
     }
 }
 
 /// Statistics of an empty UTXO set at the tip and height of `stats`.
-fn at(stats: &CoinStats) -> CoinStats {
+fn empty_stats_at(stats: &CoinStats) -> CoinStats {
     CoinStats {
         tip: stats.tip,
         height: stats.height,
@@ -117,16 +117,16 @@ fn at(stats: &CoinStats) -> CoinStats {
 
 /// Digests of the derived column families, except the UTXO set.
 #[derive(Default)]
-struct Sums {
-    heights: RowSum,
-    undo: RowSum,
-    address_coins: RowSum,
-    address_history: RowSum,
-    transactions: RowSum,
+struct Digests {
+    heights: ColumnDigest,
+    undo: ColumnDigest,
+    address_coins: ColumnDigest,
+    address_history: ColumnDigest,
+    transactions: ColumnDigest,
 }
 
-impl Sums {
-    fn named(&self) -> [(&'static str, RowSum); 5] {
+impl Digests {
+    fn named(&self) -> [(&'static str, ColumnDigest); 5] {
         [
             ("heights", self.heights),
             ("undo", self.undo),
@@ -138,33 +138,33 @@ impl Sums {
 }
 
 /// Recomputes the derived state, block by block.
-struct Fold<'s> {
+struct Replay<'s> {
     store: &'s Store,
     /// Hash and header record of the previous block.
     parent: Option<BlockHash>,
     parent_record: Option<HeaderRecord>,
     coins: CoinStats,
-    sums: Sums,
+    digests: Digests,
     faults: Vec<String>,
     fault_count: u64,
 }
 
-impl<'s> Fold<'s> {
+impl<'s> Replay<'s> {
     fn new(store: &'s Store, recorded: &CoinStats) -> Self {
         Self {
             store,
             parent: None,
             parent_record: None,
-            coins: at(recorded),
-            sums: Sums::default(),
+            coins: empty_stats_at(recorded),
+            digests: Digests::default(),
             faults: Vec::new(),
             fault_count: 0,
         }
     }
 
-    fn fault(&mut self, what: impl Into<String>) {
+    fn report(&mut self, what: impl Into<String>) {
         self.fault_count += 1;
-        if self.faults.len() < MAX_FAULTS {
+        if self.faults.len() < MAX_REPORTED {
             self.faults.push(what.into());
         }
     }
@@ -172,36 +172,36 @@ impl<'s> Fold<'s> {
     /// Applies the active chain's block at `height`.
     fn block(&mut self, height: u32) -> Result<(), StorageError> {
         let Some(hash) = self.store.hash_at(height)? else {
-            self.fault(format!("height {height}: no block in the height index"));
+            self.report(format!("height {height}: no block in the height index"));
             return Ok(());
         };
-        let row: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
-        self.sums.heights.add(&row);
-        self.sums.undo.add(&[hash.as_bytes()]);
+        let entry: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
+        self.digests.heights.add(&entry);
+        self.digests.undo.add(&[hash.as_bytes()]);
         let parent = self.parent.replace(hash).unwrap_or_default();
         let before = self.parent_record.take();
         // Read the header first: the body's key contains the height from its record.
         let Some(record) = self.store.header(&hash)? else {
-            self.fault(format!("height {height}: the header of {hash} is missing"));
+            self.report(format!("height {height}: the header of {hash} is missing"));
             return Ok(());
         };
         self.parent_record = Some(record);
         let Some(block) = self.store.body(&hash)? else {
-            self.fault(format!("height {height}: the body of {hash} is missing"));
+            self.report(format!("height {height}: the body of {hash} is missing"));
             return Ok(());
         };
-        if !is_own_body(&block, &hash) {
-            self.fault(format!(
+        if !body_matches_header(&block, &hash) {
+            self.report(format!(
                 "height {height}: the body of {hash} does not match its header"
             ));
         }
-        if let Some(what) = wrong_record(&record, before.as_ref(), &parent, height, &block) {
-            self.fault(format!(
+        if let Some(what) = mismatched_field(&record, before.as_ref(), &parent, height, &block) {
+            self.report(format!(
                 "height {height}: the header record of {hash} has the wrong {what}"
             ));
         }
         match self.store.undo(&hash)? {
-            None => self.fault(format!(
+            None => self.report(format!(
                 "height {height}: the undo data of {hash} is missing"
             )),
             Some(undo) => self.effects(&hash, height, &block, &undo),
@@ -212,12 +212,12 @@ impl<'s> Fold<'s> {
     fn effects(&mut self, hash: &BlockHash, height: u32, block: &Block, undo: &BlockUndo) {
         let txids: Vec<_> = block.transactions.iter().map(Transaction::txid).collect();
         for (index, (tx, txid)) in (0_u32..).zip(block.transactions.iter().zip(&txids)) {
-            let row: [&[u8]; 3] = [txid.as_bytes(), hash.as_bytes(), &index.to_be_bytes()];
-            self.sums.transactions.add(&row);
+            let entry: [&[u8]; 3] = [txid.as_bytes(), hash.as_bytes(), &index.to_be_bytes()];
+            self.digests.transactions.add(&entry);
             for (outpoint, coin) in coins_of(tx, *txid, height, index == 0) {
                 self.coins.add(&outpoint, &coin);
-                let row = address_coin_row(&coin.pubkey_hash, &outpoint, &coin);
-                self.sums.address_coins.add(&[&row]);
+                let entry = address_coin_entry(&coin.pubkey_hash, &outpoint, &coin);
+                self.digests.address_coins.add(&[&entry]);
             }
         }
         let spenders = block.transactions.iter().skip(1);
@@ -225,7 +225,7 @@ impl<'s> Fold<'s> {
             .flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
             .collect();
         if spent.len() != undo.spent.len() {
-            self.fault(format!(
+            self.report(format!(
                 "height {height}: the block spends {} coins, but its undo data has {}",
                 spent.len(),
                 undo.spent.len()
@@ -233,61 +233,65 @@ impl<'s> Fold<'s> {
         }
         for (outpoint, coin) in spent.iter().zip(&undo.spent) {
             if self.coins.remove(outpoint, coin).is_none() {
-                self.fault(format!(
+                self.report(format!(
                     "height {height}: the block spends more than the UTXO set holds"
                 ));
             }
-            let row = address_coin_row(&coin.pubkey_hash, outpoint, coin);
-            self.sums.address_coins.remove(&[&row]);
+            let entry = address_coin_entry(&coin.pubkey_hash, outpoint, coin);
+            self.digests.address_coins.remove(&[&entry]);
         }
         for (owner, index) in touched_addresses(block, undo) {
             let txid = txids[index as usize];
-            let row = history_row(&owner, &(height, index, txid));
-            self.sums.address_history.add(&[&row]);
+            let entry = history_entry(&owner, &(height, index, txid));
+            self.digests.address_history.add(&[&entry]);
         }
     }
 
     /// Scans the stored column families into `sums` and `coins`.
-    fn read_columns(&mut self, sums: &mut Sums, coins: &mut CoinStats) {
+    fn read_columns(&mut self, digests: &mut Digests, coins: &mut CoinStats) {
         let store = self.store;
         self.read(store.all_heights(), |(height, hash)| {
-            let row: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
-            sums.heights.add(&row);
+            let entry: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
+            digests.heights.add(&entry);
         });
-        self.read(store.all_undo(), |hash| sums.undo.add(&[hash.as_bytes()]));
+        self.read(store.all_undo(), |hash| {
+            digests.undo.add(&[hash.as_bytes()])
+        });
         self.read(store.all_coins(), |(outpoint, coin)| {
             coins.add(&outpoint, &coin);
         });
         self.read(store.all_address_coins(), |(owner, outpoint, coin)| {
-            let row = address_coin_row(&owner, &outpoint, &coin);
-            sums.address_coins.add(&[&row]);
+            let entry = address_coin_entry(&owner, &outpoint, &coin);
+            digests.address_coins.add(&[&entry]);
         });
-        self.read(store.all_history(), |(owner, row)| {
-            sums.address_history.add(&[&history_row(&owner, &row)]);
+        self.read(store.all_history(), |(owner, entry)| {
+            digests
+                .address_history
+                .add(&[&history_entry(&owner, &entry)]);
         });
-        self.read(store.all_transactions(), |(txid, place)| {
-            let index = place.index.to_be_bytes();
-            let row: [&[u8]; 3] = [txid.as_bytes(), place.block.as_bytes(), &index];
-            sums.transactions.add(&row);
+        self.read(store.all_transactions(), |(txid, location)| {
+            let index = location.index.to_be_bytes();
+            let entry: [&[u8]; 3] = [txid.as_bytes(), location.block.as_bytes(), &index];
+            digests.transactions.add(&entry);
         });
     }
 
     fn read<T>(
         &mut self,
-        rows: impl Iterator<Item = Result<T, StorageError>>,
+        entries: impl Iterator<Item = Result<T, StorageError>>,
         mut add: impl FnMut(T),
     ) {
-        for row in rows {
-            match row {
-                Ok(row) => add(row),
-                Err(error) => self.fault(error.to_string()),
+        for entry in entries {
+            match entry {
+                Ok(entry) => add(entry),
+                Err(error) => self.report(error.to_string()),
             }
         }
     }
 }
 
 /// Names the first field of a header record that disagrees with the block or the parent's record.
-fn wrong_record(
+fn mismatched_field(
     record: &HeaderRecord,
     before: Option<&HeaderRecord>,
     parent: &BlockHash,

@@ -7,8 +7,8 @@
 
 use std::collections::HashSet;
 
-use super::startup::is_own_body;
-use crate::chain::block_index::BlockTree;
+use super::startup::body_matches_header;
+use crate::chain::block_index::BlockIndex;
 use crate::consensus::RuleError;
 use crate::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
 use crate::storage::{StorageError, Store};
@@ -18,16 +18,16 @@ use crate::storage::{StorageError, Store};
 /// hours. If the limit is reached, the block is treated as invalid.
 const MAX_READ_BYTES: usize = 64 << 20;
 /// Maximum address history entries read per failed block.
-const MAX_ROWS: usize = 10_000;
+const MAX_HISTORY_ENTRIES: usize = 10_000;
 
 /// Cross-checks coins within the remaining read budget.
-struct Search<'s> {
+struct CrossCheck<'s> {
     store: &'s Store,
-    tree: &'s BlockTree,
+    block_index: &'s BlockIndex,
     /// The blocks disconnected before the failed block was connected.
     disconnected: &'s [BlockHash],
     bytes: usize,
-    rows: usize,
+    entries: usize,
 }
 
 /// Checks whether local corruption explains why block `bad` violated `rule`, after the blocks in
@@ -35,22 +35,22 @@ struct Search<'s> {
 ///
 /// # Errors
 /// [`StorageError::Damaged`] if the database contradicts itself, or a read error.
-pub(crate) fn check_own_store(
+pub(crate) fn check_local_corruption(
     store: &Store,
-    tree: &BlockTree,
+    block_index: &BlockIndex,
     (bad, rule): (&BlockHash, &RuleError),
-    fresh: Option<&Block>,
+    new_block: Option<&Block>,
     disconnected: &[BlockHash],
 ) -> Result<(), StorageError> {
     let stored;
-    let block = match fresh.filter(|block| block.hash() == *bad) {
+    let block = match new_block.filter(|block| block.hash() == *bad) {
         Some(block) => block,
         None => {
             stored = store.body(bad)?;
             match &stored {
-                Some(block) if is_own_body(block, bad) => block,
+                Some(block) if body_matches_header(block, bad) => block,
                 _ => {
-                    return Err(damaged(
+                    return Err(corrupt(
                         "bodies",
                         bad,
                         "the body is not the one that its header commits to",
@@ -59,12 +59,12 @@ pub(crate) fn check_own_store(
             }
         }
     };
-    let mut search = Search {
+    let mut cross_check = CrossCheck {
         store,
-        tree,
+        block_index,
         disconnected,
         bytes: MAX_READ_BYTES,
-        rows: MAX_ROWS,
+        entries: MAX_HISTORY_ENTRIES,
     };
     let own: HashSet<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
     let spenders = block.transactions.iter().skip(1);
@@ -76,24 +76,24 @@ pub(crate) fn check_own_store(
     };
     let others = inputs.map(|input| input.previous_output);
     for outpoint in named.into_iter().chain(others) {
-        if search.is_used_up() {
+        if cross_check.is_exhausted() {
             break;
         }
         if !own.contains(&outpoint.txid) {
-            search.check_coin(&outpoint)?;
+            cross_check.check_coin(&outpoint)?;
         }
     }
     Ok(())
 }
 
-impl Search<'_> {
-    const fn is_used_up(&self) -> bool {
-        self.bytes == 0 || self.rows == 0
+impl CrossCheck<'_> {
+    const fn is_exhausted(&self) -> bool {
+        self.bytes == 0 || self.entries == 0
     }
 
     /// Reads the body of an active-chain block and charges it to the budget.
     fn body(&mut self, hash: &BlockHash) -> Result<Block, StorageError> {
-        let missing = || damaged("bodies", hash, "the body is missing");
+        let missing = || corrupt("bodies", hash, "the body is missing");
         let body = self.store.body(hash)?.ok_or_else(missing)?;
         self.bytes = self.bytes.saturating_sub(body.encoded_len());
         Ok(body)
@@ -102,26 +102,29 @@ impl Search<'_> {
     /// Compares a stored coin, or its absence, with the active chain's transactions.
     fn check_coin(&mut self, outpoint: &OutPoint) -> Result<(), StorageError> {
         let stored = self.store.coins(&[*outpoint])?.into_iter().flatten().next();
-        let made = self.made_by(outpoint)?;
-        let at_fault = |reason| {
+        let created = self.original_coin(outpoint)?;
+        let corrupt_coin = |reason| {
             let key = format!("{}:{}", outpoint.txid, outpoint.vout);
-            Err(damaged("coins", key, reason))
+            Err(corrupt("coins", key, reason))
         };
-        match (stored, made) {
-            (Some(stored), Some((made, _))) if stored != made => {
-                at_fault("the UTXO differs from the transaction output that created it")
+        match (stored, created) {
+            (Some(stored), Some((created, _))) if stored != created => {
+                corrupt_coin("the UTXO differs from the transaction output that created it")
             }
             (Some(_), None) => {
-                at_fault("the UTXO was not created by any block of the active chain")
+                corrupt_coin("the UTXO was not created by any block of the active chain")
             }
             (Some(_), Some(_)) => Ok(()),
             (None, Some((_, block))) if self.disconnected.contains(&block) => Ok(()),
-            (None, Some((made, _))) => match self.may_be_spent(outpoint, &made)? {
-                true => Ok(()),
-                false => at_fault(
-                    "the UTXO is missing, although the active chain created it and never spent it",
-                ),
-            },
+            (None, Some((created, _))) => {
+                if self.may_be_spent(outpoint, &created)? {
+                    Ok(())
+                } else {
+                    corrupt_coin(
+                        "the UTXO is missing, although the active chain created it and never spent it",
+                    )
+                }
+            }
             // Neither the coin nor its transaction exists: the block spends a nonexistent output.
             (None, None) => Ok(()),
         }
@@ -129,26 +132,36 @@ impl Search<'_> {
 
     /// Rebuilds a coin from the active-chain transaction that created it. Also returns that
     /// transaction's block hash.
-    fn made_by(&mut self, outpoint: &OutPoint) -> Result<Option<(Coin, BlockHash)>, StorageError> {
-        let Some(place) = self.store.transaction(&outpoint.txid)? else {
+    fn original_coin(
+        &mut self,
+        outpoint: &OutPoint,
+    ) -> Result<Option<(Coin, BlockHash)>, StorageError> {
+        let Some(location) = self.store.transaction(&outpoint.txid)? else {
             return Ok(None);
         };
-        let Some(height) = self.tree.get(&place.block).map(|record| record.height) else {
-            return Err(damaged("headers", place.block, "the header is missing"));
+        let Some(height) = self
+            .block_index
+            .get(&location.block)
+            .map(|record| record.height)
+        else {
+            return Err(corrupt("headers", location.block, "the header is missing"));
         };
-        let block = self.body(&place.block)?;
-        if !is_own_body(&block, &place.block) {
-            return Err(damaged(
+        let block = self.body(&location.block)?;
+        if !body_matches_header(&block, &location.block) {
+            return Err(corrupt(
                 "bodies",
-                place.block,
+                location.block,
                 "the body is not the one that its header commits to",
             ));
         }
-        let made = block.transactions.get(place.index as usize).and_then(|tx| {
-            let mut coins = coins_of(tx, outpoint.txid, height, place.index == 0);
-            coins.find(|(made, _)| made == outpoint)
-        });
-        Ok(made.map(|(_, coin)| (coin, place.block)))
+        let created = block
+            .transactions
+            .get(location.index as usize)
+            .and_then(|tx| {
+                let mut coins = coins_of(tx, outpoint.txid, height, location.index == 0);
+                coins.find(|(created, _)| created == outpoint)
+            });
+        Ok(created.map(|(_, coin)| (coin, location.block)))
     }
 
     /// Whether the active chain spends a coin, or the budget ran out before that was ruled out. Any
@@ -163,13 +176,13 @@ impl Search<'_> {
         {
             return Ok(false);
         }
-        let rows = self
+        let entries = self
             .store
-            .history_since(&coin.pubkey_hash, coin.height, self.rows)?;
-        self.rows -= rows.len();
-        for (height, index, _) in rows {
+            .history_since(&coin.pubkey_hash, coin.height, self.entries)?;
+        self.entries -= entries.len();
+        for (height, index, _) in entries {
             let Some(hash) = self.store.hash_at(height)? else {
-                return Err(damaged("heights", height, "no block at this height"));
+                return Err(corrupt("heights", height, "no block at this height"));
             };
             let block = self.body(&hash)?;
             let spends = block.transactions.get(index as usize).is_some_and(|tx| {
@@ -177,18 +190,18 @@ impl Search<'_> {
                 inputs.any(|input| input.previous_output == *outpoint)
             });
             if spends && self.disconnected.contains(&hash) {
-                self.check_given_back(&hash, &block, outpoint, coin)?;
+                self.check_undo_coin(&hash, &block, outpoint, coin)?;
             }
             if spends || self.bytes == 0 {
                 return Ok(true);
             }
         }
-        Ok(self.rows == 0)
+        Ok(self.entries == 0)
     }
 
     /// Checks that a block's undo data holds the coin as it was created, since disconnecting the
     /// block restores it from there.
-    fn check_given_back(
+    fn check_undo_coin(
         &self,
         hash: &BlockHash,
         block: &Block,
@@ -197,20 +210,21 @@ impl Search<'_> {
     ) -> Result<(), StorageError> {
         let spenders = block.transactions.iter().skip(1);
         let mut inputs = spenders.flat_map(|tx| &tx.inputs);
-        let place = inputs.position(|input| input.previous_output == *outpoint);
+        let location = inputs.position(|input| input.previous_output == *outpoint);
         let undo = self.store.undo(hash)?.unwrap_or_default();
-        match place.and_then(|place| undo.spent.get(place)) == Some(coin) {
-            true => Ok(()),
-            false => Err(damaged(
+        if location.and_then(|location| undo.spent.get(location)) == Some(coin) {
+            Ok(())
+        } else {
+            Err(corrupt(
                 "undo",
                 hash,
                 "the undo data restores a different coin than the block spent",
-            )),
+            ))
         }
     }
 }
 
-fn damaged(column: &'static str, key: impl ToString, reason: &str) -> StorageError {
+fn corrupt(column: &'static str, key: impl ToString, reason: &str) -> StorageError {
     StorageError::Damaged {
         column,
         key: key.to_string(),

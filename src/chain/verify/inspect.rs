@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::startup::{check_tip, linked_headers};
 use crate::chain::error::ChainError;
-use crate::chain::writer::explain;
+use crate::chain::writer::to_chain_error;
 use crate::consensus::ChainSpec;
 use crate::primitives::CoinStats;
 use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store};
@@ -73,9 +73,10 @@ pub fn inspect(
         ) => Err(error),
         Err(error) => return Err(error),
     };
-    let columns = match read_all {
-        true => store.scan_all(progress),
-        false => Vec::new(),
+    let columns = if read_all {
+        store.scan_all(progress)
+    } else {
+        Vec::new()
     };
     let (stats, contradiction) = match contradiction {
         Ok(stats) => (Some(stats), None),
@@ -120,7 +121,7 @@ fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), Ch
                 path: path_buf,
                 stored_spec: identity.spec.unwrap_or_default(),
             };
-            Err(explain(error, path, spec))
+            Err(to_chain_error(error, path, spec))
         }
         Some(_) => Ok(()),
     }

@@ -16,7 +16,7 @@ mod revalidate;
 pub(super) mod startup;
 
 pub use audit::{Audit, ColumnAudit};
-pub use column_digest::RowSum;
-pub(super) use corruption_check::check_own_store;
+pub use column_digest::ColumnDigest;
+pub(super) use corruption_check::check_local_corruption;
 pub use inspect::{Inspection, inspect, stored_spec};
 pub use revalidate::Revalidation;

@@ -32,7 +32,7 @@ pub struct Revalidation {
 
 impl Revalidation {
     /// Whether every block is valid and every entry matches.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         self.tip == self.validated.tip
             && self.invalid == 0
             && self.missing == 0

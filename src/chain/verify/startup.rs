@@ -20,7 +20,7 @@ type Check = Result<(), ChainError>;
 pub(crate) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats, ChainError> {
     let stats = store
         .coin_stats()?
-        .ok_or_else(|| damaged("blocks are stored, but the UTXO set statistics are missing"))?;
+        .ok_or_else(|| corrupt("blocks are stored, but the UTXO set statistics are missing"))?;
     check_heights(store, genesis, &stats)?;
     let block = check_header_and_body(store, &stats)?;
     check_effects(store, &stats, &block)?;
@@ -30,9 +30,10 @@ pub(crate) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats,
 /// Checks that a database without headers is new, rather than one that lost its headers. Returns
 /// empty UTXO set statistics.
 pub(crate) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
-    match store.is_blank()? {
-        true => Ok(CoinStats::EMPTY),
-        false => Err(damaged("blocks or UTXOs are stored, but no headers")),
+    if store.is_blank()? {
+        Ok(CoinStats::EMPTY)
+    } else {
+        Err(corrupt("blocks or UTXOs are stored, but no headers"))
     }
 }
 
@@ -57,7 +58,7 @@ fn check_links(records: &[(BlockHash, HeaderRecord)], genesis: &BlockHash) -> Ch
             height.checked_add(1) == Some(record.height) && *work < record.chainwork
         });
         if hash != genesis && !fits {
-            return Err(damaged(format!(
+            return Err(corrupt(format!(
                 "header {hash} at height {} does not connect to its parent {}",
                 record.height, record.header.prev_block
             )));
@@ -70,18 +71,18 @@ fn check_links(records: &[(BlockHash, HeaderRecord)], genesis: &BlockHash) -> Ch
 fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Check {
     let at = |height: u32| -> Result<Option<BlockHash>, StorageError> { store.hash_at(height) };
     if at(0)? != Some(*genesis) {
-        return Err(damaged(
+        return Err(corrupt(
             "the height index does not start with the genesis block",
         ));
     }
     if at(stats.height)? != Some(stats.tip) {
-        return Err(damaged(format!(
+        return Err(corrupt(format!(
             "the height index and the UTXO set disagree on the block at height {}",
             stats.height
         )));
     }
     match stats.height.checked_add(1).map(at).transpose()?.flatten() {
-        Some(next) => Err(damaged(format!(
+        Some(next) => Err(corrupt(format!(
             "the UTXO set is at height {}, but the height index continues with block {next}",
             stats.height
         ))),
@@ -93,21 +94,22 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
     let tip = stats.tip;
     let record = store
         .header(&tip)?
-        .ok_or_else(|| damaged(format!("the header of the tip {tip} is missing")))?;
+        .ok_or_else(|| corrupt(format!("the header of the tip {tip} is missing")))?;
     if record.height != stats.height || record.state != BodyState::Connected {
-        return Err(damaged(format!(
+        return Err(corrupt(format!(
             "the tip {tip} is recorded as {:?} at height {}, but the UTXO set is at height {}",
             record.state, record.height, stats.height
         )));
     }
     let block = store
         .body(&tip)?
-        .ok_or_else(|| damaged(format!("the body of the tip {tip} is missing")))?;
-    match is_own_body(&block, &tip) {
-        true => Ok(block),
-        false => Err(damaged(format!(
+        .ok_or_else(|| corrupt(format!("the body of the tip {tip} is missing")))?;
+    if body_matches_header(&block, &tip) {
+        Ok(block)
+    } else {
+        Err(corrupt(format!(
             "the body of the tip {tip} does not match its header"
-        ))),
+        )))
     }
 }
 
@@ -115,7 +117,7 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
 fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
     let (tip, height) = (stats.tip, stats.height);
     let lacks = |what: &str| {
-        Err(damaged(format!(
+        Err(corrupt(format!(
             "{what} of the tip {tip} is missing or wrong"
         )))
     };
@@ -156,11 +158,11 @@ fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
 }
 
 /// Whether `block` has the hash `hash` and the transactions that its header commits to.
-pub(crate) fn is_own_body(block: &Block, hash: &BlockHash) -> bool {
+pub(crate) fn body_matches_header(block: &Block, hash: &BlockHash) -> bool {
     let (root, mutated) = block.compute_merkle_root();
     block.hash() == *hash && root == block.header.merkle_root && !mutated
 }
 
-fn damaged(what: impl Into<String>) -> ChainError {
+fn corrupt(what: impl Into<String>) -> ChainError {
     ChainError::Damaged(what.into())
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use super::*;
 use crate::consensus::{
-    CheckedBlock, ConnectContext, ParentContext, RuleError, Verdict, check_block_in_isolation,
-    check_block_in_parent_context, check_header_in_parent_context, connect_block, height_push,
-    is_final, required_bits,
+    BlockValidationResult, CheckedBlock, ConnectContext, ParentContext, RuleError,
+    check_block_context_free, check_block_contextual, check_header_contextual, connect_block,
+    height_push, is_final, required_bits,
 };
 use crate::primitives::{Decode, Encode, UncheckedAmount, UtxoView, Work};
 
@@ -17,12 +17,12 @@ use crate::primitives::{Decode, Encode, UncheckedAmount, UtxoView, Work};
 #[derive(Default)]
 struct CountingView {
     coins: HashMap<OutPoint, Coin>,
-    asked: Cell<usize>,
+    lookups: Cell<usize>,
 }
 
 impl UtxoView for CountingView {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        self.asked.set(self.asked.get() + 1);
+        self.lookups.set(self.lookups.get() + 1);
         self.coins.get(outpoint).copied()
     }
 }
@@ -47,14 +47,14 @@ fn view(coins: &[(OutPoint, Amount)]) -> CountingView {
             .iter()
             .map(|(at, value)| (*at, coin(*value)))
             .collect(),
-        asked: Cell::default(),
+        lookups: Cell::default(),
     }
 }
 
 /// BIP30: no height push is a prefix of another, so coinbases at different heights differ, and all
 /// transactions of a chain are unique.
 #[test]
-fn b17_no_height_begins_like_another() {
+fn b17_no_height_push_is_a_prefix_of_another() {
     let heights = (0..70_000).chain([
         8_388_607,
         8_388_608,
@@ -72,39 +72,39 @@ fn b17_no_height_begins_like_another() {
 /// B3: input and fee totals above `MAX_MONEY` are rejected, although a valid UTXO set cannot
 /// produce them.
 #[test]
-fn b03_inputs_and_fees_stay_in_the_range_of_money() {
+fn b03_input_and_fee_totals_are_limited_to_max_money() {
     let (one, two) = (outpoint(1), outpoint(2));
     let rich = view(&[(one, Amount::MAX), (two, Amount::MAX)]);
-    let together = block(vec![payment(&[one, two], &[1])]);
+    let together = block(vec![spend_tx(&[one, two], &[1])]);
     assert_eq!(connect(&rich, together), Err(RuleError::InputSum));
-    let in_turn = block(vec![payment(&[one], &[1]), payment(&[two], &[1])]);
+    let in_turn = block(vec![spend_tx(&[one], &[1]), spend_tx(&[two], &[1])]);
     assert_eq!(connect(&rich, in_turn), Err(RuleError::FeeSum));
-    let with_subsidy = block(vec![payment(&[one], &[0])]);
+    let with_subsidy = block(vec![spend_tx(&[one], &[0])]);
     assert_eq!(connect(&rich, with_subsidy), Err(RuleError::FeeSum));
     let enough = 50 * crate::primitives::COIN;
-    let within = block(vec![payment(&[one], &[enough])]);
+    let within = block(vec![spend_tx(&[one], &[enough])]);
     assert_eq!(connect(&rich, within), Ok(1));
 }
 
 /// B23: validation does one UTXO lookup per input and one script check per transaction, so its cost
 /// is linear.
 #[test]
-fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
-    let count = |payments: u8, inputs: u8| {
-        let coins: Vec<OutPoint> = (0..payments * inputs).map(outpoint).collect();
+fn b23_validation_cost_is_linear_in_inputs() {
+    let count = |txs: u8, inputs: u8| {
+        let coins: Vec<OutPoint> = (0..txs * inputs).map(outpoint).collect();
         let ten = Amount::from_units(10).unwrap();
         let priced: Vec<_> = coins.iter().map(|at| (*at, ten)).collect();
-        let payments: Vec<Transaction> = coins
+        let txs: Vec<Transaction> = coins
             .chunks(usize::from(inputs))
-            .map(|coins| payment(coins, &[10]))
+            .map(|coins| spend_tx(coins, &[10]))
             .collect();
         let small = view(&priced);
-        let checks = connect(&small, block(payments)).unwrap();
-        (small.asked.get(), checks)
+        let checks = connect(&small, block(txs)).unwrap();
+        (small.lookups.get(), checks)
     };
-    for (payments, inputs) in [(10, 1), (20, 1), (40, 1), (1, 40), (2, 40), (4, 40)] {
-        let expected = usize::from(payments) * usize::from(inputs);
-        assert_eq!(count(payments, inputs), (expected, usize::from(payments)));
+    for (txs, inputs) in [(10, 1), (20, 1), (40, 1), (1, 40), (2, 40), (4, 40)] {
+        let expected = usize::from(txs) * usize::from(inputs);
+        assert_eq!(count(txs, inputs), (expected, usize::from(txs)));
     }
     // In a chain of dependent transactions, only the first input is looked up in the parent's UTXO
     // set.
@@ -112,7 +112,7 @@ fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
         let mut at = outpoint(1);
         let family: Vec<Transaction> = (0..len)
             .map(|_| {
-                let tx = payment(&[at], &[10]);
+                let tx = spend_tx(&[at], &[10]);
                 at = OutPoint {
                     txid: tx.txid(),
                     vout: 0,
@@ -122,14 +122,14 @@ fn b23_the_work_of_a_block_is_linear_in_its_inputs() {
             .collect();
         let view = view(&[(outpoint(1), Amount::from_units(10).unwrap())]);
         assert_eq!(connect(&view, block(family)), Ok(len));
-        assert_eq!(view.asked.get(), 1);
+        assert_eq!(view.lookups.get(), 1);
     }
 }
 
 /// B24: a block has exactly one valid serialization.
 #[test]
-fn b24_other_encodings_of_a_block_do_not_decode() {
-    let bytes = block(vec![payment(&[outpoint(1)], &[5, 6])]).to_bytes();
+fn b24_non_canonical_block_encodings_do_not_decode() {
+    let bytes = block(vec![spend_tx(&[outpoint(1)], &[5, 6])]).to_bytes();
     let decoded = Block::from_bytes(&bytes).unwrap();
     assert_eq!(decoded.to_bytes(), bytes);
     for len in 0..bytes.len() {
@@ -157,30 +157,30 @@ fn b24_other_encodings_of_a_block_do_not_decode() {
 /// B25: a 64-byte transaction could be mistaken for two merkle tree nodes. The block counts as
 /// mutated, so its hash is not marked invalid.
 #[test]
-fn b25_a_transaction_of_64_bytes_is_refused() {
-    let mut short = payment(&[outpoint(1)], &[5]);
+fn b25_64_byte_transaction_is_rejected_as_mutated() {
+    let mut short = spend_tx(&[outpoint(1)], &[5]);
     short.inputs[0].script_sig = vec![0; 2].into();
     short.outputs[0].script_pubkey = vec![0; 2].into();
     assert_eq!(short.encoded_len(), 64);
-    let checked = check_block_in_isolation(&ChainSpec::regtest(), Arc::new(block(vec![short])));
+    let checked = check_block_context_free(&ChainSpec::regtest(), Arc::new(block(vec![short])));
     let error = checked.unwrap_err();
     assert_eq!(error, RuleError::SixtyFourByteTransaction { index: 1 });
-    assert_eq!(error.verdict(), Verdict::Mutated);
+    assert_eq!(error.validation_result(), BlockValidationResult::Mutated);
 }
 
 /// T1: the transaction size limit of 1,000,000 bytes applies even if blocks may be larger.
 #[test]
-fn t01_a_transaction_larger_than_a_block_is_refused() {
-    let mut tx = payment(&[outpoint(1)], &[5]);
+fn t01_oversized_transaction_is_rejected() {
+    let mut tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = vec![0; 1_000_000].into();
     for max_block_size in [1_000_000, 4_000_000] {
         let spec = ChainSpec {
             max_block_size,
             ..ChainSpec::regtest()
         };
-        let refused = crate::consensus::check_transaction_in_isolation(&spec, &tx);
+        let rejected = crate::consensus::check_transaction_context_free(&spec, &tx);
         assert!(matches!(
-            refused,
+            rejected,
             Err(RuleError::TransactionTooLarge {
                 limit: 1_000_000,
                 ..
@@ -189,16 +189,16 @@ fn t01_a_transaction_larger_than_a_block_is_refused() {
     }
     tx.outputs[0].value = UncheckedAmount(u64::MAX);
     tx.inputs[0].script_sig = Script::default();
-    let refused = crate::consensus::check_transaction_in_isolation(&ChainSpec::regtest(), &tx);
+    let rejected = crate::consensus::check_transaction_context_free(&ChainSpec::regtest(), &tx);
     assert!(matches!(
-        refused,
+        rejected,
         Err(RuleError::OutputValue { index: 0, .. })
     ));
 }
 
 /// H9: boundary values of times, heights and work produce a validation result, never an overflow.
 #[test]
-fn h09_the_ends_of_the_number_ranges() {
+fn h09_boundary_values_do_not_overflow() {
     let (dev, regtest) = (ChainSpec::dev(), ChainSpec::regtest());
     let ends = [0, 1, u32::MAX - 1, u32::MAX];
     for spec in [&dev, &regtest] {
@@ -218,9 +218,9 @@ fn h09_the_ends_of_the_number_ranges() {
                     let mut header = spec.genesis_block().header;
                     header.time = time;
                     for now in [0, u64::from(u32::MAX), u64::MAX] {
-                        let verdict = check_header_in_parent_context(spec, &header, &parent, now);
+                        let result = check_header_contextual(spec, &header, &parent, now);
                         assert!(
-                            verdict.is_err(),
+                            result.is_err(),
                             "the genesis header has the obsolete version 1"
                         );
                     }
@@ -229,7 +229,7 @@ fn h09_the_ends_of_the_number_ranges() {
         }
         for height in ends {
             spec.subsidy_at(height);
-            let mut tx = payment(&[outpoint(1)], &[5]);
+            let mut tx = spend_tx(&[outpoint(1)], &[5]);
             for lock_time in [0, 1, 499_999_999, 500_000_000, u32::MAX] {
                 (tx.lock_time, tx.inputs[0].sequence) = (lock_time, 0);
                 is_final(&tx, height, u32::MAX);
@@ -237,8 +237,8 @@ fn h09_the_ends_of_the_number_ranges() {
             let body = block(Vec::new());
             let hash = body.hash();
             let body = CheckedBlock::trusted(Arc::new(body), hash);
-            let verdict = check_block_in_parent_context(&body, height, u32::MAX);
-            assert_eq!(verdict.is_ok(), height == 1);
+            let result = check_block_contextual(&body, height, u32::MAX);
+            assert_eq!(result.is_ok(), height == 1);
         }
     }
     let most = Work::from_be_bytes([0xff; 32]);

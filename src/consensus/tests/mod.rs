@@ -37,7 +37,7 @@ fn outpoint(number: u8) -> OutPoint {
 }
 
 /// A signed transaction that spends `coins`.
-fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
+fn spend_tx(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
     let input = |coin: &OutPoint| TxIn {
         previous_output: *coin,
         script_sig: Script::default(),
@@ -62,7 +62,7 @@ fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
 /// A block at height 1 with a zero-value coinbase, followed by `transactions`.
 fn block(transactions: Vec<Transaction>) -> Block {
     let mut block = ChainSpec::regtest().genesis_block();
-    let mut coinbase = payment(&[OutPoint::NULL], &[0]);
+    let mut coinbase = spend_tx(&[OutPoint::NULL], &[0]);
     coinbase.inputs[0].script_sig = vec![0x51, 0].into();
     block.transactions = [vec![coinbase], transactions].concat();
     block.header.merkle_root = block.compute_merkle_root().0;

@@ -8,8 +8,8 @@ use crate::keys::{KeyError, ScriptSigError, SignatureError, parse_script_sig, si
 use crate::primitives::hash160;
 
 /// Verifies a transaction with this input script against a coin that pays `owner`.
-fn judge(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
-    let mut tx = payment(&[outpoint(1)], &[5]);
+fn verify_script(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
+    let mut tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = script.to_vec().into();
     let spent = Coin {
         pubkey_hash: owner,
@@ -19,16 +19,16 @@ fn judge(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
 }
 
 /// Returns the reason why the input script is rejected.
-fn refusal(script: &[u8]) -> ScriptSigError {
-    match judge(script, key_hash()) {
+fn reject_reason(script: &[u8]) -> ScriptSigError {
+    match verify_script(script, key_hash()) {
         Err(RuleError::InputScript { index: 0, reason }) => reason,
         other => panic!("{}: {other:?}", hex::encode(script)),
     }
 }
 
 /// A valid input script.
-fn honest() -> Vec<u8> {
-    let tx = payment(&[outpoint(1)], &[5]);
+fn valid_script() -> Vec<u8> {
+    let tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig.as_bytes().to_vec()
 }
 
@@ -41,8 +41,8 @@ fn with_signature(signature: &[u8]) -> Vec<u8> {
     [push(signature), push(&key().public_key().to_bytes())].concat()
 }
 
-fn honest_der() -> Vec<u8> {
-    let (signature, _) = parse_script_sig(&Script::from(honest())).unwrap();
+fn valid_der() -> Vec<u8> {
+    let (signature, _) = parse_script_sig(&Script::from(valid_script())).unwrap();
     signature.to_der()
 }
 
@@ -53,14 +53,14 @@ fn der(r: &[u8], s: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn t02_of_256_hash_types_one_is_taken() {
-    let der = honest_der();
+fn t02_only_sighash_all_is_accepted() {
+    let der = valid_der();
     for hash_type in 0..=255 {
         let script = with_signature(&[&der[..], &[hash_type]].concat());
         if hash_type == 1 {
-            assert_eq!(judge(&script, key_hash()), Ok(()));
+            assert_eq!(verify_script(&script, key_hash()), Ok(()));
         } else {
-            assert_eq!(refusal(&script), ScriptSigError::HashType(hash_type));
+            assert_eq!(reject_reason(&script), ScriptSigError::HashType(hash_type));
         }
     }
     // The `SIGHASH_SINGLE` bug: in Bitcoin Core, an input without a matching output signs the
@@ -69,7 +69,7 @@ fn t02_of_256_hash_types_one_is_taken() {
     one[0] = 1;
     let single = [&key().sign(&one).to_der()[..], &[3]].concat();
     assert_eq!(
-        refusal(&with_signature(&single)),
+        reject_reason(&with_signature(&single)),
         ScriptSigError::HashType(3)
     );
 }
@@ -81,7 +81,7 @@ fn t03_signatures_are_strict_der() {
     let order = order.unwrap();
     let signed_order = [&[0], &order[..]].concat();
     let (long, longer) = ([0x7f; 33], [0x7f; 34]);
-    let good = [&honest_der()[..], &[1]].concat();
+    let good = [&valid_der()[..], &[1]].concat();
     let patched = |at: usize, byte: u8| {
         let mut bytes = good.clone();
         bytes[at] = byte;
@@ -121,44 +121,47 @@ fn t03_signatures_are_strict_der() {
         (vec![0x30, 1], NotStrictDer),
         (vec![0x30, 0, 1], NotStrictDer),
     ] {
-        let found = refusal(&with_signature(&signature));
+        let found = reject_reason(&with_signature(&signature));
         let shown = hex::encode(&signature);
         assert_eq!(found, ScriptSigError::Signature(reason), "{shown}");
     }
     // Signatures that are too long or empty.
     for signature in [vec![1; 74], vec![1; 75], Vec::new()] {
-        let found = refusal(&with_signature(&signature));
+        let found = reject_reason(&with_signature(&signature));
         assert_eq!(found, ScriptSigError::NotTwoPushes);
     }
 }
 
 #[test]
 fn t03_no_flipped_bit_leaves_a_valid_script() {
-    let good = honest();
+    let good = valid_script();
     for bit in 0..good.len() * 8 {
         let mut script = good.clone();
         script[bit / 8] ^= 1 << (bit % 8);
-        assert!(judge(&script, key_hash()).is_err(), "bit {bit}");
-        assert!(judge(&script[..bit / 8], key_hash()).is_err());
+        assert!(verify_script(&script, key_hash()).is_err(), "bit {bit}");
+        assert!(verify_script(&script[..bit / 8], key_hash()).is_err());
     }
 }
 
 #[test]
-fn t03_a_sound_signature_of_something_else_is_wrong() {
-    let tx = payment(&[outpoint(1)], &[6]);
+fn t03_signature_of_other_data_is_rejected() {
+    let tx = spend_tx(&[outpoint(1)], &[6]);
     let other = tx.inputs[0].script_sig.as_bytes();
     let wrong = Err(RuleError::BadSignature { index: 0 });
-    assert_eq!(judge(other, key_hash()), wrong);
+    assert_eq!(verify_script(other, key_hash()), wrong);
     // A well-formed signature with arbitrary r and s.
-    assert_eq!(judge(&with_signature(&der(&[1], &[1])), key_hash()), wrong);
-    let honest_tx = payment(&[outpoint(1)], &[5]);
-    let digest = signature_hash(&honest_tx, 0, &Script::p2pkh(&key_hash()));
-    assert_eq!(key().sign(&digest).to_der(), honest_der(), "RFC 6979");
+    assert_eq!(
+        verify_script(&with_signature(&der(&[1], &[1])), key_hash()),
+        wrong
+    );
+    let valid_tx = spend_tx(&[outpoint(1)], &[5]);
+    let digest = signature_hash(&valid_tx, 0, &Script::p2pkh(&key_hash()));
+    assert_eq!(key().sign(&digest).to_der(), valid_der(), "RFC 6979");
 }
 
 #[test]
 fn t04_input_scripts_are_exactly_two_direct_pushes() {
-    let good = honest();
+    let good = valid_script();
     let (signature, public) = good.split_at(1 + usize::from(good[0]));
     let long_push = |bytes: &[u8]| [&[76], bytes].concat();
     for script in [
@@ -186,7 +189,7 @@ fn t04_input_scripts_are_exactly_two_direct_pushes() {
         vec![77, 0xff],
         vec![0; 10_000],
     ] {
-        let found = refusal(&script);
+        let found = reject_reason(&script);
         assert!(
             matches!(
                 found,
@@ -200,7 +203,7 @@ fn t04_input_scripts_are_exactly_two_direct_pushes() {
 
 #[test]
 fn t05_keys_are_compressed_points() {
-    let good = honest();
+    let good = valid_script();
     let signature = &good[..=usize::from(good[0])];
     let point = key().public_key().to_bytes();
     let mut hybrid = [6; 65];
@@ -231,11 +234,11 @@ fn t05_keys_are_compressed_points() {
         // The coin pays to the hash of these exact bytes, so only their format can cause the
         // rejection.
         let script = [signature, &push(&bytes)].concat();
-        let refused = Err(RuleError::InputScript { index: 0, reason });
+        let rejected = Err(RuleError::InputScript { index: 0, reason });
         let shown = hex::encode(&bytes);
-        assert_eq!(judge(&script, hash160(&bytes)), refused, "{shown}");
+        assert_eq!(verify_script(&script, hash160(&bytes)), rejected, "{shown}");
     }
     // A valid key that does not match the coin's key hash.
-    let found = judge(&good, PubkeyHash::ZERO);
+    let found = verify_script(&good, PubkeyHash::ZERO);
     assert!(matches!(found, Err(RuleError::WrongKey { index: 0, .. })));
 }

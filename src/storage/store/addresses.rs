@@ -2,14 +2,14 @@
 
 use rocksdb::{Direction, IteratorMode, PrefixRange};
 
-use super::{Row, Store};
+use super::{Entry, Store};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Txid};
 use crate::storage::codec;
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
 
 /// An address history entry: `(height, index in block, txid)`.
-pub type HistoryRow = (u32, u32, Txid);
+pub type HistoryEntry = (u32, u32, Txid);
 
 impl Store {
     /// Reads the UTXOs of an address, ordered by outpoint.
@@ -27,8 +27,8 @@ impl Store {
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> + use<'_> {
         let column = column::ADDRESS_COINS;
         let start = IteratorMode::From(hash.as_bytes(), Direction::Forward);
-        self.rows_of(column, hash, start).map(move |row| {
-            let (key, value) = row?;
+        self.address_entries(column, hash, start).map(move |entry| {
+            let (key, value) = entry?;
             let outpoint = key.get(20..).and_then(keys::parse_outpoint);
             let outpoint = outpoint.ok_or_else(|| malformed(column, &key))?;
             Ok((outpoint, codec::decode(column, &key, &value)?))
@@ -44,12 +44,12 @@ impl Store {
         hash: &PubkeyHash,
         height: u32,
         count: usize,
-    ) -> Result<Vec<HistoryRow>, StorageError> {
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
         let first = keys::address_history(hash, height, 0);
         let start = IteratorMode::From(&first, Direction::Forward);
-        self.rows_of(column::ADDRESS_HISTORY, hash, start)
+        self.address_entries(column::ADDRESS_HISTORY, hash, start)
             .take(count)
-            .map(|row| history_row(&row?))
+            .map(|entry| history_entry(&entry?))
             .collect()
     }
 
@@ -64,14 +64,14 @@ impl Store {
         hash: &PubkeyHash,
         before: Option<(u32, u32)>,
         count: usize,
-    ) -> Result<Vec<HistoryRow>, StorageError> {
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
         let (height, index) = before.unwrap_or((u32::MAX, u32::MAX));
         let last = keys::address_history(hash, height, index);
         let start = IteratorMode::From(&last, Direction::Reverse);
-        self.rows_of(column::ADDRESS_HISTORY, hash, start)
-            .map(|row| history_row(&row?))
+        self.address_entries(column::ADDRESS_HISTORY, hash, start)
+            .map(|entry| history_entry(&entry?))
             // The seek is inclusive, so skip the entry at `before` itself.
-            .filter(|row| !matches!(row, Ok((at, place, _)) if before == Some((*at, *place))))
+            .filter(|entry| !matches!(entry, Ok((at, index, _)) if before == Some((*at, *index))))
             .take(count)
             .collect()
     }
@@ -83,31 +83,31 @@ impl Store {
     pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
         let first = keys::address_history(hash, 0, 0);
         let start = IteratorMode::From(&first, Direction::Forward);
-        let mut rows = self.rows_of(column::ADDRESS_HISTORY, hash, start);
-        rows.try_fold(0, |count, row| row.map(|_| count + 1))
+        let mut entries = self.address_entries(column::ADDRESS_HISTORY, hash, start);
+        entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
     }
 
     /// Iterates from `start` over the entries whose keys begin with `hash`.
-    fn rows_of<'s>(
+    fn address_entries<'s>(
         &'s self,
         column: &'static str,
         hash: &PubkeyHash,
         start: IteratorMode<'_>,
-    ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s> {
-        self.rows_within(column, PrefixRange(hash.to_bytes()), start)
+    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s> {
+        self.entries_within(column, PrefixRange(hash.to_bytes()), start)
     }
 }
 
-fn history_row((key, value): &Row) -> Result<HistoryRow, StorageError> {
+fn history_entry((key, value): &Entry) -> Result<HistoryEntry, StorageError> {
     parse_history(key, value).ok_or_else(|| malformed(column::ADDRESS_HISTORY, key))
 }
 
 /// Parses an address history entry.
-pub(super) fn parse_history(key: &[u8], value: &[u8]) -> Option<HistoryRow> {
+pub(super) fn parse_history(key: &[u8], value: &[u8]) -> Option<HistoryEntry> {
     let (height, index) = keys::parse_address_history(key)?;
     Some((height, index, Txid::from_bytes(value.try_into().ok()?)))
 }
 
 fn malformed(column: &'static str, key: &[u8]) -> StorageError {
-    StorageError::damaged(column, key, "malformed entry".into())
+    StorageError::corrupt(column, key, "malformed entry".into())
 }

@@ -23,7 +23,7 @@ use crate::primitives::{
     Transaction, Txid,
 };
 
-pub use addresses::HistoryRow;
+pub use addresses::HistoryEntry;
 pub use repair::{Difference, Identity, Scan};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
@@ -33,7 +33,7 @@ pub const SCHEMA_VERSION: u32 = 3;
 /// compacted when the database is opened.
 const MAX_SMALL_FILES: usize = 8;
 /// Compaction rewrites the whole column family. Below this size the delay is negligible.
-const MERGE_BELOW_BYTES: usize = 16 << 20;
+const COMPACT_BELOW_BYTES: usize = 16 << 20;
 
 /// The durability guarantee of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub enum Durability {
 }
 
 /// A key and its value.
-type Row = (Box<[u8]>, Vec<u8>);
+type Entry = (Box<[u8]>, Vec<u8>);
 
 /// The database of one network.
 pub struct Store {
@@ -82,7 +82,7 @@ impl Store {
             path: path.to_owned(),
         };
         store.check_identity(id, spec)?;
-        store.merge_small_files()?;
+        store.compact_small_files()?;
         Ok(store)
     }
 
@@ -95,7 +95,7 @@ impl Store {
             // blocks could no longer be reindexed.
             if !self.is_blank()? {
                 let reason = "blocks are stored, but the schema version is missing".to_owned();
-                return Err(StorageError::damaged(column::META, meta::SCHEMA, reason));
+                return Err(StorageError::corrupt(column::META, meta::SCHEMA, reason));
             }
             let mut batch = self.batch();
             batch.put(column::META, meta::SCHEMA, &SCHEMA_VERSION.to_be_bytes());
@@ -105,7 +105,7 @@ impl Store {
         };
         let found = <[u8; 4]>::try_from(&version[..])
             .map(u32::from_be_bytes)
-            .map_err(|_| StorageError::damaged(column::META, meta::SCHEMA, "not 4 bytes".into()))?;
+            .map_err(|_| StorageError::corrupt(column::META, meta::SCHEMA, "not 4 bytes".into()))?;
         let known = SCHEMA_VERSION;
         match found.cmp(&known) {
             std::cmp::Ordering::Greater => {
@@ -139,7 +139,7 @@ impl Store {
     /// Every process that writes leaves one file per column family, and RocksDB moves
     /// non-overlapping files without merging them. A thousand offline commands would otherwise
     /// leave thousands of open files.
-    fn merge_small_files(&self) -> Result<(), StorageError> {
+    fn compact_small_files(&self) -> Result<(), StorageError> {
         let mut columns: HashMap<String, (usize, usize)> = HashMap::new();
         for file in self.db.live_files()? {
             let (count, bytes) = columns.entry(file.column_family_name).or_default();
@@ -151,7 +151,7 @@ impl Store {
         for name in column::ALL {
             if let Some((count, bytes)) = columns.get(name)
                 && *count > MAX_SMALL_FILES
-                && *bytes < MERGE_BELOW_BYTES
+                && *bytes < COMPACT_BELOW_BYTES
             {
                 let column = self.column(name);
                 self.db
@@ -170,7 +170,7 @@ impl Store {
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.db
             .get_cf(self.column(column), key)?
-            .map(|row| checksum::open_owned(column, key, row))
+            .map(|entry| checksum::verify_owned(column, key, entry))
             .transpose()
     }
 
@@ -223,17 +223,17 @@ impl Store {
     /// Iterates over all header records, in unspecified order.
     pub fn headers(&self) -> impl Iterator<Item = Result<(BlockHash, HeaderRecord), StorageError>> {
         let start = IteratorMode::Start;
-        self.rows(column::HEADERS, start).map(|row| {
-            let (key, value) = row?;
+        self.entries(column::HEADERS, start).map(|entry| {
+            let (key, value) = entry?;
             let hash = <[u8; 32]>::try_from(&key[..])
                 .map(BlockHash::from_bytes)
-                .map_err(|_| StorageError::damaged(column::HEADERS, &key, "not a hash".into()))?;
+                .map_err(|_| StorageError::corrupt(column::HEADERS, &key, "not a hash".into()))?;
             Ok((hash, decode_header(&key, &value)?))
         })
     }
 
     /// Reads a block's entry from a column family keyed by height and hash.
-    fn get_of_block(
+    fn get_by_block(
         &self,
         column: &'static str,
         hash: &BlockHash,
@@ -249,7 +249,7 @@ impl Store {
     /// # Errors
     /// Fails if the database cannot be read or written.
     pub fn raw_body(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
-        self.get_of_block(column::BODIES, hash)
+        self.get_by_block(column::BODIES, hash)
     }
 
     /// Reads a block.
@@ -273,12 +273,12 @@ impl Store {
     pub fn body_transaction(
         &self,
         hash: &BlockHash,
-        place: usize,
+        index: usize,
     ) -> Result<Option<Transaction>, StorageError> {
         let Some(bytes) = self.raw_body(hash)? else {
             return Ok(None);
         };
-        Block::transaction_at(&bytes, place)
+        Block::transaction_at(&bytes, index)
             .map_err(|error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error))
     }
 
@@ -308,7 +308,7 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn undo(&self, hash: &BlockHash) -> Result<Option<BlockUndo>, StorageError> {
-        self.get_of_block(column::UNDO, hash)?
+        self.get_by_block(column::UNDO, hash)?
             .map(|bytes| codec::decode(column::UNDO, hash.as_bytes(), &bytes))
             .transpose()
     }
@@ -323,7 +323,7 @@ impl Store {
             .map(|bytes| {
                 <[u8; 32]>::try_from(&bytes[..])
                     .map(BlockHash::from_bytes)
-                    .map_err(|_| StorageError::damaged(column::HEIGHTS, &key, "not a hash".into()))
+                    .map_err(|_| StorageError::corrupt(column::HEIGHTS, &key, "not a hash".into()))
             })
             .transpose()
     }
@@ -334,17 +334,19 @@ impl Store {
     /// Fails on an I/O error or a corrupt record.
     pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
         let keys: Vec<_> = outpoints.iter().map(keys::outpoint).collect();
-        let rows = self
+        let entries = self
             .db
             .batched_multi_get_cf(self.column(column::COINS), &keys, false);
-        rows.into_iter()
+        entries
+            .into_iter()
             .zip(&keys)
-            .map(|(row, key)| {
-                row?.map(|row| {
-                    let value = checksum::open(column::COINS, key, &row)?;
-                    codec::decode(column::COINS, key, value)
-                })
-                .transpose()
+            .map(|(entry, key)| {
+                entry?
+                    .map(|entry| {
+                        let value = checksum::verify(column::COINS, key, &entry)?;
+                        codec::decode(column::COINS, key, value)
+                    })
+                    .transpose()
             })
             .collect()
     }
@@ -352,10 +354,10 @@ impl Store {
     /// Iterates over the UTXO set.
     pub fn all_coins(&self) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
         let start = IteratorMode::Start;
-        self.rows(column::COINS, start).map(|row| {
-            let (key, value) = row?;
+        self.entries(column::COINS, start).map(|entry| {
+            let (key, value) = entry?;
             let outpoint = keys::parse_outpoint(&key).ok_or_else(|| {
-                StorageError::damaged(column::COINS, &key, "not an outpoint".into())
+                StorageError::corrupt(column::COINS, &key, "not an outpoint".into())
             })?;
             Ok((outpoint, codec::decode(column::COINS, &key, &value)?))
         })
@@ -379,28 +381,28 @@ impl Store {
     }
 
     /// Iterates over a column family, verifying and stripping checksums.
-    fn rows<'s>(
+    fn entries<'s>(
         &'s self,
         column: &'static str,
         start: IteratorMode<'_>,
-    ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s> {
-        self.rows_within(column, .., start)
+    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s> {
+        self.entries_within(column, .., start)
     }
 
     /// Like [`Self::entries`], within a key range. Without iterator bounds, RocksDB would scan all
     /// tombstones beyond the range in search of the next key.
-    fn rows_within<'s, B: IterateBounds>(
+    fn entries_within<'s, B: IterateBounds>(
         &'s self,
         column: &'static str,
         keys: B,
         start: IteratorMode<'_>,
-    ) -> impl Iterator<Item = Result<Row, StorageError>> + use<'s, B> {
+    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s, B> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(keys);
-        let rows = self.db.iterator_cf_opt(self.column(column), options, start);
-        rows.map(move |row| {
-            let (key, row) = row?;
-            let value = checksum::open_owned(column, &key, row.into_vec())?;
+        let entries = self.db.iterator_cf_opt(self.column(column), options, start);
+        entries.map(move |entry| {
+            let (key, entry) = entry?;
+            let value = checksum::verify_owned(column, &key, entry.into_vec())?;
             Ok((key, value))
         })
     }
@@ -410,10 +412,10 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<TransactionRecord>, StorageError> {
-        let Some(row) = self.get(column::TRANSACTIONS, txid.as_bytes())? else {
+        let Some(entry) = self.get(column::TRANSACTIONS, txid.as_bytes())? else {
             return Ok(None);
         };
-        let record = row.split_at_checked(32).and_then(|(block, index)| {
+        let record = entry.split_at_checked(32).and_then(|(block, index)| {
             Some(TransactionRecord {
                 block: BlockHash::from_bytes(block.try_into().ok()?),
                 index: u32::from_be_bytes(index.try_into().ok()?),
@@ -421,7 +423,7 @@ impl Store {
         });
         match record {
             Some(record) => Ok(Some(record)),
-            None => Err(StorageError::damaged(
+            None => Err(StorageError::corrupt(
                 column::TRANSACTIONS,
                 txid.as_bytes(),
                 "malformed entry".into(),
@@ -431,20 +433,20 @@ impl Store {
 
     /// Writes a value without adding a checksum, for corruption tests.
     #[cfg(test)]
-    pub(crate) fn put_raw(&self, column: &'static str, key: &[u8], row: &[u8]) {
-        self.db.put_cf(self.column(column), key, row).unwrap();
+    pub(crate) fn put_raw(&self, column: &'static str, key: &[u8], entry: &[u8]) {
+        self.db.put_cf(self.column(column), key, entry).unwrap();
     }
 
     /// Returns all entries with their checksums, for tests that compare whole databases.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-        let mut rows = Vec::new();
+        let mut entries = Vec::new();
         for name in column::ALL {
-            for row in self.db.iterator_cf(self.column(name), IteratorMode::Start) {
-                let (key, value) = row.unwrap();
-                rows.push((name, key.to_vec(), value.to_vec()));
+            for entry in self.db.iterator_cf(self.column(name), IteratorMode::Start) {
+                let (key, value) = entry.unwrap();
+                entries.push((name, key.to_vec(), value.to_vec()));
             }
         }
-        rows
+        entries
     }
 }

@@ -68,7 +68,7 @@ impl Store {
         let columns =
             column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
         let db = DB::open_cf_descriptors_read_only(&options, path, columns, false)?;
-        Ok(Self::of(db, path))
+        Ok(Self::from_db(db, path))
     }
 
     /// Repairs the database in `path` with RocksDB and opens it. Entries may be missing and deleted
@@ -93,7 +93,7 @@ impl Store {
                 open()?
             }
         };
-        Ok(Self::of(db, path))
+        Ok(Self::from_db(db, path))
     }
 
     /// The database directory.
@@ -172,14 +172,14 @@ impl Store {
     /// existed. Such a database holds no data.
     #[must_use]
     pub fn lacks_columns(path: &Path) -> bool {
-        let Ok(there) = DB::list_cf(&database_options(), path) else {
+        let Ok(existing) = DB::list_cf(&database_options(), path) else {
             return false;
         };
         let mut files = std::fs::read_dir(path).into_iter().flatten().flatten();
-        let is_table = |path: PathBuf| path.extension().is_some_and(|ending| ending == "sst");
+        let is_table = |path: PathBuf| path.extension().is_some_and(|extension| extension == "sst");
         let has_all = column::ALL
             .iter()
-            .all(|name| there.iter().any(|found| found == name));
+            .all(|name| existing.iter().any(|found| found == name));
         !has_all && !files.any(|file| is_table(file.path()))
     }
 
@@ -189,8 +189,8 @@ impl Store {
     /// Fails on an I/O error or a corrupt record.
     pub fn is_blank(&self) -> Result<bool, StorageError> {
         let is_empty = |name| {
-            let mut rows = self.db.iterator_cf(self.column(name), IteratorMode::Start);
-            rows.next().is_none()
+            let mut entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
+            entries.next().is_none()
         };
         // `meta` gets the identity records before the genesis block is stored.
         let mut others = column::ALL.into_iter().filter(|name| *name != column::META);
@@ -199,7 +199,7 @@ impl Store {
 
     /// Iterates over the height index.
     pub fn all_heights(&self) -> impl Iterator<Item = Result<(u32, BlockHash), StorageError>> {
-        self.parsed_rows(column::HEIGHTS, |key, value| {
+        self.parsed_entries(column::HEIGHTS, |key, value| {
             let height = u32::from_be_bytes(key.try_into().ok()?);
             Some(Ok((height, BlockHash::from_bytes(value.try_into().ok()?))))
         })
@@ -207,14 +207,14 @@ impl Store {
 
     /// Iterates over the hashes of the blocks that have undo data.
     pub fn all_undo(&self) -> impl Iterator<Item = Result<BlockHash, StorageError>> {
-        self.parsed_rows(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
+        self.parsed_entries(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
     }
 
     /// Iterates over the transaction index.
     pub fn all_transactions(
         &self,
     ) -> impl Iterator<Item = Result<(Txid, TransactionRecord), StorageError>> {
-        self.parsed_rows(column::TRANSACTIONS, |key, value| {
+        self.parsed_entries(column::TRANSACTIONS, |key, value| {
             let (block, index) = value.split_at_checked(32)?;
             let record = TransactionRecord {
                 block: BlockHash::from_bytes(block.try_into().ok()?),
@@ -227,8 +227,8 @@ impl Store {
     /// Iterates over the history entries of all addresses.
     pub fn all_history(
         &self,
-    ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryRow), StorageError>> {
-        self.parsed_rows(column::ADDRESS_HISTORY, |key, value| {
+    ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryEntry), StorageError>> {
+        self.parsed_entries(column::ADDRESS_HISTORY, |key, value| {
             let owner = PubkeyHash::from_bytes(key.get(..20)?.try_into().ok()?);
             Some(Ok((owner, parse_history(key, value)?)))
         })
@@ -238,7 +238,7 @@ impl Store {
     pub fn all_address_coins(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, OutPoint, Coin), StorageError>> {
-        self.parsed_rows(column::ADDRESS_COINS, |key, value| {
+        self.parsed_entries(column::ADDRESS_COINS, |key, value| {
             let owner = PubkeyHash::from_bytes(key.get(..20)?.try_into().ok()?);
             let outpoint = keys::parse_outpoint(key.get(20..)?)?;
             let coin = codec::decode(column::ADDRESS_COINS, key, value);
@@ -247,15 +247,15 @@ impl Store {
     }
 
     /// Iterates over a column family. `parse` returns `None` for a malformed entry.
-    fn parsed_rows<T>(
+    fn parsed_entries<T>(
         &self,
         column: &'static str,
         parse: impl Fn(&[u8], &[u8]) -> Option<Result<T, StorageError>>,
     ) -> impl Iterator<Item = Result<T, StorageError>> {
-        self.rows(column, IteratorMode::Start).map(move |row| {
-            let (key, value) = row?;
+        self.entries(column, IteratorMode::Start).map(move |entry| {
+            let (key, value) = entry?;
             parse(&key, &value).unwrap_or_else(|| {
-                Err(StorageError::damaged(
+                Err(StorageError::corrupt(
                     column,
                     &key,
                     "malformed entry".into(),
@@ -267,19 +267,19 @@ impl Store {
     /// Visits every readable header in hash order, passing `None` for a corrupt record. Also reads
     /// older schemas.
     pub fn scan_headers(&self, visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>)) -> Scan {
-        self.scan(column::HEADERS, &mut |key, row| {
+        self.scan(column::HEADERS, &mut |key, entry| {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
                 return;
             };
-            let value = checksum::open(column::HEADERS, key, row).unwrap_or(row);
+            let value = checksum::verify(column::HEADERS, key, entry).unwrap_or(entry);
             visit(BlockHash::from_bytes(hash), decode_header(key, value).ok());
         })
     }
 
     /// Visits every readable entry of the height index, lowest first.
     pub fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
-        self.scan(column::HEIGHTS, &mut |key, row| {
-            let value = checksum::open(column::HEIGHTS, key, row).unwrap_or(row);
+        self.scan(column::HEIGHTS, &mut |key, entry| {
+            let value = checksum::verify(column::HEIGHTS, key, entry).unwrap_or(entry);
             if let (Ok(height), Ok(hash)) = (key.try_into(), value.try_into()) {
                 visit(u32::from_be_bytes(height), BlockHash::from_bytes(hash));
             }
@@ -303,8 +303,8 @@ impl Store {
         let key = keys::block(height, hash);
         let mut keys = [&key[..], hash.as_bytes()].into_iter();
         keys.find_map(|key| {
-            let row = self.db.get_cf(self.column(column::BODIES), key).ok()??;
-            let value = checksum::open(column::BODIES, key, &row).unwrap_or(&row);
+            let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
+            let value = checksum::verify(column::BODIES, key, &entry).unwrap_or(&entry);
             let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
             (header.hash() == *hash).then(|| value.to_vec())
         })
@@ -318,8 +318,8 @@ impl Store {
             .map(|name| {
                 progress(name);
                 let (mut changed, mut first) = (0, None);
-                let mut scan = self.scan(name, &mut |key, row| {
-                    if let Err(error) = checksum::open(name, key, row) {
+                let mut scan = self.scan(name, &mut |key, entry| {
+                    if let Err(error) = checksum::verify(name, key, entry) {
                         changed += 1;
                         first.get_or_insert_with(|| error.to_string());
                     }
@@ -334,18 +334,18 @@ impl Store {
     /// Visits every readable entry of a column family in key order, skipping unreadable ranges.
     fn scan(&self, column: &'static str, visit: &mut dyn FnMut(&[u8], &[u8])) -> Scan {
         let mut scan = Scan::default();
-        let mut rows = self.db.raw_iterator_cf(self.column(column));
+        let mut entries = self.db.raw_iterator_cf(self.column(column));
         let mut at: Vec<u8> = Vec::new();
-        rows.seek_to_first();
+        entries.seek_to_first();
         loop {
-            while let Some((key, value)) = rows.item() {
+            while let Some((key, value)) = entries.item() {
                 scan.rows += 1;
                 visit(key, value);
                 at.clear();
                 at.extend_from_slice(key);
-                rows.next();
+                entries.next();
             }
-            let Err(error) = rows.status() else {
+            let Err(error) = entries.status() else {
                 return scan;
             };
             scan.unreadable += 1;
@@ -356,9 +356,9 @@ impl Store {
                     continue;
                 };
                 moved = true;
-                rows.seek(&next);
+                entries.seek(&next);
                 at = next;
-                if rows.valid() || rows.status().is_ok() {
+                if entries.valid() || entries.status().is_ok() {
                     break;
                 }
             }
@@ -381,30 +381,34 @@ impl Store {
         let mut found = Vec::new();
         let mut total = 0;
         for name in DERIVED {
-            let mut mine = self.db.iterator_cf(self.column(name), IteratorMode::Start);
-            let mut theirs = expected
+            let mut actual_entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
+            let mut expected_entries = expected
                 .db
                 .iterator_cf(expected.column(name), IteratorMode::Start);
-            let mut left = mine.next().transpose()?;
-            let mut right = theirs.next().transpose()?;
+            let mut left = actual_entries.next().transpose()?;
+            let mut right = expected_entries.next().transpose()?;
             loop {
                 let order = match (&left, &right) {
                     (None, None) => break,
                     (Some(_), None) => std::cmp::Ordering::Less,
                     (None, Some(_)) => std::cmp::Ordering::Greater,
-                    (Some((mine, _)), Some((theirs, _))) => mine.cmp(theirs),
-                };
-                let row = match order {
-                    std::cmp::Ordering::Less => {
-                        left.as_ref().map(|row| (row, "should not be there"))
+                    (Some((actual_entries, _)), Some((expected_entries, _))) => {
+                        actual_entries.cmp(expected_entries)
                     }
-                    std::cmp::Ordering::Greater => right.as_ref().map(|row| (row, "is missing")),
+                };
+                let entry = match order {
+                    std::cmp::Ordering::Less => {
+                        left.as_ref().map(|entry| (entry, "should not be there"))
+                    }
+                    std::cmp::Ordering::Greater => {
+                        right.as_ref().map(|entry| (entry, "is missing"))
+                    }
                     std::cmp::Ordering::Equal if left != right => {
-                        left.as_ref().map(|row| (row, "has another value"))
+                        left.as_ref().map(|entry| (entry, "has another value"))
                     }
                     std::cmp::Ordering::Equal => None,
                 };
-                if let Some(((key, _), what)) = row {
+                if let Some(((key, _), what)) = entry {
                     total += 1;
                     if found.len() < max {
                         found.push(Difference {
@@ -415,17 +419,17 @@ impl Store {
                     }
                 }
                 if order.is_le() {
-                    left = mine.next().transpose()?;
+                    left = actual_entries.next().transpose()?;
                 }
                 if order.is_ge() {
-                    right = theirs.next().transpose()?;
+                    right = expected_entries.next().transpose()?;
                 }
             }
         }
         Ok((found, total))
     }
 
-    fn of(db: DB, path: &Path) -> Self {
+    fn from_db(db: DB, path: &Path) -> Self {
         Self {
             db,
             path: path.to_owned(),
@@ -469,7 +473,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_key_is_after_all_of_a_prefix() {
+    fn after_prefix_skips_all_keys_with_the_prefix() {
         assert_eq!(after_prefix(&[1, 2, 3], 2), Some(vec![1, 3]));
         assert_eq!(after_prefix(&[1, 0xff, 3], 2), Some(vec![2, 0]));
         assert_eq!(after_prefix(&[], 2), Some(vec![0, 1]));
