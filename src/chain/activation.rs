@@ -11,12 +11,13 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::block_index::BlockIndex;
-use super::connect::{ChainUpdate, ConnectError, stored_block};
+use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, stored_block};
 use super::engine::{Engine, PendingWrite};
 use super::error::SubmitError;
+use super::state::SharedState;
 use super::verify::check_local_corruption;
 use crate::consensus::{CheckedBlock, RuleError};
 use crate::events::{ChainEvent, Event};
@@ -70,6 +71,131 @@ impl<'p> TipChange<'p> {
     const fn requires_sync(&self) -> bool {
         self.has_disconnected || self.is_manual
     }
+
+    /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
+    fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
+        let (tip, lowest) = self
+            .unpublished
+            .unwrap_or((route.old_tip, route.old_height));
+        self.unpublished = Some((tip, lowest.min(base_height)));
+        self.has_disconnected |= base_height < route.old_height;
+    }
+}
+
+/// The blocks between the active tip and the best tip candidate.
+struct Route<'s> {
+    old_tip: BlockHash,
+    old_height: u32,
+    target: BlockHash,
+    fork_height: u32,
+    /// Highest first.
+    disconnect: Vec<BlockHash>,
+    /// Lowest first.
+    connect: Vec<BlockHash>,
+    /// The shutdown flag, if a shutdown may interrupt this route.
+    shutdown: Option<&'s AtomicBool>,
+}
+
+impl<'s> Route<'s> {
+    /// Returns `None` if the best chain is already active.
+    fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
+        let block_index = shared.block_index();
+        let (old_tip, old_record) = block_index.tip();
+        let target = block_index
+            .best_candidate()
+            .filter(|best| *best != old_tip)?;
+        let (disconnect, connect, fork_height) = block_index.route(&target);
+        // A manual change must be complete when its caller gets the response.
+        let is_interruptible = !change.is_manual && disconnect.len() + connect.len() > 1;
+        Some(Self {
+            old_tip,
+            old_height: old_record.height,
+            target,
+            fork_height,
+            disconnect,
+            connect,
+            shutdown: is_interruptible.then_some(&shared.is_shutting_down),
+        })
+    }
+
+    /// Disconnects blocks until the fork point is reached or the update is full. Returns the
+    /// height of the remaining chain.
+    fn disconnect_blocks(&self, update: &mut ChainUpdate<'_, '_>) -> Result<u32, StepError> {
+        let mut height = self.old_height;
+        for hash in &self.disconnect {
+            self.check_shutdown()?;
+            update.disconnect(hash)?;
+            height -= 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(height)
+    }
+
+    /// Connects blocks until the target is reached or the update is full. Returns their number.
+    fn connect_blocks(
+        &self,
+        update: &mut ChainUpdate<'_, '_>,
+        new_block: Option<&CheckedBlock>,
+    ) -> Result<usize, StepError> {
+        let mut connected = 0;
+        for hash in &self.connect {
+            self.check_shutdown()?;
+            update.connect(hash, new_block)?;
+            connected += 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(connected)
+    }
+
+    fn check_shutdown(&self) -> Result<(), StepError> {
+        if self
+            .shutdown
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
+        {
+            return Err(StepError::Interrupted);
+        }
+        Ok(())
+    }
+}
+
+/// The part of a [`Route`] that fits in one write batch, validated and ready to commit.
+struct Step<'s> {
+    update: FinishedUpdate<'s>,
+    /// Height of the chain after the disconnects and before the connects.
+    base_height: u32,
+    /// Number of blocks connected, from the start of [`Route::connect`].
+    connected: usize,
+    /// The tip after this step, and its timestamp.
+    tip: BlockHash,
+    tip_time: u64,
+}
+
+/// The reason why a [`Step`] could not be built.
+enum StepError {
+    /// The node is shutting down.
+    Interrupted,
+    /// The named block violates a consensus rule.
+    Invalid(BlockHash, RuleError),
+    Storage(StorageError),
+}
+
+impl From<StorageError> for StepError {
+    fn from(error: StorageError) -> Self {
+        Self::Storage(error)
+    }
+}
+
+impl From<ConnectError> for StepError {
+    fn from(error: ConnectError) -> Self {
+        match error {
+            ConnectError::Rule(hash, rule) => Self::Invalid(hash, rule),
+            ConnectError::Storage(error) => Self::Storage(error),
+        }
+    }
 }
 
 impl Engine {
@@ -99,105 +225,128 @@ impl Engine {
         Ok(change.rejected)
     }
 
-    /// Goes as far towards the best chain as one batch reaches; false where it is the active one, or is left to the next start.
+    /// Advances towards the best chain by one write batch (Bitcoin Core's
+    /// `ActivateBestChainStep`). Returns `false` if the best chain is already active, or if the
+    /// node is shutting down and leaves the rest to the next startup.
     pub(super) fn step(
         &mut self,
         change: &mut TipChange<'_>,
         now: u64,
     ) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
-        let block_index = shared.block_index();
-        let (old_tip, old_height) = (block_index.tip().0, block_index.tip().1.height);
-        let best = block_index.best_candidate();
-        let Some(target) = best.filter(|best| *best != old_tip) else {
+        let Some(route) = Route::to_best_chain(&shared, change) else {
             return Ok(false);
         };
-        let (disconnect, connect, fork_height) = block_index.route(&target);
-        // What somebody asked for is done when he is answered.
-        let may_defer = !change.is_manual && disconnect.len() + connect.len() > 1;
-        let gives_up = || may_defer && shared.is_shutting_down.load(Ordering::Relaxed);
-        let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, shared.store.batch());
-        let mut height = old_height;
-        for hash in &disconnect {
-            if gives_up() {
-                return Ok(false);
+        match self.build_step(&shared, &route, change) {
+            Ok(step) => self.commit_step(step, &route, change, now)?,
+            Err(StepError::Invalid(hash, rule)) => {
+                self.handle_invalid_block(hash, rule, &route, change)?
             }
-            update.disconnect(hash)?;
-            height -= 1;
-            if update.is_full() {
-                break;
-            }
+            Err(StepError::Interrupted) => return Ok(false),
+            Err(StepError::Storage(error)) => return Err(error),
         }
+        Ok(true)
+    }
+
+    /// Builds and validates as much of `route` as fits in one write batch. Writes nothing.
+    fn build_step<'s>(
+        &self,
+        shared: &'s SharedState,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+    ) -> Result<Step<'s>, StepError> {
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(shared, &block_index, &self.coins, shared.store.batch());
+        let base_height = route.disconnect_blocks(&mut update)?;
         let mut connected = 0;
-        let mut outcome = Ok(());
-        if height == fork_height {
+        if base_height == route.fork_height {
             if let Some(pending) = change.pending {
                 put_pending(update.batch(), &block_index, pending);
             }
-            for hash in &connect {
-                if gives_up() {
-                    return Ok(false);
-                }
-                outcome = update.connect(hash, change.new_block);
-                if outcome.is_err() {
-                    break;
-                }
-                connected += 1;
-                if update.is_full() {
-                    break;
-                }
-            }
+            connected = route.connect_blocks(&mut update, change.new_block)?;
         }
-        let connect = &connect[..connected];
-        match outcome.and_then(|()| update.verify()) {
-            Ok(()) => {}
-            Err(ConnectError::Storage(error)) => return Err(error),
-            Err(ConnectError::Rule(bad, rule)) => {
-                drop(update);
-                let new_block = change.new_block.map(|block| &**block.block());
-                check_local_corruption(
-                    &shared.store,
-                    &block_index,
-                    (&bad, &rule),
-                    new_block,
-                    &disconnect,
-                )?;
-                drop(block_index);
-                // What is pending stays so: it is written with the change that comes instead, or without one.
-                let is_new = change.new_block.is_some_and(|block| block.hash() == bad);
-                self.reject(bad, &rule, is_new)?;
-                change.rejected.push((bad, rule));
-                // From here the way may lead back, or to a third branch.
-                self.publish_tip_change(change)?;
-                return Ok(true);
-            }
-        }
-        let tip = connect
-            .last()
-            .copied()
-            .or_else(|| block_index.active_at(height));
-        let tip = tip.unwrap_or_default();
-        let finished = update.finish(&self.stats, &tip)?;
-        let time = block_index.get(&tip).map_or(0, |record| record.header.time);
-        drop(block_index);
-        let (unpublished, lowest) = change.unpublished.unwrap_or((old_tip, old_height));
-        change.unpublished = Some((unpublished, lowest.min(height)));
-        change.has_disconnected |= height < old_height;
-        let is_sync_deferred = change.pending.is_some_and(|pending| pending.defer_sync)
-            || self.is_ibd_block(time.into(), now);
-        let may_defer = tip != target || (is_sync_deferred && !change.requires_sync());
-        let moved = disconnect.len() + connect.len();
-        let durability = self.durability(u32::try_from(moved).unwrap_or(u32::MAX), may_defer);
-        shared.store.commit(finished.batch, durability)?;
-        // At once: until then, readers find disk and tree at odds.
-        shared.block_index_mut().set_active(height, connect);
-        self.update_coin_cache(&finished.diff, time.into(), now);
-        self.stats = finished.stats;
-        change.cached_blocks = finished.cached_blocks;
-        if height == fork_height {
+        update.verify()?;
+
+        let last_connected = route.connect[..connected].last().copied();
+        let tip = last_connected
+            .or_else(|| block_index.active_at(base_height))
+            .unwrap_or_default();
+        Ok(Step {
+            update: update.finish(&self.stats, &tip)?,
+            base_height,
+            connected,
+            tip,
+            tip_time: block_index
+                .get(&tip)
+                .map_or(0, |record| record.header.time.into()),
+        })
+    }
+
+    /// Commits a step and updates the in-memory state to match.
+    fn commit_step(
+        &mut self,
+        step: Step<'_>,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<(), StorageError> {
+        change.record_step(route, step.base_height);
+        let durability = self.step_durability(&step, route, change, now);
+        self.shared.store.commit(step.update.batch, durability)?;
+        // Update the block index immediately: until then, it disagrees with the database.
+        let connected = &route.connect[..step.connected];
+        self.shared
+            .block_index_mut()
+            .set_active(step.base_height, connected);
+        self.update_coin_cache(&step.update.diff, step.tip_time, now);
+        self.stats = step.update.stats;
+        change.cached_blocks = step.update.cached_blocks;
+        if step.base_height == route.fork_height {
+            // `build_step` put the pending changes into this batch.
             change.pending = None;
         }
-        Ok(true)
+        Ok(())
+    }
+
+    /// Decides whether a step is fsynced. An intermediate step may always defer its fsync. The
+    /// last one may do so only if more blocks are expected and it is neither a reorg nor a manual
+    /// change.
+    fn step_durability(
+        &mut self,
+        step: &Step<'_>,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+        now: u64,
+    ) -> Durability {
+        let is_intermediate = step.tip != route.target;
+        let expects_more = change.pending.is_some_and(|pending| pending.defer_sync)
+            || self.is_ibd_block(step.tip_time, now);
+        let may_defer = is_intermediate || (expects_more && !change.requires_sync());
+        let blocks = route.disconnect.len() + step.connected;
+        self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer)
+    }
+
+    /// Marks a block that failed to connect as invalid, unless local corruption caused the
+    /// failure. `change.pending` stays unwritten: it goes with a later step, or on its own.
+    fn handle_invalid_block(
+        &mut self,
+        hash: BlockHash,
+        rule: RuleError,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+    ) -> Result<(), StorageError> {
+        check_local_corruption(
+            &self.shared.store,
+            &self.shared.block_index(),
+            (&hash, &rule),
+            change.new_block.map(|block| &**block.block()),
+            &route.disconnect,
+        )?;
+        let is_new = change.new_block.is_some_and(|block| block.hash() == hash);
+        self.reject(hash, &rule, is_new)?;
+        change.rejected.push((hash, rule));
+        // Publish the steps committed so far: the next one may go back, or to a third branch.
+        self.publish_tip_change(change)
     }
 
     /// Publishes events for everything written since the last publication: the disconnected blocks,
