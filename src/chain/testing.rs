@@ -118,7 +118,8 @@ impl TestChain {
             .collect()
     }
 
-    /// A block on `parent` (whose header is known) that pays the subsidy to [`key`]`(1)`; `salt` makes blocks differ.
+    /// Builds a block on the known header `parent` that pays the subsidy to [`key`]`(1)`. `salt`
+    /// makes otherwise identical blocks differ.
     pub fn block_on(&self, parent: BlockHash, transactions: Vec<Transaction>, salt: u32) -> Block {
         self.block_with(parent, transactions, salt, |_| {})
     }

@@ -7,7 +7,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `spec`, `spec_file`, `network_name`, `genesis` | chain specs, their TOML format, genesis blocks |
+//! | `spec`, `spec_file`, `network_name`, `genesis` | chain specs and genesis blocks |
 //! | `header`, `header_chain` | proof of work, timestamp and version rules |
 //! | `retarget` | difficulty adjustment |
 //! | `parent_context` | the ancestor data that header rules need |

@@ -1,6 +1,6 @@
 //! Storage errors.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::primitives::DecodeError;
 
@@ -62,6 +62,17 @@ pub enum StorageError {
 }
 
 impl StorageError {
+    /// Converts an error from opening the database in `path`.
+    pub(super) fn from_open(error: rocksdb::Error, path: &Path) -> Self {
+        // RocksDB has no error kind for a held lock, so its message has to be matched.
+        let text: &str = error.as_ref();
+        if text.contains("While lock file") || text.contains("lock hold by current process") {
+            Self::InUse(path.to_owned())
+        } else {
+            Self::Database(error)
+        }
+    }
+
     /// A corruption error for a record of `column` that does not decode.
     pub(super) fn undecodable(column: &'static str, key: &[u8], reason: &DecodeError) -> Self {
         Self::corrupt(column, key, reason.to_string())
@@ -82,7 +93,7 @@ impl StorageError {
 const DISK_FAILURES: [(&str, &str); 4] = [
     (
         "No space left on device",
-        "; free some disk space and restart: no acknowledged data was lost",
+        "; free some space on this disk and restart: no acknowledged data was lost",
     ),
     (
         "Disk quota exceeded",

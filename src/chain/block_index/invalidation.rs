@@ -147,7 +147,7 @@ mod tests {
         Work::from_be_bytes(one)
     };
 
-    fn first_record() -> HeaderRecord {
+    fn genesis_record() -> HeaderRecord {
         HeaderRecord {
             header: ChainSpec::regtest().genesis_block().header,
             height: 0,
@@ -218,7 +218,7 @@ mod tests {
         /// the same best chains as a brute-force scan.
         #[test]
         fn b21_best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
-            let first = first_record();
+            let first = genesis_record();
             let mut hashes = vec![first.header.hash()];
             let mut block_index = BlockIndex::new(hashes[0], vec![(hashes[0], first)]);
             let mut bodies = HashSet::from([hashes[0]]);

@@ -62,16 +62,16 @@ fn b01_duplicated_subtree_does_not_invalidate_block_hash() {
     let spends = base[..5]
         .iter()
         .map(|block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]));
-    let honest = chain.block_on(tip(&chain), spends.collect(), 0);
-    let mut repeated = honest.clone();
+    let valid = chain.block_on(tip(&chain), spends.collect(), 0);
+    let mut repeated = valid.clone();
     repeated
         .transactions
-        .extend_from_within(honest.transactions.len() - 2..);
-    assert_eq!(repeated.compute_merkle_root().0, honest.header.merkle_root);
+        .extend_from_within(valid.transactions.len() - 2..);
+    assert_eq!(repeated.compute_merkle_root().0, valid.header.merkle_root);
     for _ in 0..2 {
         assert_eq!(reject_reason(&chain, &repeated), "bad-txns-duplicate");
     }
-    assert!(is_new_tip(chain.submit(&honest)));
+    assert!(is_new_tip(chain.submit(&valid)));
     assert_consistent(&chain);
 }
 
@@ -170,8 +170,8 @@ fn b06_block_has_one_coinbase_in_first_position() {
     };
     let none = block(&|block| block.transactions.clear());
     assert_eq!(reject_reason(&chain, &none), "bad-cb-missing");
-    let payment_only = block(&|block| drop(block.transactions.remove(0)));
-    assert_eq!(reject_reason(&chain, &payment_only), "bad-cb-missing");
+    let spend_only = block(&|block| drop(block.transactions.remove(0)));
+    assert_eq!(reject_reason(&chain, &spend_only), "bad-cb-missing");
     let swapped = block(&|block| block.transactions.swap(0, 1));
     assert_eq!(reject_reason(&chain, &swapped), "bad-cb-missing");
     let two = block(&|block| {

@@ -9,7 +9,7 @@ use super::*;
 fn d07_lost_utxo_does_not_invalidate_valid_block() {
     let (mut chain, blocks) = busy_chain();
     let coin = coinbase_coin(&blocks[4]);
-    let honest = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
+    let valid = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
     let spent = coinbase_coin(&blocks[0]);
     let double = chain.block_on(tip(&chain), vec![pay(1, &[spent], &[(3, 50 * COIN)])], 1);
 
@@ -27,7 +27,7 @@ fn d07_lost_utxo_does_not_invalidate_valid_block() {
     // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
-    match chain.submit(&honest) {
+    match chain.submit(&valid) {
         Err(SubmitError::Storage(text)) => {
             assert!(
                 text.contains("coins/") && text.contains("never spent it"),
@@ -36,14 +36,14 @@ fn d07_lost_utxo_does_not_invalidate_valid_block() {
         }
         other => panic!("{other:?}"),
     }
-    let record = chain.reader().store().header(&honest.hash()).unwrap();
+    let record = chain.reader().store().header(&valid.hash()).unwrap();
     assert!(record.is_none_or(|record| record.state != crate::storage::BodyState::Invalid));
 
     // The reindexed chain accepts the block.
     let (dir, _) = rebuilt(&chain, 1);
     let spec = chain.reader().spec().as_ref().clone();
     let (handle, writer) = open(dir.path(), spec, ChainOptions::default()).unwrap();
-    let accepted = handle.submit_block_blocking(honest.clone());
+    let accepted = handle.submit_block_blocking(valid.clone());
     handle.stop_blocking();
     drop(handle);
     writer.join().unwrap();
@@ -65,17 +65,17 @@ fn d07_lost_utxo_of_busy_address_does_not_invalidate_valid_block() {
     let busy = chain.block_on(tip(&chain), spends.collect(), 0);
     chain.submit(&busy).unwrap();
     let coin = coinbase_coin(&blocks[4]);
-    let honest = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
+    let valid = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
     // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
-    let rejected = chain.submit(&honest);
+    let rejected = chain.submit(&valid);
     assert!(
         matches!(rejected, Err(SubmitError::Storage(_))),
         "{rejected:?}"
     );
-    let known = chain.reader().header_info(&honest.hash());
+    let known = chain.reader().header_info(&valid.hash());
     assert!(known.is_none_or(|known| !known.is_invalid));
     assert!(chain.failure().contains("never spent it"));
 }
@@ -94,9 +94,9 @@ fn d07_corrupt_undo_data_does_not_invalidate_valid_block() {
     let written = store.commit(batch, crate::storage::Durability::Buffered);
     written.unwrap();
     let spend = pay(1, &[coinbase_coin(&blocks[0])], &[(3, 50 * COIN)]);
-    let honest = chain.block_on(blocks[8].hash(), vec![spend], 1);
-    chain.submit(&honest).unwrap();
-    let heavier = chain.block_on(honest.hash(), Vec::new(), 1);
+    let valid = chain.block_on(blocks[8].hash(), vec![spend], 1);
+    chain.submit(&valid).unwrap();
+    let heavier = chain.block_on(valid.hash(), Vec::new(), 1);
     assert!(matches!(
         chain.submit(&heavier),
         Err(SubmitError::Storage(_))
@@ -134,22 +134,22 @@ fn d07_corrupt_body_does_not_invalidate_its_header() {
 fn d07_corrupt_body_failing_to_connect_is_not_marked_invalid() {
     let (chain, blocks) = busy_chain();
     let spend = pay(1, &[coinbase_coin(&blocks[4])], &[(3, 50 * COIN)]);
-    let honest = chain.block_on(blocks[8].hash(), vec![spend], 1);
-    chain.submit(&honest).unwrap();
-    let mut corrupted = honest.clone();
+    let valid = chain.block_on(blocks[8].hash(), vec![spend], 1);
+    chain.submit(&valid).unwrap();
+    let mut corrupted = valid.clone();
     corrupted.transactions[1].outputs[0].value = Amount::from_units(1).unwrap().into();
     let store = chain.reader().store();
     let mut batch = store.batch();
-    batch.put_body(&honest.hash(), 10, &corrupted.to_bytes());
+    batch.put_body(&valid.hash(), 10, &corrupted.to_bytes());
     let written = store.commit(batch, crate::storage::Durability::Buffered);
     written.unwrap();
-    let heavier = chain.block_on(honest.hash(), Vec::new(), 1);
+    let heavier = chain.block_on(valid.hash(), Vec::new(), 1);
     let rejected = chain.submit(&heavier);
     assert!(
         matches!(rejected, Err(SubmitError::Storage(_))),
         "{rejected:?}"
     );
-    let known = chain.reader().header_info(&honest.hash()).unwrap();
+    let known = chain.reader().header_info(&valid.hash()).unwrap();
     assert!(!known.is_invalid);
     assert!(chain.failure().contains("its header commits to"));
 }

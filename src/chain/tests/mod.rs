@@ -259,21 +259,21 @@ fn b01_mutated_body_does_not_invalidate_block_hash() {
         pay(1, &[coin(0)], &[(2, 50 * COIN)]),
         pay(1, &[coin(1)], &[(2, 50 * COIN)]),
     ];
-    let honest = chain.block_on(tip(&chain), spends, 0);
-    let mut repeated = honest.clone();
-    repeated.transactions.push(honest.transactions[2].clone());
+    let valid = chain.block_on(tip(&chain), spends, 0);
+    let mut repeated = valid.clone();
+    repeated.transactions.push(valid.transactions[2].clone());
     assert_eq!(
         chain.submit(&repeated),
         Err(SubmitError::Mutated(RuleError::MerkleTreeMutated))
     );
-    let mut other = honest.clone();
+    let mut other = valid.clone();
     other.transactions.truncate(1);
     assert!(matches!(
         chain.submit(&other),
         Err(SubmitError::Mutated(RuleError::MerkleRootMismatch { .. }))
     ));
     assert_eq!(
-        chain.submit(&honest),
+        chain.submit(&valid),
         Ok(BlockAccepted::NewTip { height: 5 })
     );
 }

@@ -315,13 +315,13 @@ fn b21_crash_between_batches_recovers_old_or_new_chain() {
         }
         let marked = a[0].hash();
         engine.shared().block_index_mut().mark_invalid(&marked);
-        let mark = PendingWrite {
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed: vec![marked],
             defer_sync: false,
         };
-        let mut change = TipChange::new(Some(&mark));
+        let mut change = TipChange::new(Some(&pending));
         let is_over = (0..steps).any(|_| !engine.step(&mut change, now).unwrap());
         drop(engine);
         let engine = open();

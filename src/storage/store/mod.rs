@@ -68,15 +68,8 @@ impl Store {
         let options = database_options();
         let columns =
             column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
-        let db = DB::open_cf_descriptors(&options, path, columns).map_err(|error| {
-            // RocksDB has no error kind for a held lock, so its message has to be matched.
-            let text: &str = error.as_ref();
-            if text.contains("While lock file") || text.contains("lock hold by current process") {
-                StorageError::InUse(path.to_owned())
-            } else {
-                StorageError::Database(error)
-            }
-        })?;
+        let db = DB::open_cf_descriptors(&options, path, columns)
+            .map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {
             db,
             path: path.to_owned(),
