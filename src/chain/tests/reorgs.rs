@@ -191,10 +191,10 @@ fn b21_multi_batch_reorg_is_published_as_one() {
         chain.submit(block).unwrap();
     }
     let mut events = chain.handle().subscribe();
-    let tip_change_count = chain.reader().tip_change_count();
+    let changes_before = chain.reader().tip_change_count();
     chain.submit(&b[100]).unwrap();
     assert!(
-        chain.reader().tip_change_count() > tip_change_count + 2,
+        chain.reader().tip_change_count() > changes_before + 2,
         "expected several batches"
     );
     let mut expected = reorg_events(1..=100, 1..=101);

@@ -392,9 +392,7 @@ impl Store {
                     (None, None) => break,
                     (Some(_), None) => std::cmp::Ordering::Less,
                     (None, Some(_)) => std::cmp::Ordering::Greater,
-                    (Some((actual_entries, _)), Some((expected_entries, _))) => {
-                        actual_entries.cmp(expected_entries)
-                    }
+                    (Some((left_key, _)), Some((right_key, _))) => left_key.cmp(right_key),
                 };
                 let entry = match order {
                     std::cmp::Ordering::Less => {
