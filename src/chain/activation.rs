@@ -1,204 +1,381 @@
-//! Keeping the active chain the best one: each change of it is one batch, or where that would take too much memory, several.
+//! Activation of the best chain (Bitcoin Core's `ActivateBestChain`). A tip change is written as
+//! one atomic batch, or as several if one would use too much memory.
 //!
 //! # Invariants
-//! - Each batch ends in a chain that is valid and whole. What a kill between two leaves goes on to the best chain when it is
-//!   opened.
-//! - Nobody is told of a change before it is complete, and then as of one. It ends where a bad block turns the way: so whoever
-//!   follows the events passes every block that was in the active chain, and can take back what was judged on it.
+//! - Every batch leaves a valid, complete chain on disk. After a crash between two batches, the
+//!   next startup continues to the best chain.
+//! - Events are published once, after the whole tip change, even if it took several batches. If an
+//!   invalid block interrupts the change, the part already written is published first. Subscribers
+//!   therefore see every block that was ever on the active chain and can undo state derived from
+//!   it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::engine::{Engine, Pending};
+use super::block_index::BlockIndex;
+use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, stored_block};
+use super::engine::{Engine, PendingWrite};
 use super::error::SubmitError;
-use super::events::{ChainEvent, Event};
-use super::suspicion::check_own_store;
-use super::transition::{Transition, TransitionError, stored_block};
-use super::tree::BlockTree;
+use super::state::SharedState;
+use super::verify::check_local_corruption;
 use crate::consensus::{CheckedBlock, RuleError};
+use crate::events::{ChainEvent, Event};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
 use crate::storage::{Batch, Durability, StorageError};
 
-/// Blocks this many spacings old are being caught up with: their commits are not synced one by one.
-const CATCH_UP_SPACINGS: u64 = 60;
-/// Where not every block is synced, every so many are, which bounds what a power cut costs.
+/// Blocks older than this many target spacings count as initial block download (IBD). Their commits
+/// are not fsynced individually.
+const IBD_AGE_SPACINGS: u64 = 60;
+/// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
+/// failure.
 const SYNC_EVERY: u32 = 500;
 
-/// A change of the active chain that is under way.
-pub(super) struct Change<'p> {
-    /// What is in the tree and not on the disk. It goes there when no block is to be disconnected any more, in one batch with what
-    /// follows: until then, the tip may lie above a block that is marked as invalid in the tree.
-    pending: Option<&'p Pending>,
-    /// The block that led to the change, if one did; else somebody asked for it, or the chain was opened.
-    fresh: Option<&'p CheckedBlock>,
-    is_asked_for: bool,
-    /// The tip that everybody knows of and the height of the lowest block that was the tip since; none where it still is.
-    since: Option<(BlockHash, u32)>,
-    /// Whether blocks were disconnected.
-    went_back: bool,
-    /// Blocks of the last batch, so that they need not be read again to tell of them.
-    kept: HashMap<BlockHash, Arc<Block>>,
+/// State of a tip change in progress, which may span several write batches.
+pub(super) struct TipChange<'p> {
+    /// Block index changes that are not on disk yet. They are written with the first batch that
+    /// reaches the fork point. Writing them earlier could leave the stored tip above a block that
+    /// is stored as invalid.
+    pending: Option<&'p PendingWrite>,
+    /// The newly submitted block that triggered the change. `None` for a manual change and at
+    /// startup.
+    new_block: Option<&'p CheckedBlock>,
+    /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
+    is_manual: bool,
+    /// The last published tip, and the lowest tip height since then. `None` if the published tip is
+    /// current.
+    unpublished: Option<(BlockHash, u32)>,
+    /// Whether any block was disconnected.
+    has_disconnected: bool,
+    /// Blocks of the last batch, cached so that their events need no disk read.
+    cached_blocks: HashMap<BlockHash, Arc<Block>>,
     rejected: Vec<(BlockHash, RuleError)>,
 }
 
-impl<'p> Change<'p> {
-    /// Nothing is done.
-    pub fn new(pending: Option<&'p Pending>) -> Self {
-        let fresh = pending.and_then(|pending| pending.block.as_ref());
+impl<'p> TipChange<'p> {
+    pub fn new(pending: Option<&'p PendingWrite>) -> Self {
+        let new_block = pending.and_then(|pending| pending.block.as_ref());
         Self {
             pending,
-            fresh,
-            is_asked_for: pending.is_some() && fresh.is_none(),
-            since: None,
-            went_back: false,
-            kept: HashMap::new(),
+            new_block,
+            is_manual: pending.is_some() && new_block.is_none(),
+            unpublished: None,
+            has_disconnected: false,
+            cached_blocks: HashMap::new(),
             rejected: Vec::new(),
         }
     }
 
-    /// Blocks come again from peers; that others were left, or that somebody said so, does not.
-    const fn must_be_synced(&self) -> bool {
-        self.went_back || self.is_asked_for
+    /// Whether to fsync: after a reorg or a manual change. Newly connected blocks can be downloaded
+    /// again after a power loss; these changes cannot.
+    const fn requires_sync(&self) -> bool {
+        self.has_disconnected || self.is_manual
+    }
+
+    /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
+    fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
+        let (tip, lowest) = self
+            .unpublished
+            .unwrap_or((route.old_tip, route.old_height));
+        self.unpublished = Some((tip, lowest.min(base_height)));
+        self.has_disconnected |= base_height < route.old_height;
+    }
+}
+
+/// The blocks between the active tip and the best tip candidate.
+struct Route<'s> {
+    old_tip: BlockHash,
+    old_height: u32,
+    target: BlockHash,
+    fork_height: u32,
+    /// Highest first.
+    disconnect: Vec<BlockHash>,
+    /// Lowest first.
+    connect: Vec<BlockHash>,
+    /// The shutdown flag, if a shutdown may interrupt this route.
+    shutdown: Option<&'s AtomicBool>,
+}
+
+impl<'s> Route<'s> {
+    /// Returns `None` if the best chain is already active.
+    fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
+        let block_index = shared.block_index();
+        let (old_tip, old_record) = block_index.tip();
+        let target = block_index
+            .best_candidate()
+            .filter(|best| *best != old_tip)?;
+        let (disconnect, connect, fork_height) = block_index.route(&target);
+        // A manual change must be complete when its caller gets the response.
+        let is_interruptible = !change.is_manual && disconnect.len() + connect.len() > 1;
+        Some(Self {
+            old_tip,
+            old_height: old_record.height,
+            target,
+            fork_height,
+            disconnect,
+            connect,
+            shutdown: is_interruptible.then_some(&shared.is_shutting_down),
+        })
+    }
+
+    /// Disconnects blocks until the fork point is reached or the update is full. Returns the
+    /// height of the remaining chain.
+    fn disconnect_blocks(&self, update: &mut ChainUpdate<'_, '_>) -> Result<u32, StepError> {
+        let mut height = self.old_height;
+        for hash in &self.disconnect {
+            self.check_shutdown()?;
+            update.disconnect(hash)?;
+            height -= 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(height)
+    }
+
+    /// Connects blocks until the target is reached or the update is full. Returns their number.
+    fn connect_blocks(
+        &self,
+        update: &mut ChainUpdate<'_, '_>,
+        new_block: Option<&CheckedBlock>,
+    ) -> Result<usize, StepError> {
+        let mut connected = 0;
+        for hash in &self.connect {
+            self.check_shutdown()?;
+            update.connect(hash, new_block)?;
+            connected += 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(connected)
+    }
+
+    fn check_shutdown(&self) -> Result<(), StepError> {
+        if self
+            .shutdown
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
+        {
+            return Err(StepError::Interrupted);
+        }
+        Ok(())
+    }
+}
+
+/// The part of a [`Route`] that fits in one write batch, validated and ready to commit.
+struct Step<'s> {
+    update: FinishedUpdate<'s>,
+    /// Height of the chain after the disconnects and before the connects.
+    base_height: u32,
+    /// Number of blocks connected, from the start of [`Route::connect`].
+    connected: usize,
+    /// The tip after this step, and its timestamp.
+    tip: BlockHash,
+    tip_time: u64,
+}
+
+/// The reason why a [`Step`] could not be built.
+enum StepError {
+    /// The node is shutting down.
+    Interrupted,
+    /// The named block violates a consensus rule.
+    Invalid(BlockHash, RuleError),
+    Storage(StorageError),
+}
+
+impl From<StorageError> for StepError {
+    fn from(error: StorageError) -> Self {
+        Self::Storage(error)
+    }
+}
+
+impl From<ConnectError> for StepError {
+    fn from(error: ConnectError) -> Self {
+        match error {
+            ConnectError::Rule(hash, rule) => Self::Invalid(hash, rule),
+            ConnectError::Storage(error) => Self::Storage(error),
+        }
     }
 }
 
 impl Engine {
-    /// Goes over to the best chain until there is no better one. Writes `pending` to the disk in any case, and in one batch with
-    /// the change of the active chain that it leads to, so that no kill can come between the two.
+    /// Moves the tip to the best valid chain and returns the blocks found invalid on the way.
     ///
-    /// A branch that turns out invalid leaves everything as it was, except that its bad block is remembered. Returns the blocks
-    /// that were found invalid on the way.
+    /// `pending` is always written. If it changes the tip, it shares a batch with that change, so
+    /// that a crash cannot separate the two. A branch that fails validation changes nothing, except
+    /// that its invalid block is marked.
     pub(super) fn activate(
         &mut self,
-        pending: Option<&Pending>,
+        pending: Option<&PendingWrite>,
         now: u64,
     ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
-        let mut change = Change::new(pending);
+        let mut change = TipChange::new(pending);
         while self.step(&mut change, now)? {}
         if let Some(pending) = change.pending {
             let mut batch = self.shared.store.batch();
-            put_pending(&mut batch, &self.shared.tree(), pending);
-            // A side branch can be fetched again: it is not worth a wait for the disk.
+            put_pending(&mut batch, &self.shared.block_index(), pending);
+            // No fsync: a side-branch block can be downloaded again.
             self.shared.store.commit(batch, Durability::Buffered)?;
         }
-        // The last batch waited for the disk, unless it was meant to be followed by another.
-        if change.must_be_synced() && self.has_unsynced() {
+        // The last batch skipped its fsync if another batch was expected to follow.
+        if change.requires_sync() && self.has_unsynced() {
             self.sync()?;
         }
-        self.tell(&mut change)?;
+        self.publish_tip_change(&mut change)?;
         Ok(change.rejected)
     }
 
-    /// Goes as far towards the best chain as one batch reaches; false where it is the active one, or is left to the next start.
-    pub(super) fn step(&mut self, change: &mut Change<'_>, now: u64) -> Result<bool, StorageError> {
+    /// Advances towards the best chain by one write batch (Bitcoin Core's
+    /// `ActivateBestChainStep`). Returns `false` if the best chain is already active, or if the
+    /// node is shutting down and leaves the rest to the next startup.
+    pub(super) fn step(
+        &mut self,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
-        let tree = shared.tree();
-        let (old_tip, old_height) = (tree.tip().0, tree.tip().1.height);
-        let best = tree.best_candidate();
-        let Some(target) = best.filter(|best| *best != old_tip) else {
+        let Some(route) = Route::to_best_chain(&shared, change) else {
             return Ok(false);
         };
-        let (disconnect, connect, fork_height) = tree.route(&target);
-        // What somebody asked for is done when he is answered.
-        let may_wait = !change.is_asked_for && disconnect.len() + connect.len() > 1;
-        let gives_up = || may_wait && shared.is_ending.load(Ordering::Relaxed);
-        let mut transition = Transition::new(&shared, &tree, &self.coins, shared.store.batch());
-        let mut height = old_height;
-        for hash in &disconnect {
-            if gives_up() {
-                return Ok(false);
+        match self.build_step(&shared, &route, change) {
+            Ok(step) => self.commit_step(step, &route, change, now)?,
+            Err(StepError::Invalid(hash, rule)) => {
+                self.handle_invalid_block(hash, rule, &route, change)?
             }
-            transition.disconnect(hash)?;
-            height -= 1;
-            if transition.is_full() {
-                break;
-            }
-        }
-        let mut connected = 0;
-        let mut outcome = Ok(());
-        if height == fork_height {
-            if let Some(pending) = change.pending {
-                put_pending(transition.batch(), &tree, pending);
-            }
-            for hash in &connect {
-                if gives_up() {
-                    return Ok(false);
-                }
-                outcome = transition.connect(hash, change.fresh);
-                if outcome.is_err() {
-                    break;
-                }
-                connected += 1;
-                if transition.is_full() {
-                    break;
-                }
-            }
-        }
-        let connect = &connect[..connected];
-        match outcome.and_then(|()| transition.verify()) {
-            Ok(()) => {}
-            Err(TransitionError::Storage(error)) => return Err(error),
-            Err(TransitionError::Rule(bad, rule)) => {
-                drop(transition);
-                let fresh = change.fresh.map(|block| &**block.block());
-                check_own_store(&shared.store, &tree, (&bad, &rule), fresh, &disconnect)?;
-                drop(tree);
-                // What is pending stays so: it is written with the change that comes instead, or without one.
-                let is_new = change.fresh.is_some_and(|block| block.hash() == bad);
-                self.reject(bad, &rule, is_new)?;
-                change.rejected.push((bad, rule));
-                // From here the way may lead back, or to a third branch.
-                self.tell(change)?;
-                return Ok(true);
-            }
-        }
-        let tip = connect.last().copied().or_else(|| tree.active_at(height));
-        let tip = tip.unwrap_or_default();
-        let finished = transition.finish(&self.stats, &tip)?;
-        let time = tree.get(&tip).map_or(0, |record| record.header.time);
-        drop(tree);
-        let (since, lowest) = change.since.unwrap_or((old_tip, old_height));
-        change.since = Some((since, lowest.min(height)));
-        change.went_back |= height < old_height;
-        let is_followed = change.pending.is_some_and(|pending| pending.followed)
-            || self.is_catching_up(time.into(), now);
-        let may_wait = tip != target || (is_followed && !change.must_be_synced());
-        let moved = disconnect.len() + connect.len();
-        let durability = self.durability(u32::try_from(moved).unwrap_or(u32::MAX), may_wait);
-        shared.store.commit(finished.batch, durability)?;
-        // At once: until then, readers find disk and tree at odds.
-        shared.tree_mut().set_active(height, connect);
-        self.follow_coins(&finished.diff, time.into(), now);
-        self.stats = finished.stats;
-        change.kept = finished.kept;
-        if height == fork_height {
-            change.pending = None;
+            Err(StepError::Interrupted) => return Ok(false),
+            Err(StepError::Storage(error)) => return Err(error),
         }
         Ok(true)
     }
 
-    /// Tells everybody of what was written since they were told last: one way back from a tip, and on from there.
-    fn tell(&self, change: &mut Change<'_>) -> Result<(), StorageError> {
-        let Some((old_tip, lowest)) = change.since.take() else {
+    /// Builds and validates as much of `route` as fits in one write batch. Writes nothing.
+    fn build_step<'s>(
+        &self,
+        shared: &'s SharedState,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+    ) -> Result<Step<'s>, StepError> {
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(shared, &block_index, &self.coins, shared.store.batch());
+        let base_height = route.disconnect_blocks(&mut update)?;
+        let mut connected = 0;
+        if base_height == route.fork_height {
+            if let Some(pending) = change.pending {
+                put_pending(update.batch(), &block_index, pending);
+            }
+            connected = route.connect_blocks(&mut update, change.new_block)?;
+        }
+        update.verify()?;
+
+        let last_connected = route.connect[..connected].last().copied();
+        let tip = last_connected
+            .or_else(|| block_index.active_at(base_height))
+            .unwrap_or_default();
+        Ok(Step {
+            update: update.finish(&self.stats, &tip)?,
+            base_height,
+            connected,
+            tip,
+            tip_time: block_index
+                .get(&tip)
+                .map_or(0, |record| record.header.time.into()),
+        })
+    }
+
+    /// Commits a step and updates the in-memory state to match.
+    fn commit_step(
+        &mut self,
+        step: Step<'_>,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<(), StorageError> {
+        change.record_step(route, step.base_height);
+        let durability = self.step_durability(&step, route, change, now);
+        self.shared.store.commit(step.update.batch, durability)?;
+        // Update the block index immediately: until then, it disagrees with the database.
+        let connected = &route.connect[..step.connected];
+        self.shared
+            .block_index_mut()
+            .set_active(step.base_height, connected);
+        self.update_coin_cache(&step.update.diff, step.tip_time, now);
+        self.stats = step.update.stats;
+        change.cached_blocks = step.update.cached_blocks;
+        if step.base_height == route.fork_height {
+            // `build_step` put the pending changes into this batch.
+            change.pending = None;
+        }
+        Ok(())
+    }
+
+    /// Decides whether a step is fsynced. An intermediate step may always defer its fsync. The
+    /// last one may do so only if more blocks are expected and it is neither a reorg nor a manual
+    /// change.
+    fn step_durability(
+        &mut self,
+        step: &Step<'_>,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+        now: u64,
+    ) -> Durability {
+        let is_intermediate = step.tip != route.target;
+        let expects_more = change.pending.is_some_and(|pending| pending.defer_sync)
+            || self.is_ibd_block(step.tip_time, now);
+        let may_defer = is_intermediate || (expects_more && !change.requires_sync());
+        let blocks = route.disconnect.len() + step.connected;
+        self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer)
+    }
+
+    /// Marks a block that failed to connect as invalid, unless local corruption caused the
+    /// failure. `change.pending` stays unwritten: it goes with a later step, or on its own.
+    fn handle_invalid_block(
+        &mut self,
+        hash: BlockHash,
+        rule: RuleError,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+    ) -> Result<(), StorageError> {
+        check_local_corruption(
+            &self.shared.store,
+            &self.shared.block_index(),
+            (&hash, &rule),
+            change.new_block.map(|block| &**block.block()),
+            &route.disconnect,
+        )?;
+        let is_new = change.new_block.is_some_and(|block| block.hash() == hash);
+        self.reject(hash, &rule, is_new)?;
+        change.rejected.push((hash, rule));
+        // Publish the steps committed so far: the next one may go back, or to a third branch.
+        self.publish_tip_change(change)
+    }
+
+    /// Publishes events for everything written since the last publication: the disconnected blocks,
+    /// the connected blocks, the reorg (if any) and the new tip.
+    fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
+        let Some((old_tip, lowest)) = change.unpublished.take() else {
             return Ok(());
         };
         let shared = &self.shared;
-        let (fork, left, entered) = shared.tree().way_from(&old_tip, lowest);
-        let block = |hash: &BlockHash| match change.kept.get(hash) {
+        let (fork, disconnected_hashes, connected_hashes) =
+            shared.block_index().path_from(&old_tip, lowest);
+        let block = |hash: &BlockHash| match change.cached_blocks.get(hash) {
             Some(block) => Ok(Arc::clone(block)),
             None => stored_block(&shared.store, hash).map(|block| Arc::clone(block.block())),
         };
         let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
-        let (disconnected, connected) = (count(&left), count(&entered));
-        for (hash, below) in left.iter().rev().zip((0..disconnected).rev()) {
+        let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
+        for (hash, below) in disconnected_hashes
+            .iter()
+            .rev()
+            .zip((0..disconnected).rev())
+        {
             self.publish(ChainEvent::Disconnected {
                 hash: *hash,
                 height: lowest + 1 + below,
                 block: block(hash)?,
             });
         }
-        for (hash, height) in entered.iter().zip(lowest + 1..) {
+        for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
             self.publish(ChainEvent::Connected {
                 hash: *hash,
                 height,
@@ -223,52 +400,55 @@ impl Engine {
         Ok(())
     }
 
-    /// Keeps the coins in memory in step with a written change while catching up; at the tip they are not worth the memory.
-    pub(super) fn follow_coins(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
-        match self.is_catching_up(block_time, now) {
-            true => self.coins.apply(diff),
-            false => self.coins.clear(),
+    /// Applies a committed diff to the coin cache during IBD. After IBD the cache is not worth its
+    /// memory and is cleared.
+    pub(super) fn update_coin_cache(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
+        if self.is_ibd_block(block_time, now) {
+            self.coins.apply(diff)
+        } else {
+            self.coins.clear()
         }
     }
 
-    /// Whether a block of that time is being caught up with.
-    pub(super) fn is_catching_up(&self, block_time: u64, now: u64) -> bool {
+    /// Whether a block with this timestamp is old enough to count as IBD.
+    pub(super) fn is_ibd_block(&self, block_time: u64, now: u64) -> bool {
         let age = now.saturating_sub(block_time);
-        age > CATCH_UP_SPACINGS * u64::from(self.shared.spec.target_spacing)
+        age > IBD_AGE_SPACINGS * u64::from(self.shared.spec.target_spacing)
     }
 
-    /// Whether this commit of `blocks` blocks waits for the disk. Where the disk `may_wait`, because others follow or the blocks
-    /// are old, it does now and then.
-    pub(super) fn durability(&mut self, blocks: u32, may_wait: bool) -> Durability {
+    /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
+    /// follow, or IBD), only one commit per `SYNC_EVERY` blocks is.
+    pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
         self.unsynced += blocks;
-        if !self.sync_writes || (may_wait && self.unsynced < SYNC_EVERY) {
+        if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {
             return Durability::Buffered;
         }
         self.unsynced = 0;
         Durability::Synced
     }
 
-    /// Whether blocks were written that [`Engine::sync`] would bring to the disk.
+    /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
     pub const fn has_unsynced(&self) -> bool {
         self.sync_writes && self.unsynced > 0
     }
 
-    /// Waits until all that was written is on the disk.
+    /// Fsyncs all commits so far.
     pub fn sync(&mut self) -> Result<(), StorageError> {
         self.shared.store.sync()?;
         self.unsynced = 0;
         Ok(())
     }
 
-    /// Remembers that a block is invalid; `is_new` says that it was just submitted.
+    /// Marks a block invalid and publishes its rejection. `is_new` means that it is the block being
+    /// submitted.
     fn reject(
         &mut self,
         bad: BlockHash,
         rule: &RuleError,
         is_new: bool,
     ) -> Result<(), StorageError> {
-        self.remember_invalid(&bad)?;
-        // A new block's rejection is published with the answer to its sender.
+        self.persist_invalid(&bad)?;
+        // `accept_block` publishes the rejection of the block being submitted.
         if !is_new {
             self.publish(ChainEvent::Rejected {
                 hash: bad,
@@ -278,37 +458,41 @@ impl Engine {
         Ok(())
     }
 
-    /// Remembers that a block breaks a rule. It is not in the active chain.
-    pub(super) fn remember_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
-        self.shared.tree_mut().mark_invalid(hash);
+    /// Persists the invalid flag of a block that is not on the active chain.
+    pub(super) fn persist_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
+        self.shared.block_index_mut().mark_invalid(hash);
         let mut batch = self.shared.store.batch();
-        put_record(&mut batch, &self.shared.tree(), hash);
+        put_record(&mut batch, &self.shared.block_index(), hash);
         self.shared.store.commit(batch, Durability::Buffered)
     }
 
-    /// Treats a block as invalid from now on, and leaves it if it is in the active chain (Bitcoin Core, `invalidateblock`).
+    /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
     ///
-    /// Mark and disconnection are one batch: a kill leaves both or neither.
+    /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
     pub fn invalidate(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
-        let known = self.shared.tree().get(hash).map(|record| record.height);
+        let known = self
+            .shared
+            .block_index()
+            .get(hash)
+            .map(|record| record.height);
         if known.is_none_or(|height| height == 0) {
             return Err(SubmitError::UnknownBlock(*hash));
         }
-        self.shared.tree_mut().mark_invalid(hash);
-        let mark = Pending {
+        self.shared.block_index_mut().mark_invalid(hash);
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed: vec![*hash],
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&mark), now)?;
+        self.activate(Some(&pending), now)?;
         Ok(())
     }
 
-    /// Takes back that a block, its ancestors or its descendants are invalid (Bitcoin Core, `reconsiderblock`).
+    /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
     pub fn reconsider(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
-        if shared.tree().get(hash).is_none() {
+        if shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         let mut failure = None;
@@ -319,34 +503,34 @@ impl Engine {
                 false
             }
         };
-        let changed = shared.tree_mut().clear_invalid(hash, &mut stored);
-        // A body that cannot be read is not one that is missing: nothing of this is written.
+        let changed = shared.block_index_mut().clear_invalid(hash, &mut stored);
+        // Do not record an unreadable body as missing: fail before anything is written.
         if let Some(error) = failure {
             return Err(error.into());
         }
-        let marks = Pending {
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed,
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&marks), now)?;
+        self.activate(Some(&pending), now)?;
         Ok(())
     }
 
-    /// Goes over to a block, if no other has more work (Bitcoin Core, `preciousblock`).
+    /// Makes a block the tip, unless another chain has more work (`preciousblock`).
     pub fn prefer(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
-        if self.shared.tree().get(hash).is_none() {
+        if self.shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
-        let changed = self.shared.tree_mut().prefer(hash);
-        let places = Pending {
+        let changed = self.shared.block_index_mut().prefer(hash);
+        let reordered = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed,
-            followed: false,
+            defer_sync: false,
         };
-        self.activate(Some(&places), now)?;
+        self.activate(Some(&reordered), now)?;
         Ok(())
     }
 
@@ -354,27 +538,27 @@ impl Engine {
         self.shared.events.publish(Event::Chain(event));
     }
 
-    /// Writes everything down before a clean stop.
+    /// Flushes the database before a graceful shutdown.
     pub fn flush(&self) -> Result<(), StorageError> {
         self.shared.store.flush()
     }
 }
 
-/// The body and the records of what is not on the disk yet.
-fn put_pending(batch: &mut Batch<'_>, tree: &BlockTree, pending: &Pending) {
+/// Adds the pending block body and header records to the batch.
+fn put_pending(batch: &mut Batch<'_>, block_index: &BlockIndex, pending: &PendingWrite) {
     if let Some(block) = &pending.block
-        && let Some(record) = tree.get(&block.hash())
+        && let Some(record) = block_index.get(&block.hash())
     {
         batch.put_body(&block.hash(), record.height, &pending.raw);
     }
     for hash in &pending.changed {
-        put_record(batch, tree, hash);
+        put_record(batch, block_index, hash);
     }
 }
 
-/// What is known of a header now.
-fn put_record(batch: &mut Batch<'_>, tree: &BlockTree, hash: &BlockHash) {
-    if let Some(record) = tree.get(hash) {
+/// Adds the current block index record of `hash` to the batch.
+fn put_record(batch: &mut Batch<'_>, block_index: &BlockIndex, hash: &BlockHash) {
+    if let Some(record) = block_index.get(hash) {
         batch.put_header(hash, record);
     }
 }

@@ -1,72 +1,75 @@
-//! Judging headers and blocks, and keeping the active chain the best one. Synchronous, with the time as an argument.
+//! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
+//! current time as an argument.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, RwLock};
 
+use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
-use super::consistency;
+use super::connect::{ChainUpdate, ConnectError};
 use super::error::{ChainError, SubmitError};
-use super::events::{ChainEvent, EventLog};
 use super::prepared::PreparedBlock;
-use super::scripts::ScriptPool;
-use super::shared::{Shared, known_header};
-use super::transition::{Transition, TransitionError};
-use super::tree::BlockTree;
-use crate::consensus::{ChainSpec, CheckedBlock, Verdict};
+use super::script_pool::ScriptPool;
+use super::state::{SharedState, check_known_header};
+use super::verify::startup;
+use crate::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
+use crate::events::{ChainEvent, EventLog};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 use crate::storage::{BodyState, Durability, HeaderRecord, Store};
 
-/// What became of a block that was taken.
+/// The result of accepting a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockAccepted {
-    /// It is the tip, or below the new tip.
+    /// The block is on the active chain: it is the new tip or an ancestor of it.
     NewTip {
-        /// Its height.
+        /// Height of the block.
         height: u32,
     },
-    /// It is on a branch with less work, or that came later, or whose bodies are not complete; or the node ends, and leaves a long
-    /// way there to its next start.
+    /// The block is stored but not active. Its branch has less work, lost a tie or lacks bodies, or
+    /// the node is shutting down and left the reorg to the next startup.
     SideBranch {
-        /// Its height.
+        /// Height of the block.
         height: u32,
     },
-    /// It was known.
+    /// The block was already stored.
     AlreadyKnown,
 }
 
-/// What became of headers that were taken.
+/// The result of accepting headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeadersAccepted {
-    /// How many of them were new.
+    /// Number of headers that were not known before.
     pub new: usize,
-    /// The best header now: hash, height, work of its chain.
+    /// Hash, height and chainwork of the best header afterwards.
     pub best: (BlockHash, u32, Work),
 }
 
-/// What is in the tree, but not on the disk yet. It goes there with the change of the active chain that it leads to.
-pub(super) struct Pending {
-    /// A block that was just received.
+/// Block index changes that are not on disk yet. They are committed together with the tip change
+/// that they cause.
+pub(super) struct PendingWrite {
+    /// The newly submitted block, if any.
     pub block: Option<CheckedBlock>,
-    /// The bytes of that block.
+    /// The serialization of `block`.
     pub raw: Vec<u8>,
-    /// The blocks whose records are to be written.
+    /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
-    /// Whether the block will be built on at once, see [`PreparedBlock::followed`].
-    pub followed: bool,
+    /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
+    pub defer_sync: bool,
 }
 
-/// The single writer.
+/// The only writer of the block index and the database.
 pub(super) struct Engine {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<SharedState>,
     pub(super) stats: CoinStats,
     pub(super) coins: CoinCache,
     pub(super) sync_writes: bool,
-    /// Blocks that were committed since the last synced commit.
+    /// Number of blocks committed since the last fsync.
     pub(super) unsynced: u32,
 }
 
 impl Engine {
-    /// Loads the tree, connects the first block where there is none, and finishes what a crash left undone.
+    /// Loads the block index, connects the genesis block in a new database, and completes any tip
+    /// change that a crash interrupted.
     pub fn open(
         store: Store,
         spec: Arc<ChainSpec>,
@@ -76,20 +79,21 @@ impl Engine {
     ) -> Result<Self, ChainError> {
         let genesis = spec.genesis_block();
         let genesis_hash = genesis.hash();
-        let mut records = consistency::linked_headers(&store, &genesis_hash)?;
+        let mut records = startup::linked_headers(&store, &genesis_hash)?;
         let is_new = records.is_empty();
         if is_new {
             records.push((genesis_hash, genesis_record(&genesis)));
         }
-        let stats = match is_new {
-            true => consistency::check_is_new(&store)?,
-            false => consistency::check_tip(&store, &genesis_hash)?,
+        let stats = if is_new {
+            startup::check_is_new(&store)?
+        } else {
+            startup::check_tip(&store, &genesis_hash)?
         };
-        let shared = Arc::new(Shared {
-            tree: RwLock::new(BlockTree::new(genesis_hash, records)),
+        let shared = Arc::new(SharedState {
+            block_index: RwLock::new(BlockIndex::new(genesis_hash, records)),
             signatures: Arc::default(),
             scripts: ScriptPool::start().map_err(ChainError::Thread)?,
-            is_ending: AtomicBool::new(false),
+            is_shutting_down: AtomicBool::new(false),
             spec,
             store,
             events,
@@ -105,9 +109,9 @@ impl Engine {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
             let tip = engine.stats.tip;
-            if !engine.shared.tree_mut().restore_active(&tip) {
+            if !engine.shared.block_index_mut().restore_active(&tip) {
                 return Err(ChainError::Damaged(format!(
-                    "the blocks below the tip {tip} are not complete"
+                    "blocks below the tip {tip} are missing"
                 )));
             }
             engine.activate(None, now)?;
@@ -115,7 +119,7 @@ impl Engine {
         Ok(engine)
     }
 
-    pub const fn shared(&self) -> &Arc<Shared> {
+    pub const fn shared(&self) -> &Arc<SharedState> {
         &self.shared
     }
 
@@ -125,27 +129,28 @@ impl Engine {
         batch.put_header(&hash, &genesis_record(&genesis));
         batch.put_body(&hash, 0, &genesis.to_bytes());
         let block = CheckedBlock::trusted(Arc::new(genesis), hash);
-        let tree = shared.tree();
-        let mut transition = Transition::new(&shared, &tree, &self.coins, batch);
-        let connected = transition.connect(&hash, Some(&block));
-        match connected.and_then(|()| transition.verify()) {
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, batch);
+        let connected = update.connect(&hash, Some(&block));
+        match connected.and_then(|()| update.verify()) {
             Ok(()) => {}
-            Err(TransitionError::Storage(error)) => return Err(error.into()),
-            Err(TransitionError::Rule(_, rule)) => {
+            Err(ConnectError::Storage(error)) => return Err(error.into()),
+            Err(ConnectError::Rule(_, rule)) => {
                 return Err(ChainError::Damaged(format!(
-                    "the spec's first block is invalid: {rule}"
+                    "the chain spec's genesis block is invalid: {rule}"
                 )));
             }
         }
-        let done = transition.finish(&self.stats, &hash)?;
+        let done = update.finish(&self.stats, &hash)?;
         shared.store.commit(done.batch, Durability::Synced)?;
-        // Every column has a sorted file from now on: a repair of RocksDB knows columns by these alone.
+        // Give every column family an SST file: RocksDB's repair finds column families only through
+        // their SST files.
         shared.store.flush()?;
         self.stats = done.stats;
         Ok(())
     }
 
-    /// Takes headers, each the child of a known one; stops at the first that is wrong.
+    /// Accepts headers in order, stopping at the first invalid one. Each needs a known parent.
     pub fn accept_headers(
         &mut self,
         headers: &[BlockHeader],
@@ -155,22 +160,24 @@ impl Engine {
         let mut batch = shared.store.batch();
         let mut new = 0;
         let mut outcome = Ok(());
-        let before = shared.tree().best_header().1.chainwork;
+        let before = shared.block_index().best_header().1.chainwork;
         for header in headers {
             let hash = header.hash();
-            let judged = {
-                let tree = shared.tree();
-                if tree.get(&hash).is_some() {
-                    known_header(&tree, &hash).map(|()| None)
+            let validated = {
+                let block_index = shared.block_index();
+                if block_index.get(&hash).is_some() {
+                    check_known_header(&block_index, &hash).map(|()| None)
                 } else {
-                    shared.judge_header(&tree, header, &hash, now).map(Some)
+                    shared
+                        .validate_header(&block_index, header, &hash, now)
+                        .map(Some)
                 }
             };
-            match judged {
+            match validated {
                 Ok(None) => {}
                 Ok(Some(record)) => {
                     batch.put_header(&hash, &record);
-                    shared.tree_mut().insert(hash, record);
+                    shared.block_index_mut().insert(hash, record);
                     new += 1;
                 }
                 Err(error) => {
@@ -180,12 +187,12 @@ impl Engine {
             }
         }
         if new > 0 {
-            // Headers alone cost nothing to fetch again, so they are never worth a wait for the disk.
+            // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;
         }
         let best = {
-            let tree = shared.tree();
-            let (hash, record) = tree.best_header();
+            let block_index = shared.block_index();
+            let (hash, record) = block_index.best_header();
             (hash, record.height, record.chainwork)
         };
         if best.2 > before {
@@ -194,14 +201,14 @@ impl Engine {
         outcome.map(|()| HeadersAccepted { new, best })
     }
 
-    /// Takes a block whose parent's header is known, and goes over to its chain if that is the best.
+    /// Accepts a block whose parent header is known, and activates its chain if that is the best.
     pub fn accept_block(
         &mut self,
         block: PreparedBlock,
         now: u64,
     ) -> Result<BlockAccepted, SubmitError> {
         let hash = block.hash();
-        let result = self.judge_block(block, &hash, now);
+        let result = self.process_block(block, &hash, now);
         if let Err(SubmitError::Invalid(rule)) = &result {
             self.publish(ChainEvent::Rejected {
                 hash,
@@ -211,39 +218,39 @@ impl Engine {
         result
     }
 
-    fn judge_block(
+    fn process_block(
         &mut self,
         mut block: PreparedBlock,
         hash: &BlockHash,
         now: u64,
     ) -> Result<BlockAccepted, SubmitError> {
         let shared = Arc::clone(&self.shared);
-        if shared.tree().has_body(hash) {
-            known_header(&shared.tree(), hash)?;
+        if shared.block_index().has_body(hash) {
+            check_known_header(&shared.block_index(), hash)?;
             return Ok(BlockAccepted::AlreadyKnown);
         }
         self.accept_headers(&[block.block().header], now)?;
         let checked = {
-            let tree = shared.tree();
-            shared.check_body(&tree, &mut block)
+            let block_index = shared.block_index();
+            shared.check_body(&block_index, &mut block)
         };
         let checked = match checked {
             Ok(checked) => checked,
             Err(rule) => {
-                if rule.verdict() == Verdict::Invalid {
-                    self.remember_invalid(hash)?;
+                if rule.validation_result() == BlockValidationResult::Invalid {
+                    self.persist_invalid(hash)?;
                 }
                 return Err(rule.into());
             }
         };
         let tx_count = u32::try_from(checked.txids().len()).unwrap_or(u32::MAX);
-        let mut changed = shared.tree_mut().body_stored(hash, tx_count);
+        let mut changed = shared.block_index_mut().body_stored(hash, tx_count);
         if !changed.contains(hash) {
             changed.push(*hash);
         }
-        let pending = Pending {
+        let pending = PendingWrite {
             block: Some(checked),
-            followed: block.is_followed(),
+            defer_sync: block.is_sync_deferred(),
             raw: block.into_raw(),
             changed,
         };
@@ -251,10 +258,10 @@ impl Engine {
         if let Some((_, rule)) = rejected.into_iter().find(|(bad, _)| bad == hash) {
             return Err(SubmitError::Invalid(rule));
         }
-        let tree = shared.tree();
-        known_header(&tree, hash)?;
-        let height = tree.get(hash).map_or(0, |record| record.height);
-        Ok(if tree.is_active(hash) {
+        let block_index = shared.block_index();
+        check_known_header(&block_index, hash)?;
+        let height = block_index.get(hash).map_or(0, |record| record.height);
+        Ok(if block_index.is_active(hash) {
             BlockAccepted::NewTip { height }
         } else {
             BlockAccepted::SideBranch { height }

@@ -1,46 +1,45 @@
-//! Whether a block would be taken as the next one, but for its proof of work: what miners ask before they hash (BIP23).
+//! BIP23 block proposals: validates a block on top of the tip, except for its proof of work.
 //!
-//! Answered from memory and disk on the caller's own thread, beside the single writer. The coins that are read belong to one tip:
-//! where the tip moves meanwhile, the answer is that the block is not on it.
+//! Validation runs on the caller's thread, concurrently with the chain thread. If the tip changes
+//! while the UTXOs are read, the proposal fails with [`ProposalError::NotOnTip`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
-use super::shared::Shared;
+use super::state::SharedState;
 use crate::consensus::{
-    CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_in_parent_context,
-    connect_block,
+    CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_contextual, connect_block,
 };
 use crate::primitives::{Block, BlockHash, Coin, OutPoint};
 use crate::storage::{BodyState, StorageError};
 
-/// Why a proposed block would not become the tip.
+/// The reason why a block proposal was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposalError {
-    /// It is in the active chain.
-    #[error("the block is known")]
+    /// The block is already known and fully validated.
+    #[error("the block is already known")]
     Duplicate,
-    /// It is known and was found invalid, or builds on such a block.
+    /// The block is already known, and it or an ancestor is invalid.
     #[error("the block is known to be invalid")]
     DuplicateInvalid,
-    /// It is known and not judged in full.
-    #[error("the block is known and was not judged in full")]
+    /// The block is already known but not fully validated.
+    #[error("the block is already known but not fully validated")]
     DuplicateInconclusive,
-    /// It does not build on the tip.
+    /// The block's parent is not the tip.
     #[error("the block does not build on the tip")]
     NotOnTip,
-    /// It breaks a rule.
+    /// The block violates a consensus rule.
     #[error(transparent)]
     Rule(#[from] RuleError),
-    /// Our own fault: the disk failed.
+    /// A local storage failure, unrelated to the block.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
 impl ProposalError {
-    /// The name of the reason, as RPC answers give it (BIP22, and Bitcoin Core's `getblocktemplate`).
+    /// The BIP22 reject reason, as returned by Bitcoin Core's `getblocktemplate`.
     pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::Duplicate => "duplicate",
@@ -54,8 +53,8 @@ impl ProposalError {
 }
 
 impl ChainReader {
-    /// Applies every rule to a block on the tip except that its hash meets the target. `now` is in seconds since 1970.
-    /// May take as long as the verification of a block; changes nothing.
+    /// Checks all consensus rules except proof of work for a block on top of the tip. `now` is the
+    /// Unix time in seconds. Changes nothing, but can take as long as connecting the block.
     ///
     /// # Errors
     /// [`ProposalError`].
@@ -64,35 +63,35 @@ impl ChainReader {
     }
 }
 
-impl Shared {
+impl SharedState {
     fn check_proposal(&self, block: Block, now: u64) -> Result<(), ProposalError> {
         let mut block = PreparedBlock::received(Arc::new(block));
         let header = block.block().header;
         let parent = header.prev_block;
         let (context, checked) = {
-            let tree = self.tree();
-            if let Some(record) = tree.get(&block.hash()) {
+            let block_index = self.block_index();
+            if let Some(record) = block_index.get(&block.hash()) {
                 return Err(match record.state {
-                    _ if tree.is_bad(&block.hash()) => ProposalError::DuplicateInvalid,
+                    _ if block_index.is_invalid(&block.hash()) => ProposalError::DuplicateInvalid,
                     BodyState::Connected => ProposalError::Duplicate,
                     BodyState::HeaderOnly | BodyState::Stored | BodyState::Invalid => {
                         ProposalError::DuplicateInconclusive
                     }
                 });
             }
-            if tree.tip().0 != parent {
+            if block_index.tip().0 != parent {
                 return Err(ProposalError::NotOnTip);
             }
-            let context = tree.parent_context(&parent);
+            let context = block_index.parent_context(&parent);
             let context = context.ok_or(ProposalError::NotOnTip)?;
-            check_header_in_parent_context(&self.spec, &header, &context, now)?;
-            (context, self.check_body(&tree, &mut block)?)
+            check_header_contextual(&self.spec, &header, &context, now)?;
+            (context, self.check_body(&block_index, &mut block)?)
         };
         let coins = self.coins_of_tip(&checked, &parent)?;
         self.connect_proposal(&checked, &context, &coins)
     }
 
-    /// The coins that a block spends, if they are those of `tip`.
+    /// Reads the coins that a block spends. Fails unless the UTXO set is at `tip` throughout.
     fn coins_of_tip(
         &self,
         block: &CheckedBlock,
@@ -102,15 +101,15 @@ impl Shared {
             let stats = self.store.coin_stats()?;
             Ok(stats.is_some_and(|stats| stats.tip == *tip))
         };
-        let moves = self.tree().moves();
+        let counts = self.block_index().change_counts();
         if !is_stored_tip()? {
             return Err(ProposalError::NotOnTip);
         }
         let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
         let coins = self.store.coins(&outpoints)?;
-        // One batch changes coins and stats at once, so the same tip after means the same tip between, unless the chain went and
-        // came back.
-        if !is_stored_tip()? || self.tree().moves() != moves {
+        // Coins and statistics are committed atomically, so an unchanged tip means a consistent
+        // read. The counters catch a reorg away from the tip and back.
+        if !is_stored_tip()? || self.block_index().change_counts() != counts {
             return Err(ProposalError::NotOnTip);
         }
         let found = outpoints.into_iter().zip(coins);
@@ -129,9 +128,9 @@ impl Shared {
             height: parent.height + 1,
             median_time_past: parent.median_time_past,
             median_time_at: &|height| {
-                let tree = self.tree();
-                let ancestor = tree.ancestor(&parent.hash, height);
-                ancestor.map_or(0, |hash| tree.median_time_past(&hash))
+                let block_index = self.block_index();
+                let ancestor = block_index.ancestor(&parent.hash, height);
+                ancestor.map_or(0, |hash| block_index.median_time_past(&hash))
             },
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);

@@ -1,7 +1,8 @@
-//! The thread `chain`: owns the engine, takes one command after the other.
+//! The `chain` thread, which owns the engine and processes commands in order.
 //!
-//! [`open`] starts it. It ends after [`ChainHandle::stop`], when the last handle is dropped, or with the first error of the
-//! disk: nothing is retried, because whether a failed write reached the disk is known only after a restart.
+//! [`open`] spawns it. It exits after [`ChainHandle::stop`], when the last handle is dropped, or on
+//! the first storage error. Writes are never retried, because only a restart reveals whether a
+//! failed write reached the disk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,30 +12,31 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, watch};
 
-use super::catch_up::CatchUp;
 use super::clock::{Clock, system_clock};
 use super::engine::Engine;
 use super::error::{ChainError, SubmitError};
-use super::events::EventLog;
 use super::handle::{ChainHandle, Command, Reply};
+use super::ibd::IbdPipeline;
 use crate::consensus::ChainSpec;
+use crate::events::EventLog;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::storage::{StorageError, Store};
 
-/// Commands that wait at most; senders beyond wait themselves.
-const QUEUE: usize = 64;
+/// Capacity of the command queue. Senders wait when it is full.
+const QUEUE_CAPACITY: usize = 64;
 
-/// How long collected blocks wait for the next one, if their sender announced more.
-const PATIENCE: Duration = Duration::from_millis(20);
-/// How long nothing must come until what is written and not synced is synced: a power cut takes no more than this time.
+/// How long staged blocks wait for the next block, if the submitter announced one.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(20);
+/// Idle time after which unsynced commits are fsynced. Bounds how long an idle node can lose them
+/// to a power failure.
 const SYNC_AFTER: Duration = Duration::from_millis(200);
 
-/// How a chain is opened.
+/// Options for [`open`].
 #[derive(Clone)]
 pub struct ChainOptions {
-    /// Whether a commit at the tip waits for the disk. Only tests that never lose power may say no.
+    /// Whether commits at the tip are fsynced. Disable only in tests.
     pub sync_writes: bool,
-    /// Where the time comes from.
+    /// The time source for validation.
     pub clock: Clock,
 }
 
@@ -47,25 +49,25 @@ impl Default for ChainOptions {
     }
 }
 
-/// The disk failed, which ended the chain's thread; the text says how.
+/// The storage error that terminated the chain thread.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct WriterFailure(String);
 
-/// The running thread.
-#[must_use = "the chain's thread must be joined, or its errors are lost"]
+/// The join handle of the chain thread.
+#[must_use = "the chain thread must be joined, or its errors are lost"]
 pub struct ChainWriter {
     thread: JoinHandle<Result<(), WriterFailure>>,
 }
 
 impl ChainWriter {
-    /// Waits until the thread has ended and everything is on the disk.
+    /// Waits until the thread has exited and flushed the database.
     ///
     /// # Errors
-    /// What ended it, if not a stop.
+    /// The storage error that terminated the thread, if any.
     ///
     /// # Panics
-    /// With the thread's panic, if it panicked.
+    /// Rethrows the thread's panic.
     pub fn join(self) -> Result<(), WriterFailure> {
         match self.thread.join() {
             Ok(result) => result,
@@ -74,17 +76,17 @@ impl ChainWriter {
     }
 }
 
-/// Opens the chain in the folder `path`, or makes a new one, and starts its thread.
+/// Opens or creates the chain database in the directory `path` and spawns the chain thread.
 ///
 /// # Errors
-/// [`ChainError`]: the folder is in use, of another schema or network, or damaged.
+/// Fails if the database is locked, is corrupt, or has another schema or network.
 pub fn open(
     path: &Path,
     spec: ChainSpec,
     options: ChainOptions,
 ) -> Result<(ChainHandle, ChainWriter), ChainError> {
     let store = Store::open(path, &spec.chain_id(), &spec.to_toml())
-        .map_err(|error| explain(error, path, &spec))?;
+        .map_err(|error| to_chain_error(error, path, &spec))?;
     let now = (options.clock)();
     let engine = Engine::open(
         store,
@@ -94,7 +96,7 @@ pub fn open(
         now,
     )?;
     let shared = Arc::clone(engine.shared());
-    let (commands, queue) = mpsc::channel(QUEUE);
+    let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
     let (failed, failure) = watch::channel(None);
     let clock = Arc::clone(&options.clock);
     let thread = Builder::new()
@@ -107,16 +109,14 @@ pub fn open(
     ))
 }
 
-/// Tells field by field how the folder's network differs.
-pub(super) fn explain(error: StorageError, path: &Path, spec: &ChainSpec) -> ChainError {
+/// Converts a storage error, adding the differing chain spec fields to a network mismatch.
+pub(super) fn to_chain_error(error: StorageError, path: &Path, spec: &ChainSpec) -> ChainError {
     let StorageError::OtherNetwork { stored_spec, .. } = &error else {
         return ChainError::Storage(error);
     };
     let differences = match ChainSpec::from_toml(stored_spec) {
         Ok(stored) => stored.differences(spec),
-        Err(unreadable) => vec![format!(
-            "the folder's own spec cannot be read: {unreadable}"
-        )],
+        Err(unreadable) => vec![format!("cannot parse the stored chain spec: {unreadable}")],
     };
     ChainError::OtherNetwork {
         path: path.display().to_string(),
@@ -132,22 +132,23 @@ fn run(
 ) -> Result<(), WriterFailure> {
     yield_to_others(BUSY);
     let shared = Arc::clone(engine.shared());
-    let mut catch_up = CatchUp::new(&shared);
-    let mut more_comes = false;
+    let mut ibd = IbdPipeline::new(&shared);
+    let mut more_follow = false;
     loop {
-        let idle = catch_up.is_empty();
-        let next = match (idle, more_comes) {
-            (true, _) if engine.has_unsynced() => next_within(&mut queue, SYNC_AFTER),
+        let idle = ibd.is_empty();
+        let next = match (idle, more_follow) {
+            (true, _) if engine.has_unsynced() => recv_timeout(&mut queue, SYNC_AFTER),
             (true, _) => Next::from(queue.blocking_recv()),
-            (false, true) => next_within(&mut queue, PATIENCE),
-            (false, false) => next_within(&mut queue, Duration::ZERO),
+            (false, true) => recv_timeout(&mut queue, BATCH_TIMEOUT),
+            (false, false) => recv_timeout(&mut queue, Duration::ZERO),
         };
         let now = clock();
-        // All but blocks see the chain as it is, so what is collected is written before.
+        // Commit staged blocks before any command that is not staged, so that it sees the current
+        // chain.
         let command = match next {
             Next::Command(Command::Block(block, more, reply)) => {
-                more_comes = more;
-                let staged = catch_up.stage(&mut engine, *block, reply, now);
+                more_follow = more;
+                let staged = ibd.stage(&mut engine, *block, reply, now);
                 match staged {
                     Ok(None) => continue,
                     Ok(Some((block, reply))) => Ok(Command::Block(Box::new(block), more, reply)),
@@ -155,20 +156,21 @@ fn run(
                 }
             }
             Next::Command(command) => Ok(command),
-            Next::Nothing => {
-                let done = match idle {
-                    true => engine.sync().map_err(SubmitError::from),
-                    false => catch_up.settle(&mut engine, now),
+            Next::Timeout => {
+                let done = if idle {
+                    engine.sync().map_err(SubmitError::from)
+                } else {
+                    ibd.commit_all(&mut engine, now)
                 };
                 match done {
                     Ok(()) => continue,
                     Err(failure) => Err(failure),
                 }
             }
-            Next::End => Ok(Command::Stop),
+            Next::Closed => Ok(Command::Stop),
         };
         let settled = command.and_then(|command| {
-            catch_up.settle(&mut engine, now)?;
+            ibd.commit_all(&mut engine, now)?;
             Ok(command)
         });
         let command = match settled {
@@ -183,16 +185,18 @@ fn run(
             }
         };
         let failure = match command {
-            Command::Block(block, _, reply) => answer(reply, engine.accept_block(*block, now)),
-            Command::Headers(headers, reply) => answer(reply, engine.accept_headers(&headers, now)),
-            Command::Invalidate(hash, reply) => answer(reply, engine.invalidate(&hash, now)),
-            Command::Reconsider(hash, reply) => answer(reply, engine.reconsider(&hash, now)),
-            Command::Prefer(hash, reply) => answer(reply, engine.prefer(&hash, now)),
-            Command::Sync(reply) => answer(reply, synced(&mut engine)),
+            Command::Block(block, _, reply) => respond(reply, engine.accept_block(*block, now)),
+            Command::Headers(headers, reply) => {
+                respond(reply, engine.accept_headers(&headers, now))
+            }
+            Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash, now)),
+            Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash, now)),
+            Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash, now)),
+            Command::Sync(reply) => respond(reply, sync_if_needed(&mut engine)),
             #[cfg(test)]
             Command::Panic => panic!("boo in the chain"),
             #[cfg(test)]
-            Command::HasUnsynced(reply) => answer(reply, Ok(engine.has_unsynced())),
+            Command::HasUnsynced(reply) => respond(reply, Ok(engine.has_unsynced())),
             Command::Stop => break,
         };
         if let Some(failure) = failure {
@@ -205,30 +209,31 @@ fn run(
         .map_err(|error| WriterFailure(error.to_string()))
 }
 
-/// Waits for the disk, if there is anything to wait for.
-fn synced(engine: &mut Engine) -> Result<(), SubmitError> {
-    match engine.has_unsynced() {
-        true => engine.sync().map_err(SubmitError::from),
-        false => Ok(()),
+/// Fsyncs if there are unsynced commits.
+fn sync_if_needed(engine: &mut Engine) -> Result<(), SubmitError> {
+    if engine.has_unsynced() {
+        engine.sync().map_err(SubmitError::from)
+    } else {
+        Ok(())
     }
 }
 
-/// What the queue brings.
+/// The result of waiting on the command queue.
 enum Next {
     Command(Command),
-    /// Nothing for a while.
-    Nothing,
-    /// All senders are gone.
-    End,
+    /// The timeout expired.
+    Timeout,
+    /// All senders were dropped.
+    Closed,
 }
 
 impl From<Option<Command>> for Next {
     fn from(received: Option<Command>) -> Self {
-        received.map_or(Self::End, Self::Command)
+        received.map_or(Self::Closed, Self::Command)
     }
 }
 
-/// Wakes a thread that is parked.
+/// A waker that unparks a thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -237,23 +242,24 @@ impl Wake for Unpark {
     }
 }
 
-/// The next command, if it comes soon. Outside of a runtime, tokio's queue has no wait with a limit.
-fn next_within(queue: &mut mpsc::Receiver<Command>, patience: Duration) -> Next {
+/// Receives a command with a timeout, which tokio's channel does not offer outside a runtime.
+fn recv_timeout(queue: &mut mpsc::Receiver<Command>, timeout: Duration) -> Next {
     let start = Instant::now();
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     loop {
         if let Poll::Ready(received) = queue.poll_recv(&mut Context::from_waker(&waker)) {
             return Next::from(received);
         }
-        match patience.checked_sub(start.elapsed()) {
+        match timeout.checked_sub(start.elapsed()) {
             Some(left) => thread::park_timeout(left),
-            None => return Next::Nothing,
+            None => return Next::Timeout,
         }
     }
 }
 
-/// Sends an answer; returns the failure of the disk, if it is one. Nobody may be waiting any more, which is fine.
-fn answer<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
+/// Sends a response, ignoring a dropped receiver. Returns the message if the result is a storage
+/// error.
+fn respond<T>(reply: Reply<T>, result: Result<T, SubmitError>) -> Option<String> {
     let failure = match &result {
         Err(SubmitError::Storage(failure)) => Some(failure.clone()),
         _ => None,

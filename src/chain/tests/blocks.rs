@@ -1,4 +1,5 @@
-//! Rows B of the faults: single blocks, each with one fault or just without it.
+//! Block failure scenarios (B): blocks that violate exactly one rule, and their valid boundary
+//! cases.
 
 use super::*;
 use crate::consensus::{ChainSpec, RuleError, height_push};
@@ -13,25 +14,26 @@ pub(super) fn first_output(tx: &Transaction) -> OutPoint {
     }
 }
 
-/// The reason why the chain refuses a block, as a proposal as well; the block must have changed nothing.
-pub(super) fn refusal(chain: &TestChain, block: &Block) -> &'static str {
+/// Submits an invalid block, both as a proposal and normally, and returns the reject reason.
+/// Asserts that the state is unchanged.
+pub(super) fn reject_reason(chain: &TestChain, block: &Block) -> &'static str {
     let before = active_state(chain);
     let now = chain.clock.load(Ordering::Relaxed);
     let proposed = chain.reader().check_proposal(block.clone(), now);
     assert_eq!(active_state(chain), before, "{proposed:?}");
-    let error = chain.submit(block).expect_err("the block breaks a rule");
+    let error = chain.submit(block).expect_err("the block is invalid");
     assert_eq!(active_state(chain), before, "{error}");
     let reason = error.reject_reason();
     match proposed {
         Ok(()) => assert_eq!(reason, "high-hash", "{error}"),
-        // Nothing else was looked at: it is aside, or was handed in before.
+        // The proposal was not validated: it is not on the tip, or was submitted before.
         Err(
             ProposalError::NotOnTip
             | ProposalError::Duplicate
             | ProposalError::DuplicateInvalid
             | ProposalError::DuplicateInconclusive,
         ) => {}
-        // Work and hash, which come first with a block, are nothing that a proposal has.
+        // Submission checks the proof of work first, while a proposal skips it.
         Err(proposed) => assert!(
             reason == "high-hash" || reason == proposed.reject_reason(),
             "{error}, {proposed}"
@@ -51,46 +53,49 @@ pub(super) fn output(units: u64) -> TxOut {
     }
 }
 
-/// B1: not only one transaction, a whole subtree may repeat without changing the root.
+/// B1: duplicating a whole subtree, not just one transaction, also leaves the merkle root
+/// unchanged.
 #[test]
-fn b01_a_repeated_subtree_never_marks_the_hash() {
+fn b01_duplicated_subtree_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(6);
-    let payments = base[..5]
+    let spends = base[..5]
         .iter()
         .map(|block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]));
-    let honest = chain.block_on(tip(&chain), payments.collect(), 0);
-    let mut repeated = honest.clone();
+    let valid = chain.block_on(tip(&chain), spends.collect(), 0);
+    let mut repeated = valid.clone();
     repeated
         .transactions
-        .extend_from_within(honest.transactions.len() - 2..);
-    assert_eq!(repeated.compute_merkle_root().0, honest.header.merkle_root);
+        .extend_from_within(valid.transactions.len() - 2..);
+    assert_eq!(repeated.compute_merkle_root().0, valid.header.merkle_root);
     for _ in 0..2 {
-        assert_eq!(refusal(&chain, &repeated), "bad-txns-duplicate");
+        assert_eq!(reject_reason(&chain, &repeated), "bad-txns-duplicate");
     }
-    assert!(is_new_tip(chain.submit(&honest)));
-    assert_sound(&chain);
+    assert!(is_new_tip(chain.submit(&valid)));
+    assert_consistent(&chain);
 }
 
-/// B2: Bitcoin Core 0.14 let the first case crash and 0.15 let the second make money.
+/// B2, CVE-2018-17144: the first case crashed Bitcoin Core 0.14, and the second allowed inflation
+/// in 0.15.
 #[test]
-fn b02_a_coin_is_spent_once_in_a_transaction() {
+fn b02_duplicate_inputs_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(2);
     let parent = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
-    let fresh = first_output(&parent);
-    let of_this_block = pay(2, &[fresh, fresh], &[(3, 100 * COIN)]);
+    let new_coin = first_output(&parent);
+    let of_this_block = pay(2, &[new_coin, new_coin], &[(3, 100 * COIN)]);
     let older = coinbase_coin(&base[1]);
     let of_an_older_one = pay(1, &[older, older], &[(3, 100 * COIN)]);
     for transactions in [vec![parent, of_this_block], vec![of_an_older_one]] {
         let block = chain.block_on(tip(&chain), transactions, 0);
-        assert_eq!(refusal(&chain, &block), "bad-txns-inputs-duplicate");
+        assert_eq!(reject_reason(&chain, &block), "bad-txns-inputs-duplicate");
     }
 }
 
-/// B3: above the supply, negative where read as a signed number, and sums that wrap around 64 bits.
+/// B3: values above `MAX_MONEY`, values that are negative as signed integers, and sums that
+/// overflow 64 bits.
 #[test]
-fn b03_values_and_their_sum_stay_in_the_range_of_money() {
+fn b03_output_values_and_totals_are_limited_to_max_money() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let max = Amount::MAX.units();
@@ -107,38 +112,38 @@ fn b03_values_and_their_sum_stay_in_the_range_of_money() {
         tx.outputs = values.iter().map(|units| output(*units)).collect();
         sign_input(&mut tx, 0, &testing::key(1));
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
         let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
             block.transactions[0].outputs = values.iter().map(|units| output(*units)).collect();
         });
         let reason = reason.replace("bad-txns-in-belowout", "bad-cb-amount");
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
     }
 }
 
-/// B4: the coinbase and the fees.
+/// B4: the coinbase may claim up to the subsidy plus fees.
 #[test]
-fn b04_a_coinbase_takes_at_most_subsidy_and_fees() {
+fn b04_coinbase_claims_at_most_subsidy_plus_fees() {
     let chain = TestChain::new();
     let base = chain.extend(3);
-    let with_fee = |coin, taken: u64| {
+    let with_fee = |coin, accepted: u64| {
         let tx = pay(1, &[coin], &[(2, 50 * COIN - 7)]);
         chain.block_with(tip(&chain), vec![tx], 0, |block| {
-            block.transactions[0].outputs[0].value = UncheckedAmount(taken);
+            block.transactions[0].outputs[0].value = UncheckedAmount(accepted);
         })
     };
     let coin = |index: usize| coinbase_coin(&base[index]);
-    let refused = with_fee(coin(0), 50 * COIN + 8);
-    assert_eq!(refusal(&chain, &refused), "bad-cb-amount");
+    let rejected = with_fee(coin(0), 50 * COIN + 8);
+    assert_eq!(reject_reason(&chain, &rejected), "bad-cb-amount");
     assert!(is_new_tip(chain.submit(&with_fee(coin(0), 50 * COIN + 7))));
     assert!(is_new_tip(chain.submit(&with_fee(coin(1), 1))));
     assert!(is_new_tip(chain.submit(&with_fee(coin(2), 0))));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B5: the first halving of regtest, in blocks.
+/// B5: the first regtest halving applies to submitted blocks.
 #[test]
-fn b05_the_first_block_after_the_halving_takes_half() {
+fn b05_subsidy_is_halved_at_the_halving_height() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
     chain.extend(149);
     let takes = |units: u64| {
@@ -146,37 +151,40 @@ fn b05_the_first_block_after_the_halving_takes_half() {
             block.transactions[0].outputs[0].value = UncheckedAmount(units);
         })
     };
-    assert_eq!(refusal(&chain, &takes(50 * COIN)), "bad-cb-amount");
-    assert_eq!(refusal(&chain, &takes(25 * COIN + 1)), "bad-cb-amount");
+    assert_eq!(reject_reason(&chain, &takes(50 * COIN)), "bad-cb-amount");
+    assert_eq!(
+        reject_reason(&chain, &takes(25 * COIN + 1)),
+        "bad-cb-amount"
+    );
     assert!(is_new_tip(chain.submit(&takes(25 * COIN))));
 }
 
 /// B6: exactly one coinbase, and it comes first.
 #[test]
-fn b06_the_coinbase_is_first_and_alone() {
+fn b06_block_has_one_coinbase_in_first_position() {
     let chain = TestChain::new();
     let base = chain.extend(1);
-    let payment = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
+    let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
     let block = |change: &dyn Fn(&mut Block)| {
-        chain.block_with(tip(&chain), vec![payment.clone()], 0, |block| change(block))
+        chain.block_with(tip(&chain), vec![spend.clone()], 0, |block| change(block))
     };
     let none = block(&|block| block.transactions.clear());
-    assert_eq!(refusal(&chain, &none), "bad-cb-missing");
-    let payment_only = block(&|block| drop(block.transactions.remove(0)));
-    assert_eq!(refusal(&chain, &payment_only), "bad-cb-missing");
+    assert_eq!(reject_reason(&chain, &none), "bad-cb-missing");
+    let spend_only = block(&|block| drop(block.transactions.remove(0)));
+    assert_eq!(reject_reason(&chain, &spend_only), "bad-cb-missing");
     let swapped = block(&|block| block.transactions.swap(0, 1));
-    assert_eq!(refusal(&chain, &swapped), "bad-cb-missing");
+    assert_eq!(reject_reason(&chain, &swapped), "bad-cb-missing");
     let two = block(&|block| {
         let mut second = block.transactions[0].clone();
         second.outputs[0].value = UncheckedAmount(1);
         block.transactions.push(second);
     });
-    assert_eq!(refusal(&chain, &two), "bad-cb-multiple");
+    assert_eq!(reject_reason(&chain, &two), "bad-cb-multiple");
 }
 
-/// B7: 2 to 100 bytes of coinbase script.
+/// B7: the coinbase script must be 2 to 100 bytes long.
 #[test]
-fn b07_the_length_of_a_coinbase_script() {
+fn b07_coinbase_script_length_is_limited() {
     let chain = TestChain::new();
     let sized = |len: usize| {
         let height = chain.reader().tip().height + 1;
@@ -186,15 +194,15 @@ fn b07_the_length_of_a_coinbase_script() {
             block.transactions[0].inputs[0].script_sig = script.into();
         })
     };
-    for refused in [0, 1, 101, 300] {
-        assert_eq!(refusal(&chain, &sized(refused)), "bad-cb-length");
+    for rejected in [0, 1, 101, 300] {
+        assert_eq!(reject_reason(&chain, &sized(rejected)), "bad-cb-length");
     }
-    for taken in [2, 100] {
-        assert!(is_new_tip(chain.submit(&sized(taken))), "{taken}");
+    for accepted in [2, 100] {
+        assert!(is_new_tip(chain.submit(&sized(accepted))), "{accepted}");
     }
 }
 
-/// B8: BIP34's height, in the one form that Bitcoin Core takes.
+/// B8: the BIP34 height must use the only encoding that Bitcoin Core accepts.
 #[test]
 fn b08_the_coinbase_begins_with_its_height() {
     let chain = TestChain::new();
@@ -204,7 +212,8 @@ fn b08_the_coinbase_begins_with_its_height() {
             block.transactions[0].inputs[0].script_sig = [bytes, &[0; 4]].concat().into();
         })
     };
-    // The block is at 17: one less, one more, two bytes for one, a push that says its length apart, nothing.
+    // The block has height 17. Try 16, 18, a padded number, `OP_PUSHDATA1`, and scripts without a
+    // height push.
     for wrong in [
         &[0x60][..],
         &[1, 18],
@@ -215,20 +224,20 @@ fn b08_the_coinbase_begins_with_its_height() {
         &[],
     ] {
         let block = begins(wrong);
-        assert_eq!(refusal(&chain, &block), "bad-cb-height", "{wrong:?}");
+        assert_eq!(reject_reason(&chain, &block), "bad-cb-height", "{wrong:?}");
     }
     assert!(is_new_tip(chain.submit(&begins(&[1, 17]))));
-    // Small heights have an opcode of their own, and the push of a byte is another form.
+    // Heights up to 16 must use `OP_1` to `OP_16`, not a one-byte push.
     let young = TestChain::new();
     let block = young.block_with(tip(&young), Vec::new(), 0, |block| {
         block.transactions[0].inputs[0].script_sig = vec![1, 1, 0].into();
     });
-    assert_eq!(refusal(&young, &block), "bad-cb-height");
+    assert_eq!(reject_reason(&young, &block), "bad-cb-height");
 }
 
-/// B13: exactly a million bytes, and one more.
+/// B13: a block of exactly 1,000,000 bytes is valid, and one more byte is not.
 #[test]
-fn b13_the_largest_block_and_one_byte_more() {
+fn b13_block_size_limit_is_exact() {
     let chain = TestChain::new();
     let mint = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.transactions[0].outputs = vec![output(COIN / 100); 2_400];
@@ -243,7 +252,7 @@ fn b13_the_largest_block_and_one_byte_more() {
     let sized = |target: usize| {
         chain.block_with(tip(&chain), spends.clone(), 0, |block| {
             block.transactions[0].inputs[0].script_sig = vec![0x52, 0].into();
-            // More than 252 outputs take two more bytes to count.
+            // The count of more than 252 outputs needs two more bytes.
             let room = target - block.encoded_len() - 2;
             let coinbase = &mut block.transactions[0];
             coinbase.outputs.extend(vec![output(0); room / 34]);
@@ -253,14 +262,14 @@ fn b13_the_largest_block_and_one_byte_more() {
             assert_eq!(block.encoded_len(), target);
         })
     };
-    assert_eq!(refusal(&chain, &sized(1_000_001)), "bad-blk-length");
+    assert_eq!(reject_reason(&chain, &sized(1_000_001)), "bad-blk-length");
     assert!(is_new_tip(chain.submit(&sized(1_000_000))));
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B14: P2PKH outputs and the operations in the coinbase's script count.
+/// B14: both P2PKH outputs and opcodes in the coinbase script count as sigops.
 #[test]
-fn b14_twenty_thousand_signature_operations_and_one_more() {
+fn b14_sigop_limit_is_exact() {
     let chain = TestChain::new();
     let counted = |outputs: usize, script: &[u8]| {
         let height = chain.reader().tip().height + 1;
@@ -270,22 +279,23 @@ fn b14_twenty_thousand_signature_operations_and_one_more() {
             coinbase.inputs[0].script_sig = [&height_push(height)[..], script].concat().into();
         })
     };
-    let refused = [
+    let rejected = [
         counted(20_001, &[0; 4]),
         counted(20_000, &[0, 0xac]),
         counted(19_981, &[0, 0xae]),
     ];
-    for block in &refused {
-        assert_eq!(refusal(&chain, block), "bad-blk-sigops");
+    for block in &rejected {
+        assert_eq!(reject_reason(&chain, block), "bad-blk-sigops");
     }
     assert!(is_new_tip(chain.submit(&counted(20_000, &[0; 4]))));
     assert!(is_new_tip(chain.submit(&counted(19_980, &[0, 0xae]))));
     assert!(is_new_tip(chain.submit(&counted(19_999, &[0, 0xac]))));
 }
 
-/// B18: Bitcoin Core takes a high S in a block; here it is refused by name (a listed restriction).
+/// B18: a high-S signature, which Bitcoin Core accepts in blocks, is rejected (a deliberate
+/// restriction).
 #[test]
-fn b18_a_high_s_is_refused() {
+fn b18_high_s_signature_is_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let mut tx = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -301,7 +311,7 @@ fn b18_a_high_s_is_refused() {
     );
 }
 
-/// The same signature with the order of the curve minus S, which verifies as well.
+/// Replaces S with the curve order minus S, which is an equally valid ECDSA signature.
 fn with_high_s(script: &[u8]) -> Vec<u8> {
     let order = hex::decode("fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141");
     let order = ruint::aliases::U256::from_be_slice(&order.unwrap());
@@ -317,9 +327,9 @@ fn with_high_s(script: &[u8]) -> Vec<u8> {
     [&[len(&der) + 1], &der[..], rest].concat()
 }
 
-/// T1, T6 in blocks: transactions that are malformed or not P2PKH, and inputs that refer to nothing.
+/// T1: blocks with malformed transactions or null outpoints are rejected.
 #[test]
-fn t01_malformed_transactions_in_blocks() {
+fn t01_malformed_transactions_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let coin = coinbase_coin(&base[0]);
@@ -349,13 +359,13 @@ fn t01_malformed_transactions_in_blocks() {
         (with(&|tx| tx.version = i32::MIN), "bad-txns-version"),
     ] {
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), reason);
+        assert_eq!(reject_reason(&chain, &block), reason);
     }
 }
 
-/// T6: one kind of output, in payments and coinbases alike.
+/// T6: only P2PKH outputs are valid, in coinbases as in other transactions.
 #[test]
-fn t06_other_output_scripts_are_refused_in_blocks() {
+fn t06_non_p2pkh_outputs_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let hash = key_hash(2);
@@ -376,10 +386,10 @@ fn t06_other_output_scripts_are_refused_in_blocks() {
         tx.outputs[0].script_pubkey = script.clone().into();
         sign_input(&mut tx, 0, &testing::key(1));
         let block = chain.block_on(tip(&chain), vec![tx], 0);
-        assert_eq!(refusal(&chain, &block), "bad-txns-vout-not-p2pkh");
+        assert_eq!(reject_reason(&chain, &block), "bad-txns-vout-not-p2pkh");
         let coinbase = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
             block.transactions[0].outputs[0].script_pubkey = script.clone().into();
         });
-        assert_eq!(refusal(&chain, &coinbase), "bad-txns-vout-not-p2pkh");
+        assert_eq!(reject_reason(&chain, &coinbase), "bad-txns-vout-not-p2pkh");
     }
 }

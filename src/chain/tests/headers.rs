@@ -1,9 +1,10 @@
-//! Rows H of the faults: headers and clocks.
+//! Header failure scenarios (H): proof of work, versions, timestamps and clocks.
 
 use super::*;
 use crate::primitives::{BlockHeader, CompactTarget};
 
-/// A child of the tip's header, changed and solved for the target that it states where that is one.
+/// A child header of the tip, modified by `change`. It is mined only if it still has the regtest
+/// target.
 fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHeader {
     let mut header = chain.block_on(tip(chain), Vec::new(), 0).header;
     change(&mut header);
@@ -13,9 +14,9 @@ fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHead
     header
 }
 
-/// H1: nothing of a header without work, or for another target, is stored.
+/// H1: a header with insufficient work or the wrong target is not stored.
 #[test]
-fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
+fn h01_headers_with_invalid_work_are_not_stored() {
     let chain = TestChain::new();
     chain.extend(1);
     let dump = chain.reader().store().dump();
@@ -24,7 +25,7 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
     while high.bits.to_target().unwrap().is_met_by(&high.hash()) {
         high.nonce += 1;
     }
-    // The target of regtest's limit is met by half of all hashes: a harder one that is met is a wrong one all the same.
+    // A harder target than required is invalid too, even if the hash meets it.
     let mut harder = header(&chain, |header| header.bits = CompactTarget(0x2040_0000));
     solve(&mut harder);
     for (header, reason) in [
@@ -39,23 +40,23 @@ fn h01_headers_without_the_work_are_refused_before_they_are_stored() {
         (of_bits(0x1d00_ffff), "high-hash"),
         (harder, "bad-diffbits"),
     ] {
-        let judged = chain.handle().check_header(&header);
-        assert_eq!(judged.unwrap_err().reject_reason(), reason, "{header:?}");
-        let taken = chain.handle().submit_headers_blocking(vec![header]);
-        assert_eq!(taken.unwrap_err().reject_reason(), reason);
+        let validated = chain.handle().check_header(&header);
+        assert_eq!(validated.unwrap_err().reject_reason(), reason, "{header:?}");
+        let accepted = chain.handle().submit_headers_blocking(vec![header]);
+        assert_eq!(accepted.unwrap_err().reject_reason(), reason);
         assert_eq!(chain.reader().header_info(&header.hash()), None);
     }
     assert_eq!(chain.reader().store().dump(), dump);
 }
 
-/// H1: versions that BIP34, BIP66 and BIP65 retired, and negative ones.
+/// H1: versions made obsolete by BIP34, BIP66 and BIP65, and negative versions.
 #[test]
-fn h01_retired_versions_are_refused() {
+fn h01_obsolete_versions_are_rejected() {
     let chain = TestChain::new();
     for version in [i32::MIN, -1, 0, 1, 2, 3] {
         let header = header(&chain, |header| header.version = version);
-        let refused = chain.handle().check_header(&header).unwrap_err();
-        assert_eq!(refused.reject_reason(), "bad-version", "{version}");
+        let rejected = chain.handle().check_header(&header).unwrap_err();
+        assert_eq!(rejected.reject_reason(), "bad-version", "{version}");
     }
     for version in [4, i32::MAX] {
         let header = header(&chain, |header| header.version = version);
@@ -63,46 +64,47 @@ fn h01_retired_versions_are_refused() {
     }
 }
 
-/// H2: later than the median of the eleven blocks before, by a second at least.
+/// H2: the timestamp must exceed the median time past by at least one second.
 #[test]
-fn h02_the_median_of_times_is_too_old_and_a_second_later_is_not() {
+fn h02_timestamp_must_exceed_median_time_past() {
     let chain = TestChain::new();
     for count in 0..13 {
         let median = chain.reader().tip().median_time_past;
         for (time, reason) in [(median, Some("time-too-old")), (median + 1, None)] {
             let header = header(&chain, |header| header.time = time);
-            let refused = chain.handle().check_header(&header).err();
-            let found = refused.map(|error| error.reject_reason());
+            let rejected = chain.handle().check_header(&header).err();
+            let found = rejected.map(|error| error.reject_reason());
             assert_eq!(found, reason, "after {count} blocks");
         }
         chain.extend(1);
     }
 }
 
-/// H3: a header from the future is not remembered, and it is judged last: one that is wrong for ever is never called early.
+/// H3: a future header is not stored. The future check runs last, so a permanently invalid header
+/// is never reported as too new.
 #[test]
-fn h03_what_is_early_and_wrong_is_wrong() {
+fn h03_invalid_future_header_is_reported_as_invalid() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let early = u32::try_from(limit + 1).unwrap();
     let both = header(&chain, |header| {
         (header.time, header.version) = (early, 1);
     });
-    let refused = chain.handle().submit_headers_blocking(vec![both]);
-    assert_eq!(refused.unwrap_err().reject_reason(), "bad-version");
+    let rejected = chain.handle().submit_headers_blocking(vec![both]);
+    assert_eq!(rejected.unwrap_err().reject_reason(), "bad-version");
     let only_early = header(&chain, |header| header.time = early);
-    let refused = chain.handle().submit_headers_blocking(vec![only_early]);
-    assert_eq!(refused, Err(SubmitError::Future { time: early, limit }));
+    let rejected = chain.handle().submit_headers_blocking(vec![only_early]);
+    assert_eq!(rejected, Err(SubmitError::Future { time: early, limit }));
     assert_eq!(chain.reader().header_info(&only_early.hash()), None);
     chain.clock.fetch_add(1, Ordering::Relaxed);
-    let taken = chain.handle().submit_headers_blocking(vec![only_early]);
-    assert_eq!(taken.unwrap().new, 1);
+    let accepted = chain.handle().submit_headers_blocking(vec![only_early]);
+    assert_eq!(accepted.unwrap().new, 1);
 }
 
-/// H7: on regtest, as in Bitcoin Core, there is no rule against times that go back; the median alone binds, and no target moves.
-/// How networks that retarget count such times is a law in `consensus::retarget`.
+/// H7: as in Bitcoin Core's regtest, timestamps may decrease as far as the median time past allows,
+/// and the target does not change. `consensus::retarget` tests networks that retarget.
 #[test]
-fn h07_times_may_go_back_as_far_as_the_median() {
+fn h07_timestamps_may_decrease_to_median_time_past() {
     let chain = TestChain::new();
     chain.extend(11);
     let far = u32::try_from(chain.clock.load(Ordering::Relaxed) + 7000).unwrap();
@@ -113,12 +115,13 @@ fn h07_times_may_go_back_as_far_as_the_median() {
         });
         chain.submit(&block).unwrap();
     }
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// H8: the clock jumps by a day and by a year, both ways, to before the first block and to the end of time, and comes back.
+/// H8: the clock jumps a day and a year in both directions, to before genesis and to `u64::MAX`,
+/// and back.
 #[test]
-fn h08_a_clock_that_jumps_stops_nothing() {
+fn h08_chain_survives_clock_jumps() {
     const DAY: u64 = 86_400;
     let mut chain = TestChain::new();
     chain.extend(3);
@@ -133,7 +136,7 @@ fn h08_a_clock_that_jumps_stops_nothing() {
         u64::MAX,
     ] {
         chain.clock.store(clock, Ordering::Relaxed);
-        // Its times follow the parent's, which are right.
+        // The block's timestamp follows its parent's, not the faulty clock.
         let block = chain.block_on(tip(&chain), Vec::new(), 0);
         let limit = clock.saturating_add(7200);
         if u64::from(block.header.time) > limit {
@@ -149,17 +152,18 @@ fn h08_a_clock_that_jumps_stops_nothing() {
             ));
         }
         chain.restart();
-        assert_sound(&chain);
-        // The clock is right again, and so is every verdict.
+        assert_consistent(&chain);
+        // With the clock corrected, blocks are accepted again.
         chain.clock.store(right, Ordering::Relaxed);
         chain.extend(1);
     }
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// H9: times at the end of 32 bits: the last possible block is taken, and nothing can follow it.
+/// H9: blocks are accepted up to the 32-bit timestamp limit. After that, every block is rejected as
+/// too old.
 #[test]
-fn h09_time_ends_in_2106_with_a_verdict() {
+fn h09_timestamp_limit_in_2106_rejects_blocks_without_overflow() {
     let last = |chain: &TestChain| {
         chain.block_with(tip(chain), Vec::new(), 0, |block| {
             block.header.time = u32::MAX
@@ -178,20 +182,20 @@ fn h09_time_ends_in_2106_with_a_verdict() {
         let block = last(&chain);
         chain.submit(&block).unwrap();
     }
-    let refused = chain.submit(&last(&chain)).unwrap_err();
-    assert_eq!(refused.reject_reason(), "time-too-old");
-    assert_sound(&chain);
+    let rejected = chain.submit(&last(&chain)).unwrap_err();
+    assert_eq!(rejected.reject_reason(), "time-too-old");
+    assert_consistent(&chain);
 }
 
-/// P12: questions for headers that name nothing we have, or the wrong end, get an answer of bounded length from the shared block
-/// on.
+/// P12: a headers request with an unknown locator or an unreachable stop hash gets a bounded
+/// response that starts after the fork point.
 ///
 /// ```text
 /// genesis ── a1 … a10 ── a11 … a40    (active)
 ///                    └── b1 … b5
 /// ```
 #[test]
-fn p12_strange_locators_and_stops_get_a_bounded_answer() {
+fn p12_unknown_locators_and_stop_hashes_get_bounded_response() {
     let chain = TestChain::new();
     let blocks = chain.extend(40);
     let mut side = Vec::new();
@@ -219,7 +223,7 @@ fn p12_strange_locators_and_stops_get_a_bounded_answer() {
     assert_eq!(heights(&side, unknown, 2_000), up_to(11, 40));
     let (tip, middle) = (blocks[39].hash(), blocks[19].hash());
     assert_eq!(heights(&[middle], tip, 5), up_to(21, 25));
-    // A stop that lies before the start never comes.
+    // A stop hash before the start is never reached.
     assert_eq!(heights(&[middle], blocks[4].hash(), 2_000), up_to(21, 40));
     assert!(heights(&[tip], unknown, 2_000).is_empty());
 }

@@ -1,27 +1,28 @@
-//! Rows B19 to B23: reorganisations, ties, and what they cost.
+//! Failure scenarios B19 to B23: reorgs, tie-breaking and validation cost.
 
 use std::sync::Arc;
 
-use super::activation::Change;
-use super::engine::{Engine, Pending};
+use super::activation::TipChange;
+use super::engine::{Engine, PendingWrite};
 use super::*;
 use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{OutPoint, Transaction, UncheckedAmount};
 use crate::storage::Store;
 
-/// `len` blocks on `parent` as bodies, each with the payment that `payment` makes of the block before it.
+/// Builds `len` blocks on `parent` and submits their headers. Each contains the transaction that
+/// `spend` derives from the previous block.
 fn paying_branch(
     chain: &TestChain,
     parent: BlockHash,
     len: u32,
     salt: u32,
-    payment: impl Fn(&Block) -> Option<Transaction>,
+    spend: impl Fn(&Block) -> Option<Transaction>,
 ) -> Vec<Block> {
     let mut blocks: Vec<Block> = Vec::new();
     for _ in 0..len {
         let on = blocks.last().map_or(parent, Block::hash);
-        let payments = blocks.last().and_then(&payment).into_iter().collect();
-        let block = chain.block_on(on, payments, salt);
+        let spends = blocks.last().and_then(&spend).into_iter().collect();
+        let block = chain.block_on(on, spends, salt);
         chain
             .handle()
             .submit_headers_blocking(vec![block.header])
@@ -31,13 +32,13 @@ fn paying_branch(
     blocks
 }
 
-/// B19: the second of a heavier branch's blocks is invalid, and blocks follow it.
+/// B19: a branch with more work has an invalid block in the middle.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 ── b2 (pays itself too much) ── b3 ── b4
+///  └── b1 ── b2 (coinbase overpays) ── b3 ── b4
 /// ```
 #[test]
-fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
+fn b19_invalid_block_inside_heavier_branch_changes_nothing() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -51,13 +52,13 @@ fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
         .unwrap();
     let rest = branch(&chain, b2.hash(), 2, 1);
     let (before, stats) = (active_state(&chain), chain.reader().coin_stats().unwrap());
-    // Last first, so that the whole branch is judged at once.
+    // Submit in reverse order, so that the whole branch is validated at once.
     for block in rest.iter().rev().chain([&b2]) {
         chain.submit(block).unwrap();
         assert_eq!(tip(&chain), a[1].hash());
     }
     chain.submit(&b1).unwrap();
-    assert_eq!(tip(&chain), a[1].hash(), "b1 alone is no better");
+    assert_eq!(tip(&chain), a[1].hash(), "b1 alone has less work");
     assert_eq!(active_state(&chain), before);
     assert_eq!(chain.reader().coin_stats().unwrap(), stats);
     let invalid = |hash| chain.reader().header_info(&hash).unwrap().is_invalid;
@@ -65,12 +66,13 @@ fn b19_a_heavier_branch_with_a_bad_block_in_its_midst_changes_nothing() {
     assert_eq!(chain.submit(&b2), Err(SubmitError::KnownInvalid(b2.hash())));
     chain.restart();
     assert_eq!(active_state(&chain), before);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B20: an invalid block again, and its child, are answered from memory: nothing is read, nothing is written.
+/// B20: a resubmitted invalid block and its child are rejected from the block index, without
+/// database access.
 #[test]
-fn b20_an_invalid_block_is_not_judged_again() {
+fn b20_invalid_block_is_not_revalidated() {
     let mut chain = TestChain::new();
     let base = chain.extend(1);
     let bad = chain.block_with(base[0].hash(), Vec::new(), 0, |block| {
@@ -96,13 +98,13 @@ fn b20_an_invalid_block_is_not_judged_again() {
     }
 }
 
-/// B21: both branches pay in every block, and some of the payments are the same.
+/// B21: reorgs between branches whose blocks contain transactions.
 /// ```text
-/// 0 ── 1 ── a1 … an          active, n payments
+/// 0 ── 1 ── a1 … an          active
 ///       └── b1 … bn ── b(n+1)
 /// ```
 #[test]
-fn b21_reorganisations_of_any_depth_end_in_the_state_of_the_winner() {
+fn b21_reorg_of_any_depth_yields_state_of_winning_branch() {
     for depth in [1, 6, 100, 1_088] {
         let mut chain = TestChain::new();
         let base = chain.extend(1);
@@ -137,15 +139,20 @@ fn b21_reorganisations_of_any_depth_end_in_the_state_of_the_winner() {
             .handle()
             .invalidate_block_blocking(b[0].hash())
             .unwrap();
-        assert_eq!(active_state(&chain), old, "and all the way back");
+        assert_eq!(
+            active_state(&chain),
+            old,
+            "the reverse reorg restores the state"
+        );
         chain.restart();
         assert_eq!(active_state(&chain), old);
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
-/// What happened, in short: `-3` for a block that was left at height 3, `+3` for one that was entered.
-fn told(events: &mut EventReader) -> Vec<String> {
+/// Summarizes the pending events: `-3` for a block disconnected at height 3, `+3` for one
+/// connected.
+fn published_events(events: &mut EventReader) -> Vec<String> {
     let events = std::iter::from_fn(|| events.try_next());
     let names = events.filter_map(|event| match &*event.unwrap().1 {
         Event::Chain(ChainEvent::Disconnected { height, .. }) => Some(format!("-{height}")),
@@ -161,18 +168,21 @@ fn told(events: &mut EventReader) -> Vec<String> {
     names.collect()
 }
 
-fn way(down: std::ops::RangeInclusive<u32>, up: std::ops::RangeInclusive<u32>) -> Vec<String> {
+fn reorg_events(
+    down: std::ops::RangeInclusive<u32>,
+    up: std::ops::RangeInclusive<u32>,
+) -> Vec<String> {
     let down = down.rev().map(|height| format!("-{height}"));
     down.chain(up.map(|height| format!("+{height}"))).collect()
 }
 
-/// B21: a deep reorganisation is written in several batches, and told as one.
+/// B21: a deep reorg is written in several batches but published as one reorg.
 /// ```text
 /// 0 ── a1 … a100
 ///  └── b1 … b100 ── b101
 /// ```
 #[test]
-fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
+fn b21_multi_batch_reorg_is_published_as_one() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(100);
@@ -181,22 +191,26 @@ fn b21_a_reorganisation_of_several_batches_is_one_to_everybody() {
         chain.submit(block).unwrap();
     }
     let mut events = chain.handle().subscribe();
-    let moves = chain.reader().moves();
+    let changes_before = chain.reader().tip_change_count();
     chain.submit(&b[100]).unwrap();
-    assert!(chain.reader().moves() > moves + 2, "it was one batch");
-    let mut expected = way(1..=100, 1..=101);
+    assert!(
+        chain.reader().tip_change_count() > changes_before + 2,
+        "expected several batches"
+    );
+    let mut expected = reorg_events(1..=100, 1..=101);
     expected.extend(["reorg 100/101".to_owned(), "tip 101".to_owned()]);
-    assert_eq!(told(&mut events), expected);
-    assert_sound(&chain);
+    assert_eq!(published_events(&mut events), expected);
+    assert_consistent(&chain);
 }
 
-/// S1: the reorganisation of a healed partition took longer than a shutdown may.
+/// S1: a reorg, such as after a network partition, can outlast the shutdown, so it is deferred to
+/// the next startup.
 /// ```text
-/// 0 ── a1 ── a2 ── a3                a3 comes while the node ends: it is on the disk, and the tip
-///  └── b1 ── b2 ── b3 ── b4          b4, too, and the next start goes there
+/// 0 ── a1 ── a2 ── a3                a3 arrives during shutdown and becomes the tip
+///  └── b1 ── b2 ── b3 ── b4          b4 is stored, and activated at the next startup
 /// ```
 #[test]
-fn s01_a_reorganisation_is_left_to_the_next_start() {
+fn s01_shutdown_defers_reorg_to_next_startup() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -204,7 +218,7 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
     for block in &b[..2] {
         chain.submit(block).unwrap();
     }
-    chain.handle().begin_end();
+    chain.handle().begin_shutdown();
     let a3 = chain.extend(1);
     assert_eq!(tip(&chain), a3[0].hash());
     for block in &b[2..] {
@@ -217,17 +231,18 @@ fn s01_a_reorganisation_is_left_to_the_next_start() {
     assert_eq!(tip(&chain), a3[0].hash());
     chain.restart();
     assert_eq!(tip(&chain), b[3].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B19, B21: the last block of a long heavier branch is invalid, when batches were written on the way to it. Whoever looked
-/// meanwhile may have seen any of its blocks as the tip, so they are told: else the mempool keeps what spends their coins.
+/// B19, B21: the last block of a long branch is invalid, after batches were already committed.
+/// Readers may have seen those blocks as the tip, so their events must be published. Otherwise the
+/// mempool could keep transactions that spend their outputs.
 /// ```text
 /// 0 ── a1 … a100
-///  └── b1 … b100 ── b101 (pays itself too much)
+///  └── b1 … b100 ── b101 (coinbase overpays)
 /// ```
 #[test]
-fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
+fn b21_partly_committed_reorg_to_invalid_branch_is_reverted() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(100);
@@ -236,50 +251,57 @@ fn b21_the_way_to_a_branch_that_is_bad_high_up_leads_back() {
         chain.submit(block).unwrap();
     }
     let before = active_state(&chain);
-    assert_eq!(chain.reader().retreats(), 0, "the chain has only grown");
+    assert_eq!(
+        chain.reader().rollback_count(),
+        0,
+        "the chain has only grown"
+    );
     let bad = chain.block_with(b[99].hash(), Vec::new(), 1, |block| {
         block.transactions[0].outputs[0].value = UncheckedAmount(51 * COIN);
     });
     let mut events = chain.handle().subscribe();
-    let refused = chain.submit(&bad);
+    let rejected = chain.submit(&bad);
     assert!(matches!(
-        refused,
+        rejected,
         Err(SubmitError::Invalid(RuleError::CoinbaseAmount { .. }))
     ));
     assert_eq!(tip(&chain), a[99].hash());
-    assert!(chain.reader().retreats() > 1, "it was left all the same");
-    let told = told(&mut events);
-    let turned_at = told.iter().find_map(|name| name.strip_prefix("tip "));
+    assert!(
+        chain.reader().rollback_count() > 1,
+        "blocks were disconnected in between"
+    );
+    let published = published_events(&mut events);
+    let turned_at = published.iter().find_map(|name| name.strip_prefix("tip "));
     let turned_at: u32 = turned_at.unwrap().parse().unwrap();
-    assert!((1..=100).contains(&turned_at), "{told:?}");
-    let mut expected = way(1..=100, 1..=turned_at);
+    assert!((1..=100).contains(&turned_at), "{published:?}");
+    let mut expected = reorg_events(1..=100, 1..=turned_at);
     expected.push(format!("reorg 100/{turned_at}"));
     expected.push(format!("tip {turned_at}"));
-    expected.extend(way(1..=turned_at, 1..=100));
+    expected.extend(reorg_events(1..=turned_at, 1..=100));
     expected.push(format!("reorg {turned_at}/100"));
     expected.push("tip 100".to_owned());
-    assert_eq!(told, expected);
+    assert_eq!(published, expected);
     assert_eq!(active_state(&chain), before);
     chain.restart();
     assert_eq!(active_state(&chain), before);
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B21: killed between two batches, it goes on to the best chain by itself, and a mark is there with what it leads to or not at
-/// all.
+/// B21: after a crash between two batches, startup continues to the best chain. The invalid flag
+/// and the resulting reorg take effect together or not at all.
 /// ```text
-/// 0 ── a1 (marked) … a200
+/// 0 ── a1 (invalidated) … a200
 ///  └── b1 … b100
 /// ```
 #[test]
-fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
+fn b21_crash_between_batches_recovers_old_or_new_chain() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = source.extend(200);
     let b = branch(&source, genesis, 100, 1);
     let spec = source.reader().spec();
     let now = u64::from(a[199].header.time);
-    let (mut stayed, mut went) = (0, 0);
+    let (mut on_old_chain, mut on_new_chain) = (0, 0);
     for steps in 0.. {
         let dir = tempfile::tempdir().unwrap();
         let open = || {
@@ -292,45 +314,50 @@ fn b21_a_kill_between_the_batches_of_a_change_leaves_one_end_of_it() {
             engine.accept_block(block, now).unwrap();
         }
         let marked = a[0].hash();
-        engine.shared().tree_mut().mark_invalid(&marked);
-        let mark = Pending {
+        engine.shared().block_index_mut().mark_invalid(&marked);
+        let pending = PendingWrite {
             block: None,
             raw: Vec::new(),
             changed: vec![marked],
-            followed: false,
+            defer_sync: false,
         };
-        let mut change = Change::new(Some(&mark));
+        let mut change = TipChange::new(Some(&pending));
         let is_over = (0..steps).any(|_| !engine.step(&mut change, now).unwrap());
         drop(engine);
         let engine = open();
-        let is_marked = engine.shared().tree().is_bad(&marked);
+        let is_marked = engine.shared().block_index().is_invalid(&marked);
         let end = if is_marked { &b[99] } else { &a[199] };
         assert_eq!(engine.stats.tip, end.hash(), "after {steps} batches");
-        (stayed, went) = match is_marked {
-            true => (stayed, went + 1),
-            false => (stayed + 1, went),
+        (on_old_chain, on_new_chain) = if is_marked {
+            (on_old_chain, on_new_chain + 1)
+        } else {
+            (on_old_chain + 1, on_new_chain)
         };
         let reader = ChainReader::new(Arc::clone(engine.shared()));
-        assert!(reader.audit(&mut |_| {}).unwrap().is_sound());
+        assert!(reader.audit(&mut |_| {}).unwrap().is_consistent());
         if is_over {
             break;
         }
     }
-    assert!(stayed > 2 && went > 2, "{stayed} stayed, {went} went");
+    assert!(
+        on_old_chain > 2 && on_new_chain > 2,
+        "{on_old_chain} on the old chain, {on_new_chain} on the new"
+    );
 }
 
-/// B22: of equal work the block whose body was complete first stays, whatever order the headers came in, also after a restart.
+/// B22: on equal work, the branch whose bodies were complete first wins, regardless of header order
+/// and restarts.
 /// ```text
 /// 0 ── a1 ── a2
 ///  └── b1 ── b2
 /// ```
 #[test]
-fn b22_the_first_whole_branch_wins_a_tie() {
+fn b22_first_complete_branch_wins_tie() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = branch(&source, genesis, 2, 1);
     let b = branch(&source, genesis, 2, 2);
-    // The order of the bodies, and who must win: who is whole first.
+    // Each case is an order of bodies and the expected winner.
     let orders: [([&Block; 4], &Block); 4] = [
         ([&a[0], &a[1], &b[0], &b[1]], &a[1]),
         ([&b[0], &b[1], &a[0], &a[1]], &b[1]),
@@ -351,7 +378,8 @@ fn b22_the_first_whole_branch_wins_a_tie() {
                     if restart_after == index {
                         chain.restart();
                     }
-                    // A body whose parent's header is unknown is refused; who sends it sends the parent first.
+                    // A block with an unknown parent is rejected, so send the parent's header
+                    // first.
                     if !headers_first {
                         let parent = if a.contains(block) { &a[0] } else { &b[0] };
                         let headers = vec![parent.header, block.header];
@@ -361,20 +389,20 @@ fn b22_the_first_whole_branch_wins_a_tie() {
                 }
                 chain.restart();
                 assert_eq!(tip(&chain), winner.hash());
-                assert_sound(&chain);
+                assert_consistent(&chain);
             }
         }
     }
 }
 
-/// B22: a block that is preferred counts as the first, and the order of the others stays.
+/// B22: `preciousblock` moves a block to the front and keeps the order of the others.
 /// ```text
 /// 0 ── a      received in this order
 ///  ├── b
 ///  └── c
 /// ```
 #[test]
-fn b22_a_preferred_block_comes_first_and_the_others_in_their_order() {
+fn b22_precious_block_wins_tie_and_others_keep_their_order() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let [a, b, c] = [1, 2, 3].map(|salt| {
@@ -392,13 +420,13 @@ fn b22_a_preferred_block_comes_first_and_the_others_in_their_order() {
     assert_eq!(tip(&chain), genesis);
 }
 
-/// B22: of headers of equal work the active chain's stay the best, also when it is opened again.
+/// B22: among header chains of equal work, the active chain stays the best, also after a restart.
 /// ```text
 /// 0 ── a1 ── a2      active
 ///  └── h1 ── h2      headers only, several of these
 /// ```
 #[test]
-fn b22_the_active_chain_has_the_best_of_equal_headers() {
+fn b22_active_chain_is_best_header_chain_on_equal_work() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -411,10 +439,10 @@ fn b22_the_active_chain_has_the_best_of_equal_headers() {
     }
 }
 
-/// B23: a block of a million bytes, of chained payments or of inputs, is connected; how long it takes is printed by
-/// `cargo test --release b23_ -- --nocapture` and decides nothing. The counts that make it linear are tested in `consensus`.
+/// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
+/// (`cargo test --release b23_ -- --nocapture`); `consensus` tests that the cost is linear.
 #[test]
-fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
+fn b23_full_blocks_of_inputs_or_chained_transactions_connect() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 1,
@@ -441,14 +469,14 @@ fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
     };
     let one = pay(1, &coins(0..6_650), &[(2, COIN)]);
     let block = chain.block_on(tip(&chain), vec![one], 0);
-    timed("one payment of 6,650 inputs", &chain, &block);
+    timed("one transaction with 6,650 inputs", &chain, &block);
 
     let many: Vec<Transaction> = coins(6_650..13_300)
         .chunks(100)
         .map(|coins| pay(1, coins, &[(2, COIN / 100)]))
         .collect();
     let block = chain.block_on(tip(&chain), many, 0);
-    timed("67 payments of 100 inputs", &chain, &block);
+    timed("67 transactions with 100 inputs", &chain, &block);
 
     let mut coin = coinbase_coin(&chain.extend(1)[0]);
     let family: Vec<Transaction> = (0..5_150)
@@ -462,6 +490,6 @@ fn b23_a_megabyte_of_inputs_or_of_chained_payments() {
         })
         .collect();
     let block = chain.block_on(tip(&chain), family, 0);
-    timed("5,150 payments, each spending the last", &chain, &block);
-    assert_sound(&chain);
+    timed("5,150 chained transactions", &chain, &block);
+    assert_consistent(&chain);
 }

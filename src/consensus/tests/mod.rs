@@ -1,4 +1,5 @@
-//! Laws of the rules that need no chain, with the ids of the faults they cover.
+//! Tests of the consensus rules that need no chain. Name prefixes refer to the failure scenarios in
+//! `tests/faults.md`.
 
 mod limits;
 mod scripts;
@@ -18,7 +19,7 @@ fn key_hash() -> PubkeyHash {
     key().public_key().pubkey_hash()
 }
 
-/// A coin of [`key`] that may be spent at any time.
+/// A non-coinbase coin of [`key`], spendable at any time.
 fn coin(value: Amount) -> Coin {
     Coin {
         value,
@@ -35,8 +36,8 @@ fn outpoint(number: u8) -> OutPoint {
     }
 }
 
-/// A payment of `coins`, signed.
-fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
+/// A signed transaction that spends `coins`.
+fn spend_tx(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
     let input = |coin: &OutPoint| TxIn {
         previous_output: *coin,
         script_sig: Script::default(),
@@ -58,10 +59,10 @@ fn payment(coins: &[OutPoint], outputs: &[u64]) -> Transaction {
     tx
 }
 
-/// A block at height 1 with a coinbase that takes nothing, and `transactions`.
+/// A block at height 1 with a zero-value coinbase, followed by `transactions`.
 fn block(transactions: Vec<Transaction>) -> Block {
     let mut block = ChainSpec::regtest().genesis_block();
-    let mut coinbase = payment(&[OutPoint::NULL], &[0]);
+    let mut coinbase = spend_tx(&[OutPoint::NULL], &[0]);
     coinbase.inputs[0].script_sig = vec![0x51, 0].into();
     block.transactions = [vec![coinbase], transactions].concat();
     block.header.merkle_root = block.compute_merkle_root().0;

@@ -1,16 +1,17 @@
-//! Reading a database that may be damaged: without changing it, past what cannot be read, and row against row.
+//! Access to a possibly corrupt database: read-only opening, RocksDB repair, scans that skip
+//! unreadable ranges, and entry-by-entry comparison.
 //!
-//! Nothing here decides what a damaged chain means; that is `chain::reindex`'s and `chain::inspect`'s part.
+//! `chain::reindex` and `chain::verify` interpret the results.
 
 use super::addresses::parse_history;
 use super::*;
 use crate::primitives::{BlockHeader, HEADER_LEN};
 
-/// How many bytes of the last good key are kept while looking for the next readable row: from a small step to a large one. A
-/// damaged table block holds neighbouring keys, so that a long common beginning is left first.
+/// Prefix lengths of the last good key to seek past after a read error, from the smallest jump to
+/// the largest. A corrupt SST block holds adjacent keys, so long prefixes are tried first.
 const SKIP_PREFIXES: [usize; 6] = [8, 6, 4, 3, 2, 1];
 
-/// Columns that follow from the blocks of the active chain.
+/// Column families derived from the blocks of the active chain.
 const DERIVED: [&str; 6] = [
     column::HEIGHTS,
     column::UNDO,
@@ -20,46 +21,46 @@ const DERIVED: [&str; 6] = [
     column::TRANSACTIONS,
 ];
 
-/// What a database says of itself.
+/// The identity records of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The version of its records; none in a database that was never written.
+    /// The schema version. `None` if the database was never written.
     pub schema: Option<u32>,
-    /// The network, if it is recorded.
+    /// The chain ID, if stored.
     pub chain_id: Option<ChainId>,
-    /// The network's spec as TOML, if it is recorded.
+    /// The chain spec as TOML, if stored.
     pub spec: Option<String>,
 }
 
-/// What a scan past damaged places found.
+/// The result of a scan that skips unreadable ranges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// Rows that were read.
+    /// Number of entries read.
     pub rows: u64,
-    /// Places where reading failed, at each of which an unknown number of rows is lost; and rows that are not as they were written,
-    /// where these are looked for.
+    /// Number of read failures, each of which loses an unknown number of entries. Includes checksum
+    /// mismatches if the scan verifies checksums.
     pub unreadable: u64,
-    /// What the database said at the first of them.
+    /// The message of the first failure.
     pub first_error: Option<String>,
 }
 
-/// A row that two databases of one chain do not share.
+/// An entry that differs between two databases of the same chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// The column.
+    /// Name of the column family.
     pub column: &'static str,
     /// The key, in hexadecimal.
     pub key: String,
-    /// Which of the two has what.
+    /// How the entry differs: missing, unexpected, or with another value.
     pub what: &'static str,
 }
 
 impl Store {
-    /// Opens a database for reading only. Takes no lock, and sees what was on the disk at this moment: a running node's later
-    /// writes do not appear. Its identity is not checked.
+    /// Opens a database read-only, without locking it or checking its identity. It sees a snapshot:
+    /// a running node's later writes do not appear.
     ///
     /// # Errors
-    /// What RocksDB says of a database that it cannot open.
+    /// RocksDB's error if the database cannot be opened.
     pub fn open_read_only(path: &Path) -> Result<Self, StorageError> {
         let mut options = database_options();
         options.create_if_missing(false);
@@ -67,16 +68,16 @@ impl Store {
         let columns =
             column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
         let db = DB::open_cf_descriptors_read_only(&options, path, columns, false)?;
-        Ok(Self::of(db, path))
+        Ok(Self::from_db(db, path))
     }
 
-    /// Puts together again what RocksDB finds in the folder `path`, and opens it. Rows may be missing, and rows that had been
-    /// deleted may be back, so the result is good for bodies and headers only, whose hashes tell whether they are right.
+    /// Repairs the database in `path` with RocksDB and opens it. Entries may be missing and deleted
+    /// entries may reappear, so use only headers and bodies, which their hashes verify.
     ///
-    /// The folder is changed: give it a copy.
+    /// This modifies the directory, so pass a copy.
     ///
     /// # Errors
-    /// What RocksDB says where nothing can be put together.
+    /// RocksDB's error if the repair fails.
     pub fn open_repaired(path: &Path) -> Result<Self, StorageError> {
         let options = database_options();
         let open = || {
@@ -84,7 +85,7 @@ impl Store {
                 column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
             DB::open_cf_descriptors(&options, path, columns)
         };
-        // With its log of files whole, all that a database lacks may be the pointer to it; then nothing is lost.
+        // If the MANIFEST is intact and only `CURRENT` is lost, restoring that file loses no data.
         let db = match point_to_newest_manifest(path).map(|()| open()) {
             Some(Ok(db)) => db,
             Some(Err(_)) | None => {
@@ -92,18 +93,18 @@ impl Store {
                 open()?
             }
         };
-        Ok(Self::of(db, path))
+        Ok(Self::from_db(db, path))
     }
 
-    /// Its folder.
+    /// The database directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What the database says of itself. Of a newer schema, no more than its version.
+    /// Reads the identity records. For a newer schema, only the version is read.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn identity(&self) -> Result<Identity, StorageError> {
         let schema = self.get(column::META, meta::SCHEMA)?;
         let schema = schema
@@ -111,7 +112,7 @@ impl Store {
             .map(u32::from_be_bytes);
         let read = |key| match schema {
             Some(found) if found > SCHEMA_VERSION => Ok(None),
-            // It had no checksums.
+            // Schema 1 had no checksums.
             Some(1) => Ok(self.db.get_cf(self.column(column::META), key)?),
             Some(_) | None => self.get(column::META, key),
         };
@@ -126,20 +127,20 @@ impl Store {
         })
     }
 
-    /// What is known of a header.
+    /// Reads a header record.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn header(&self, hash: &BlockHash) -> Result<Option<HeaderRecord>, StorageError> {
         self.get(column::HEADERS, hash.as_bytes())?
             .map(|bytes| decode_header(hash.as_bytes(), &bytes))
             .transpose()
     }
 
-    /// One coin of an address.
+    /// Looks up one UTXO in the address index.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn address_coin(
         &self,
         hash: &PubkeyHash,
@@ -151,10 +152,10 @@ impl Store {
             .transpose()
     }
 
-    /// Whether the transaction at a place of the active chain is in an address's history.
+    /// Whether an address's history has `txid` at the given height and index.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Fails on an I/O error or a corrupt record.
     pub fn has_history(
         &self,
         hash: &PubkeyHash,
@@ -167,52 +168,53 @@ impl Store {
         Ok(found.as_deref() == Some(&txid.as_bytes()[..]))
     }
 
-    /// Whether whoever made the database in `path` was killed before it had all columns. Nothing was ever written to it then.
+    /// Whether the creation of the database in `path` was interrupted before all column families
+    /// existed. Such a database holds no data.
     #[must_use]
     pub fn lacks_columns(path: &Path) -> bool {
-        let Ok(there) = DB::list_cf(&database_options(), path) else {
+        let Ok(existing) = DB::list_cf(&database_options(), path) else {
             return false;
         };
         let mut files = std::fs::read_dir(path).into_iter().flatten().flatten();
-        let is_table = |path: PathBuf| path.extension().is_some_and(|ending| ending == "sst");
+        let is_table = |path: PathBuf| path.extension().is_some_and(|extension| extension == "sst");
         let has_all = column::ALL
             .iter()
-            .all(|name| there.iter().any(|found| found == name));
+            .all(|name| existing.iter().any(|found| found == name));
         !has_all && !files.any(|file| is_table(file.path()))
     }
 
-    /// Whether there was never a block. An unreadable column has some rows.
+    /// Whether no block was ever stored. An unreadable column family counts as non-empty.
     ///
     /// # Errors
-    /// A failure of the disk, or a damaged record.
+    /// Fails on an I/O error or a corrupt record.
     pub fn is_blank(&self) -> Result<bool, StorageError> {
         let is_empty = |name| {
-            let mut rows = self.db.iterator_cf(self.column(name), IteratorMode::Start);
-            rows.next().is_none()
+            let mut entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
+            entries.next().is_none()
         };
-        // Of `meta`, identity and spec come before the first block.
+        // `meta` gets the identity records before the genesis block is stored.
         let mut others = column::ALL.into_iter().filter(|name| *name != column::META);
         Ok(others.all(is_empty) && self.coin_stats()?.is_none())
     }
 
-    /// Every row of the height index.
+    /// Iterates over the height index.
     pub fn all_heights(&self) -> impl Iterator<Item = Result<(u32, BlockHash), StorageError>> {
-        self.parsed_rows(column::HEIGHTS, |key, value| {
+        self.parsed_entries(column::HEIGHTS, |key, value| {
             let height = u32::from_be_bytes(key.try_into().ok()?);
             Some(Ok((height, BlockHash::from_bytes(value.try_into().ok()?))))
         })
     }
 
-    /// The blocks that undo data is stored for.
+    /// Iterates over the hashes of the blocks that have undo data.
     pub fn all_undo(&self) -> impl Iterator<Item = Result<BlockHash, StorageError>> {
-        self.parsed_rows(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
+        self.parsed_entries(column::UNDO, |key, _| keys::parse_block(key).map(Ok))
     }
 
-    /// Every row of the transaction index.
+    /// Iterates over the transaction index.
     pub fn all_transactions(
         &self,
     ) -> impl Iterator<Item = Result<(Txid, TransactionRecord), StorageError>> {
-        self.parsed_rows(column::TRANSACTIONS, |key, value| {
+        self.parsed_entries(column::TRANSACTIONS, |key, value| {
             let (block, index) = value.split_at_checked(32)?;
             let record = TransactionRecord {
                 block: BlockHash::from_bytes(block.try_into().ok()?),
@@ -222,21 +224,21 @@ impl Store {
         })
     }
 
-    /// Every row of the address history: whose it is, and the row.
+    /// Iterates over the history entries of all addresses.
     pub fn all_history(
         &self,
-    ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryRow), StorageError>> {
-        self.parsed_rows(column::ADDRESS_HISTORY, |key, value| {
+    ) -> impl Iterator<Item = Result<(PubkeyHash, HistoryEntry), StorageError>> {
+        self.parsed_entries(column::ADDRESS_HISTORY, |key, value| {
             let owner = PubkeyHash::from_bytes(key.get(..20)?.try_into().ok()?);
             Some(Ok((owner, parse_history(key, value)?)))
         })
     }
 
-    /// Every row of the coins by address.
+    /// Iterates over the UTXO entries of all addresses.
     pub fn all_address_coins(
         &self,
     ) -> impl Iterator<Item = Result<(PubkeyHash, OutPoint, Coin), StorageError>> {
-        self.parsed_rows(column::ADDRESS_COINS, |key, value| {
+        self.parsed_entries(column::ADDRESS_COINS, |key, value| {
             let owner = PubkeyHash::from_bytes(key.get(..20)?.try_into().ok()?);
             let outpoint = keys::parse_outpoint(key.get(20..)?)?;
             let coin = codec::decode(column::ADDRESS_COINS, key, value);
@@ -244,43 +246,48 @@ impl Store {
         })
     }
 
-    /// Every row of a column; `parse` gives `None` for a malformed one.
-    fn parsed_rows<T>(
+    /// Iterates over a column family. `parse` returns `None` for a malformed entry.
+    fn parsed_entries<T>(
         &self,
         column: &'static str,
         parse: impl Fn(&[u8], &[u8]) -> Option<Result<T, StorageError>>,
     ) -> impl Iterator<Item = Result<T, StorageError>> {
-        self.rows(column, IteratorMode::Start).map(move |row| {
-            let (key, value) = row?;
-            parse(&key, &value)
-                .unwrap_or_else(|| Err(StorageError::damaged(column, &key, "malformed row".into())))
+        self.entries(column, IteratorMode::Start).map(move |entry| {
+            let (key, value) = entry?;
+            parse(&key, &value).unwrap_or_else(|| {
+                Err(StorageError::corrupt(
+                    column,
+                    &key,
+                    "malformed entry".into(),
+                ))
+            })
         })
     }
 
-    /// Every header that can be read, in the order of their hashes. A row whose record is damaged is given as its hash alone.
-    /// Records of the schemas before are read too.
+    /// Visits every readable header in hash order, passing `None` for a corrupt record. Also reads
+    /// older schemas.
     pub fn scan_headers(&self, visit: &mut dyn FnMut(BlockHash, Option<HeaderRecord>)) -> Scan {
-        self.scan(column::HEADERS, &mut |key, row| {
+        self.scan(column::HEADERS, &mut |key, entry| {
             let Ok(hash) = <[u8; 32]>::try_from(key) else {
                 return;
             };
-            let value = seal::open(column::HEADERS, key, row).unwrap_or(row);
+            let value = checksum::verify(column::HEADERS, key, entry).unwrap_or(entry);
             visit(BlockHash::from_bytes(hash), decode_header(key, value).ok());
         })
     }
 
-    /// Every row of the height index that can be read, lowest first.
+    /// Visits every readable entry of the height index, lowest first.
     pub fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
-        self.scan(column::HEIGHTS, &mut |key, row| {
-            let value = seal::open(column::HEIGHTS, key, row).unwrap_or(row);
+        self.scan(column::HEIGHTS, &mut |key, entry| {
+            let value = checksum::verify(column::HEIGHTS, key, entry).unwrap_or(entry);
             if let (Ok(height), Ok(hash)) = (key.try_into(), value.try_into()) {
                 visit(u32::from_be_bytes(height), BlockHash::from_bytes(hash));
             }
         })
     }
 
-    /// Height and hash of every body that can be read, which takes reading them all. Those of the schemas before had no height, and are
-    /// left out.
+    /// Visits the height and hash of every readable body, which requires reading them all. Skips
+    /// bodies of older schemas, whose keys have no height.
     pub fn scan_bodies(&self, visit: &mut dyn FnMut(u32, BlockHash)) {
         self.scan(column::BODIES, &mut |key, _| {
             let height = key.first_chunk().map(|height| u32::from_be_bytes(*height));
@@ -290,29 +297,29 @@ impl Store {
         });
     }
 
-    /// The bytes of a block, if they can be read and begin with the header of this hash. Whether the rest is a block, and the
-    /// header's own, is left to the rules. Bodies of the schemas before are read too: their keys had no height.
+    /// Returns a serialized block if it is readable and starts with the header of `hash`. The
+    /// caller must validate the rest. Also reads older schemas, whose keys have no height.
     pub fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
         let key = keys::block(height, hash);
         let mut keys = [&key[..], hash.as_bytes()].into_iter();
         keys.find_map(|key| {
-            let row = self.db.get_cf(self.column(column::BODIES), key).ok()??;
-            let value = seal::open(column::BODIES, key, &row).unwrap_or(&row);
+            let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
+            let value = checksum::verify(column::BODIES, key, &entry).unwrap_or(&entry);
             let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
             (header.hash() == *hash).then(|| value.to_vec())
         })
     }
 
-    /// Reads every row of every column, and compares checksums: RocksDB's own, and those of the rows; tells `progress` each column.
-    /// The names of the columns with what was found in them.
+    /// Scans every column family, verifying both RocksDB's checksums and the per-value ones, and
+    /// returns the result for each. Calls `progress` before each column family.
     pub fn scan_all(&self, progress: &mut dyn FnMut(&'static str)) -> Vec<(&'static str, Scan)> {
         let columns = column::ALL.iter();
         columns
             .map(|name| {
                 progress(name);
                 let (mut changed, mut first) = (0, None);
-                let mut scan = self.scan(name, &mut |key, row| {
-                    if let Err(error) = seal::open(name, key, row) {
+                let mut scan = self.scan(name, &mut |key, entry| {
+                    if let Err(error) = checksum::verify(name, key, entry) {
                         changed += 1;
                         first.get_or_insert_with(|| error.to_string());
                     }
@@ -324,21 +331,21 @@ impl Store {
             .collect()
     }
 
-    /// Every row of a column that can be read, in the order of the keys, past what cannot.
+    /// Visits every readable entry of a column family in key order, skipping unreadable ranges.
     fn scan(&self, column: &'static str, visit: &mut dyn FnMut(&[u8], &[u8])) -> Scan {
         let mut scan = Scan::default();
-        let mut rows = self.db.raw_iterator_cf(self.column(column));
+        let mut entries = self.db.raw_iterator_cf(self.column(column));
         let mut at: Vec<u8> = Vec::new();
-        rows.seek_to_first();
+        entries.seek_to_first();
         loop {
-            while let Some((key, value)) = rows.item() {
+            while let Some((key, value)) = entries.item() {
                 scan.rows += 1;
                 visit(key, value);
                 at.clear();
                 at.extend_from_slice(key);
-                rows.next();
+                entries.next();
             }
-            let Err(error) = rows.status() else {
+            let Err(error) = entries.status() else {
                 return scan;
             };
             scan.unreadable += 1;
@@ -349,9 +356,9 @@ impl Store {
                     continue;
                 };
                 moved = true;
-                rows.seek(&next);
+                entries.seek(&next);
                 at = next;
-                if rows.valid() || rows.status().is_ok() {
+                if entries.valid() || entries.status().is_ok() {
                     break;
                 }
             }
@@ -361,11 +368,11 @@ impl Store {
         }
     }
 
-    /// The rows that this database and another of the same chain do not share, in the columns that follow from the active
-    /// chain, and how many there are; at most `max` of them are named.
+    /// Compares the derived column families with those of `expected`, a database of the same chain.
+    /// Returns up to `max` differences and their total number.
     ///
     /// # Errors
-    /// A failure of the disk. An unreadable row of this database ends its column with an error; use it on sound ones.
+    /// Fails on the first unreadable entry, so both databases must be fully readable.
     pub fn differences(
         &self,
         expected: &Self,
@@ -374,30 +381,32 @@ impl Store {
         let mut found = Vec::new();
         let mut total = 0;
         for name in DERIVED {
-            let mut mine = self.db.iterator_cf(self.column(name), IteratorMode::Start);
-            let mut theirs = expected
+            let mut actual_entries = self.db.iterator_cf(self.column(name), IteratorMode::Start);
+            let mut expected_entries = expected
                 .db
                 .iterator_cf(expected.column(name), IteratorMode::Start);
-            let mut left = mine.next().transpose()?;
-            let mut right = theirs.next().transpose()?;
+            let mut left = actual_entries.next().transpose()?;
+            let mut right = expected_entries.next().transpose()?;
             loop {
                 let order = match (&left, &right) {
                     (None, None) => break,
                     (Some(_), None) => std::cmp::Ordering::Less,
                     (None, Some(_)) => std::cmp::Ordering::Greater,
-                    (Some((mine, _)), Some((theirs, _))) => mine.cmp(theirs),
+                    (Some((left_key, _)), Some((right_key, _))) => left_key.cmp(right_key),
                 };
-                let row = match order {
+                let entry = match order {
                     std::cmp::Ordering::Less => {
-                        left.as_ref().map(|row| (row, "should not be there"))
+                        left.as_ref().map(|entry| (entry, "should not be there"))
                     }
-                    std::cmp::Ordering::Greater => right.as_ref().map(|row| (row, "is missing")),
+                    std::cmp::Ordering::Greater => {
+                        right.as_ref().map(|entry| (entry, "is missing"))
+                    }
                     std::cmp::Ordering::Equal if left != right => {
-                        left.as_ref().map(|row| (row, "has another value"))
+                        left.as_ref().map(|entry| (entry, "has another value"))
                     }
                     std::cmp::Ordering::Equal => None,
                 };
-                if let Some(((key, _), what)) = row {
+                if let Some(((key, _), what)) = entry {
                     total += 1;
                     if found.len() < max {
                         found.push(Difference {
@@ -408,40 +417,41 @@ impl Store {
                     }
                 }
                 if order.is_le() {
-                    left = mine.next().transpose()?;
+                    left = actual_entries.next().transpose()?;
                 }
                 if order.is_ge() {
-                    right = theirs.next().transpose()?;
+                    right = expected_entries.next().transpose()?;
                 }
             }
         }
         Ok((found, total))
     }
 
-    fn of(db: DB, path: &Path) -> Self {
+    fn from_db(db: DB, path: &Path) -> Self {
         Self {
             db,
             path: path.to_owned(),
         }
     }
 
-    /// Removes a row, for tests that damage a database.
+    /// Deletes an entry, for corruption tests.
     #[cfg(test)]
     pub(crate) fn delete_raw(&self, column: &'static str, key: &[u8]) {
         self.db.delete_cf(self.column(column), key).unwrap();
     }
 }
 
-/// Writes the file that names the manifest in use; none where there is no manifest.
+/// Rewrites `CURRENT` to name the newest MANIFEST. Returns `None` if there is none or the write
+/// fails.
 fn point_to_newest_manifest(path: &Path) -> Option<()> {
     let files = std::fs::read_dir(path).ok()?.flatten();
     let names = files.filter_map(|file| file.file_name().into_string().ok());
-    // The numbers have leading zeros.
+    // The numbers are zero-padded, so the names sort numerically.
     let newest = names.filter(|name| name.starts_with("MANIFEST-")).max()?;
     std::fs::write(path.join("CURRENT"), format!("{newest}\n")).ok()
 }
 
-/// The first key after all that begin with the first `keep` bytes of `key`; none if there is no such key.
+/// The smallest key after all keys that share the first `keep` bytes of `key`, if there is one.
 fn after_prefix(key: &[u8], keep: usize) -> Option<Vec<u8>> {
     let mut next = vec![0; keep];
     let kept = keep.min(key.len());
@@ -461,7 +471,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_key_is_after_all_of_a_prefix() {
+    fn after_prefix_skips_all_keys_with_the_prefix() {
         assert_eq!(after_prefix(&[1, 2, 3], 2), Some(vec![1, 3]));
         assert_eq!(after_prefix(&[1, 0xff, 3], 2), Some(vec![2, 0]));
         assert_eq!(after_prefix(&[], 2), Some(vec![0, 1]));

@@ -1,15 +1,15 @@
-//! Laws of the engine, each fork drawn.
+//! Tests of the chain engine. Name prefixes refer to the failure scenarios in `tests/faults.md`.
 
 mod blocks;
-mod catch_up;
+mod corruption_check;
 mod disk;
 mod headers;
-mod marks;
-mod mending;
+mod ibd;
+mod invalidation;
 mod proposals;
+mod recovery;
 mod reorgs;
 mod spending;
-mod suspicion;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -17,22 +17,23 @@ use std::sync::atomic::Ordering;
 use super::testing::{TestChain, coinbase_coin, key_hash, pay, solve};
 use super::*;
 use crate::consensus::{ChainSpec, RuleError};
+use crate::events::{ChainEvent, Event, EventLog, EventReader};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Decode, Encode, Txid, UncheckedAmount};
 
-/// Everything on the disk that depends on the active chain alone.
+/// All database entries that depend only on the active chain.
 fn active_state(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-    let mut rows = chain.reader().store().dump();
-    rows.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
-    rows
+    let mut entries = chain.reader().store().dump();
+    entries.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
+    entries
 }
 
 fn tip(chain: &TestChain) -> BlockHash {
     chain.reader().tip().hash
 }
 
-fn assert_sound(chain: &TestChain) {
+fn assert_consistent(chain: &TestChain) {
     let audit = chain.reader().audit(&mut |_| {}).unwrap();
-    assert!(audit.is_sound(), "{audit:?}");
+    assert!(audit.is_consistent(), "{audit:?}");
     let reader = chain.reader();
     let height = reader.tip().height;
     let hashes = (0..=height).filter_map(|height| reader.hash_at(height));
@@ -41,7 +42,8 @@ fn assert_sound(chain: &TestChain) {
     assert_eq!(reader.transactions_up_to(height), count);
 }
 
-/// The pages of an address's history, newest first, are the history backwards.
+/// Asserts that paging through an address's history, newest first, yields the full history in
+/// reverse.
 fn assert_pages_are_the_history(chain: &TestChain) {
     for number in 1..=3 {
         let owner = key_hash(number);
@@ -55,10 +57,10 @@ fn assert_pages_are_the_history(chain: &TestChain) {
         let (mut found, mut before) = (Vec::new(), None);
         loop {
             let page = chain.reader().history_before(&owner, before, 2).unwrap();
-            let Some((height, place, _)) = page.last() else {
+            let Some((height, index, _)) = page.last() else {
                 break;
             };
-            before = Some((*height, *place));
+            before = Some((*height, *index));
             found.extend(page);
         }
         assert_eq!(found, history);
@@ -74,7 +76,7 @@ fn assert_pages_are_the_history(chain: &TestChain) {
     }
 }
 
-/// A branch of `len` empty blocks on `parent`, whose headers are given to the chain so that each can be built on.
+/// Builds `len` empty blocks on `parent` and submits only their headers.
 fn branch(chain: &TestChain, mut parent: BlockHash, len: u32, salt: u32) -> Vec<Block> {
     (0..len)
         .map(|_| {
@@ -91,7 +93,7 @@ fn branch(chain: &TestChain, mut parent: BlockHash, len: u32, salt: u32) -> Vec<
 
 /// ```text
 /// 0 ── a1 ── a2            active
-///  └── b1 ── b2 ── b3      heavier, received later
+///  └── b1 ── b2 ── b3      more work, received later
 /// ```
 #[test]
 fn a_heavier_branch_wins_and_equal_work_does_not() {
@@ -110,12 +112,12 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     assert_eq!(
         tip(&chain),
         a[1].hash(),
-        "the first received of equal work stays"
+        "on equal work, the first received chain stays active"
     );
     let mut events = chain.handle().subscribe();
     assert_eq!(chain.submit(&b[2]), Ok(BlockAccepted::NewTip { height: 3 }));
     assert_eq!(tip(&chain), b[2].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
     let mut names = Vec::new();
     while let Some(Ok((_, event))) = events.try_next() {
         names.push(match &*event {
@@ -137,21 +139,21 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     assert_eq!(names, ["-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]);
 }
 
-/// The state after a reorg is the state of a chain that only ever saw the winning branch.
+/// The state after a reorg equals that of a node that only ever saw the winning branch.
 #[test]
 fn state_depends_on_the_active_chain_alone() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let fork = tip(&chain);
     let coin = coinbase_coin(&base[0]);
-    // Both branches confirm the same payment, at different heights.
-    let payment = pay(1, &[coin], &[(2, 10 * COIN), (1, 40 * COIN)]);
-    let a1 = chain.block_on(fork, vec![payment.clone()], 1);
+    // Both branches confirm the same transaction, at different heights.
+    let spend = pay(1, &[coin], &[(2, 10 * COIN), (1, 40 * COIN)]);
+    let a1 = chain.block_on(fork, vec![spend.clone()], 1);
     chain.submit(&a1).unwrap();
     let spent_again = pay(
         2,
         &[crate::primitives::OutPoint {
-            txid: payment.txid(),
+            txid: spend.txid(),
             vout: 0,
         }],
         &[(3, 10 * COIN)],
@@ -160,13 +162,13 @@ fn state_depends_on_the_active_chain_alone() {
     chain.submit(&a2).unwrap();
 
     let b = branch(&chain, fork, 1, 2);
-    let b2 = chain.block_on(b[0].hash(), vec![payment.clone(), spent_again.clone()], 2);
+    let b2 = chain.block_on(b[0].hash(), vec![spend.clone(), spent_again.clone()], 2);
     chain
         .handle()
         .submit_headers_blocking(vec![b2.header])
         .unwrap();
     let b3 = chain.block_on(b2.hash(), Vec::new(), 2);
-    // The bodies arrive last first: a branch costs nothing until it is complete.
+    // The bodies arrive in reverse order. The branch is not connected until it is complete.
     chain
         .handle()
         .submit_headers_blocking(vec![b3.header])
@@ -177,8 +179,11 @@ fn state_depends_on_the_active_chain_alone() {
         [(4, b[0].hash()), (5, b2.hash()), (6, b3.hash())]
     );
     assert_eq!(towards(b2.hash()), [(4, b[0].hash()), (5, b2.hash())]);
-    assert!(towards(a2.hash()).is_empty(), "all of that branch is here");
-    // A header is checked without the writer, and without being taken.
+    assert!(
+        towards(a2.hash()).is_empty(),
+        "all bodies of this branch are stored"
+    );
+    // `check_header` does not store the header.
     let next = chain.block_on(b3.hash(), Vec::new(), 3).header;
     assert_eq!(chain.handle().check_header(&next), Ok(()));
     assert_eq!(chain.reader().header_info(&next.hash()), None);
@@ -194,12 +199,8 @@ fn state_depends_on_the_active_chain_alone() {
         straight.submit(block).unwrap();
     }
     assert_eq!(active_state(&chain), active_state(&straight));
-    assert_sound(&chain);
-    let found = chain
-        .reader()
-        .transaction(&payment.txid())
-        .unwrap()
-        .unwrap();
+    assert_consistent(&chain);
+    let found = chain.reader().transaction(&spend.txid()).unwrap().unwrap();
     assert_eq!((found.block, found.height, found.index), (b2.hash(), 5, 1));
     let history = chain.reader().address_history(&key_hash(3), 5).unwrap();
     assert_eq!(history, [(5, 2, spent_again.txid())]);
@@ -208,10 +209,10 @@ fn state_depends_on_the_active_chain_alone() {
     assert_pages_are_the_history(&chain);
 }
 
-/// B19: the last block of a heavier branch is invalid.
+/// B19: the last block of a branch with more work is invalid.
 /// ```text
 /// 0 ── a1 ── a2 ── a3
-///  └── b1 ── b2 ── b3 ── b4 (pays itself too much)
+///  └── b1 ── b2 ── b3 ── b4 (coinbase overpays)
 /// ```
 #[test]
 fn b19_a_heavier_invalid_branch_changes_nothing() {
@@ -226,17 +227,17 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
         chain.submit(block).unwrap();
     }
     let before = active_state(&chain);
-    let refused = chain.submit(&b4).unwrap_err();
+    let rejected = chain.submit(&b4).unwrap_err();
     assert!(
         matches!(
-            refused,
+            rejected,
             SubmitError::Invalid(RuleError::CoinbaseAmount { .. })
         ),
-        "{refused}"
+        "{rejected}"
     );
     assert_eq!(tip(&chain), a[2].hash());
     assert_eq!(active_state(&chain), before);
-    // B20: again, and a child of it.
+    // B20: resubmit the invalid block, then submit a child of it.
     assert_eq!(chain.submit(&b4), Err(SubmitError::KnownInvalid(b4.hash())));
     let mut child = chain.block_on(b4.hash(), Vec::new(), 1);
     solve(&mut child.header);
@@ -244,41 +245,42 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
         chain.submit(&child),
         Err(SubmitError::InvalidParent(b4.hash()))
     );
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// B1: an altered copy is refused without a word against the hash; the honest body is taken after it.
+/// B1: a mutated block does not get its hash marked invalid, so the genuine body is accepted
+/// afterwards.
 #[test]
-fn b01_a_mutated_body_never_marks_the_hash() {
+fn b01_mutated_body_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(4);
     let coin = |index: usize| coinbase_coin(&base[index]);
-    let payments = vec![
+    let spends = vec![
         pay(1, &[coin(0)], &[(2, 50 * COIN)]),
         pay(1, &[coin(1)], &[(2, 50 * COIN)]),
     ];
-    let honest = chain.block_on(tip(&chain), payments, 0);
-    let mut repeated = honest.clone();
-    repeated.transactions.push(honest.transactions[2].clone());
+    let valid = chain.block_on(tip(&chain), spends, 0);
+    let mut repeated = valid.clone();
+    repeated.transactions.push(valid.transactions[2].clone());
     assert_eq!(
         chain.submit(&repeated),
         Err(SubmitError::Mutated(RuleError::MerkleTreeMutated))
     );
-    let mut other = honest.clone();
+    let mut other = valid.clone();
     other.transactions.truncate(1);
     assert!(matches!(
         chain.submit(&other),
         Err(SubmitError::Mutated(RuleError::MerkleRootMismatch { .. }))
     ));
     assert_eq!(
-        chain.submit(&honest),
+        chain.submit(&valid),
         Ok(BlockAccepted::NewTip { height: 5 })
     );
 }
 
-/// H3: a block from the future is refused now and taken when its time has come.
+/// H3: a block with a future timestamp is rejected, then accepted once the clock catches up.
 #[test]
-fn h03_a_future_block_is_taken_later() {
+fn h03_future_block_is_accepted_later() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
@@ -299,7 +301,7 @@ fn h03_a_future_block_is_taken_later() {
 }
 
 #[test]
-fn an_unknown_parent_is_told_apart() {
+fn block_with_unknown_parent_is_rejected_and_not_stored() {
     let chain = TestChain::new();
     let other = TestChain::new();
     let blocks = other.extend(2);
@@ -311,9 +313,10 @@ fn an_unknown_parent_is_told_apart() {
     assert_eq!(chain.reader().header_count(), 1);
 }
 
-/// B2, B3, B10, B12 and the contextual rules: one fault each, nothing changed.
+/// B2, B3, B10, B12 and the contextual rules: each block violates one rule and leaves the state
+/// unchanged.
 #[test]
-fn single_faults_are_named_and_change_nothing() {
+fn rule_violations_report_their_reason_and_change_nothing() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let fork = tip(&chain);
@@ -371,22 +374,22 @@ fn single_faults_are_named_and_change_nothing() {
     ];
     for (salt, (reason, transactions)) in (100..).zip(cases) {
         let block = chain.block_on(fork, transactions, salt);
-        let refused = chain.submit(&block).unwrap_err();
-        assert_eq!(refused.reject_reason(), reason, "{refused}");
+        let rejected = chain.submit(&block).unwrap_err();
+        assert_eq!(rejected.reject_reason(), reason, "{rejected}");
         assert_eq!(active_state(&chain), before);
     }
-    // B11: a child after its parent is fine.
+    // B11: a transaction may spend an earlier one in the same block.
     let (parent, child) = parent_and_child;
     let block = chain.block_on(fork, vec![parent, child], 200);
     assert_eq!(
         chain.submit(&block),
         Ok(BlockAccepted::NewTip { height: 4 })
     );
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
 #[test]
-fn b09_coinbases_mature() {
+fn b09_immature_coinbase_spend_is_rejected() {
     let spec = ChainSpec {
         name: "mature".into(),
         coinbase_maturity: 3,
@@ -396,9 +399,9 @@ fn b09_coinbases_mature() {
     let base = chain.extend(2);
     let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
     let early = chain.block_on(tip(&chain), vec![spend.clone()], 0);
-    let refused = chain.submit(&early).unwrap_err();
+    let rejected = chain.submit(&early).unwrap_err();
     assert!(matches!(
-        refused,
+        rejected,
         SubmitError::Invalid(RuleError::ImmatureCoinbase {
             depth: 2,
             maturity: 3,
@@ -410,9 +413,9 @@ fn b09_coinbases_mature() {
     assert_eq!(chain.submit(&ripe), Ok(BlockAccepted::NewTip { height: 4 }));
 }
 
-/// The same blocks in any order, headers first, end in the same state.
+/// After the headers, bodies in any order lead to the same state.
 #[test]
-fn any_order_of_bodies_ends_in_one_state() {
+fn body_arrival_order_does_not_affect_state() {
     let source = TestChain::new();
     let genesis = tip(&source);
     source.extend(2);
@@ -434,7 +437,7 @@ fn any_order_of_bodies_ends_in_one_state() {
 }
 
 #[test]
-fn tips_tell_what_each_branch_is() {
+fn chain_tips_report_branch_length_and_status() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(3);

@@ -1,12 +1,13 @@
-//! Blocks that are declared invalid, and valid again. Both cost the number of blocks above them, and not that of all headers.
+//! Setting and clearing invalid flags (`BLOCK_FAILED_VALID`). The cost depends on the number of
+//! blocks above the affected block, not on the size of the index.
 
 use std::collections::HashSet;
 
-use super::BlockTree;
+use super::BlockIndex;
 use crate::primitives::BlockHash;
 use crate::storage::BodyState;
 
-impl BlockTree {
+impl BlockIndex {
     /// Marks a block invalid and its descendants as having an invalid ancestor.
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
         if let Some(entry) = self.entries.get_mut(hash) {
@@ -14,26 +15,26 @@ impl BlockTree {
         }
         self.refresh_from(hash);
         if self.is_active(hash) {
-            self.find_rivals_below(hash);
+            self.restore_pruned_candidates(hash);
         }
         self.choose_best_headers();
     }
 
-    /// Takes back what [`BlockTree::mark_invalid`] said of a block, its ancestors and its descendants. Returns the blocks whose
-    /// state changed; `has_body` says of which of them the body is stored.
+    /// Clears the invalid flag of a block, its ancestors and its descendants. Returns the blocks
+    /// whose record changed. `has_body` reports whether a block's body is stored.
     pub fn clear_invalid(
         &mut self,
         hash: &BlockHash,
         has_body: &mut dyn FnMut(&BlockHash) -> bool,
     ) -> Vec<BlockHash> {
-        let mut family = self.family(hash);
+        let mut subtree = self.subtree(hash);
         let mut at = *hash;
-        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.bad_ancestor) {
+        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.invalid_ancestor) {
             at = entry.record.header.prev_block;
-            family.push(at);
+            subtree.push(at);
         }
         let mut changed = Vec::new();
-        for hash in family {
+        for hash in subtree {
             if let Some(entry) = self.entries.get_mut(&hash)
                 && entry.record.state == BodyState::Invalid
             {
@@ -49,7 +50,7 @@ impl BlockTree {
         for hash in &changed {
             self.refresh_from(hash);
         }
-        // The bodies below a mark may have come while it stood.
+        // Missing ancestor bodies may have arrived while the block was marked invalid.
         for hash in changed.clone() {
             for linked in self.link(&hash) {
                 if !changed.contains(&linked) {
@@ -62,7 +63,7 @@ impl BlockTree {
     }
 
     /// A block and its descendants, parents first.
-    fn family(&self, hash: &BlockHash) -> Vec<BlockHash> {
+    fn subtree(&self, hash: &BlockHash) -> Vec<BlockHash> {
         let mut found = vec![*hash];
         let mut done = 0;
         while let Some(next) = found.get(done) {
@@ -73,40 +74,42 @@ impl BlockTree {
         found
     }
 
-    /// Takes in that a block has become invalid or valid: what that says of its descendants, which of them are candidates, and
-    /// where valid chains of headers end.
+    /// Propagates a change of a block's validity to its descendants, the tip candidates and the
+    /// header tips.
     fn refresh_from(&mut self, hash: &BlockHash) {
-        let mut family = self.family(hash);
-        for below in &family {
+        let mut subtree = self.subtree(hash);
+        for below in &subtree {
             let parent = self.get(below).map(|record| record.header.prev_block);
-            let bad = parent.is_some_and(|parent| self.is_bad(&parent));
+            let bad = parent.is_some_and(|parent| self.is_invalid(&parent));
             if let Some(entry) = self.entries.get_mut(below) {
-                entry.bad_ancestor = bad;
+                entry.invalid_ancestor = bad;
             }
         }
-        family.extend(self.get(hash).map(|record| record.header.prev_block));
-        for one in &family {
-            self.consider(one);
-            self.consider_header_tip(one);
+        subtree.extend(self.get(hash).map(|record| record.header.prev_block));
+        for one in &subtree {
+            self.update_candidate(one);
+            self.update_header_tip(one);
         }
     }
 
-    /// Notes whether a header is the end of a valid chain.
-    fn consider_header_tip(&mut self, hash: &BlockHash) {
+    /// Adds a header to the valid header tips or removes it, according to its current state.
+    fn update_header_tip(&mut self, hash: &BlockHash) {
         let Some(entry) = self.entries.get(hash) else {
             return;
         };
         let end = (entry.record.chainwork, *hash);
         let mut children = entry.children.iter();
-        match !entry.is_bad() && children.all(|child| self.is_bad(child)) {
-            true => self.header_tips.insert(end),
-            false => self.header_tips.remove(&end),
-        };
+        if !entry.is_invalid() && children.all(|child| self.is_invalid(child)) {
+            self.header_tips.insert(end);
+        } else {
+            self.header_tips.remove(&end);
+        }
     }
 
-    /// Finds the candidates with at least the work of an active block's parent: those with less than the tip's were pruned. Costs
-    /// the number of blocks with so much work, however many branches lie below.
-    fn find_rivals_below(&mut self, hash: &BlockHash) {
+    /// Restores the pruned tip candidates that have at least the work of the parent of `hash`, an
+    /// active block being invalidated. Visits only blocks with that much work, however many
+    /// branches end lower.
+    fn restore_pruned_candidates(&mut self, hash: &BlockHash) {
         let parent = self.get(hash).map(|record| record.header.prev_block);
         let parent = parent.and_then(|parent| self.get(&parent));
         let least = parent.map(|record| record.chainwork);
@@ -119,7 +122,7 @@ impl BlockTree {
             if let Some(record) = record.filter(|record| Some(record.chainwork) >= least)
                 && seen.insert(hash)
             {
-                self.consider(&hash);
+                self.update_candidate(&hash);
                 open.push(record.header.prev_block);
             }
         }
@@ -144,7 +147,7 @@ mod tests {
         Work::from_be_bytes(one)
     };
 
-    fn first_record() -> HeaderRecord {
+    fn genesis_record() -> HeaderRecord {
         HeaderRecord {
             header: ChainSpec::regtest().genesis_block().header,
             height: 0,
@@ -157,7 +160,7 @@ mod tests {
         }
     }
 
-    /// A header after another, known by its number.
+    /// A child header, made unique by using `number` as its nonce.
     fn record_after(parent: &HeaderRecord, number: u32) -> HeaderRecord {
         HeaderRecord {
             header: BlockHeader {
@@ -166,7 +169,10 @@ mod tests {
                 ..parent.header
             },
             height: parent.height + 1,
-            chainwork: parent.chainwork.checked_add(UNIT).expect("few"),
+            chainwork: parent
+                .chainwork
+                .checked_add(UNIT)
+                .expect("test chains are short"),
             state: BodyState::HeaderOnly,
             received: None,
             tx_count: None,
@@ -174,72 +180,79 @@ mod tests {
         }
     }
 
-    /// Compares what the tree keeps with what a look at every header finds.
-    fn check(tree: &BlockTree) {
-        let entries = tree.entries.iter();
-        let valid = entries.filter(|(_, entry)| !entry.is_bad());
+    /// Compares the index's incremental state with a brute-force scan of all headers.
+    fn check(block_index: &BlockIndex) {
+        let entries = block_index.entries.iter();
+        let valid = entries.filter(|(_, entry)| !entry.is_invalid());
         let (mut best, mut ends) = (None, BTreeSet::new());
         for (hash, entry) in valid {
             let work = entry.record.chainwork;
             let received = entry.record.received.filter(|_| entry.has_body());
             best = best.max(received.map(|received| (work, Reverse(received), *hash)));
-            if entry.children.iter().all(|child| tree.is_bad(child)) {
+            if entry
+                .children
+                .iter()
+                .all(|child| block_index.is_invalid(child))
+            {
                 ends.insert((work, *hash));
             }
         }
-        assert_eq!(tree.candidates.last().copied(), best);
-        assert_eq!(tree.header_tips, ends);
-        let (header, record) = tree.best_header();
-        assert!(!tree.is_bad(&header));
+        assert_eq!(block_index.candidates.last().copied(), best);
+        assert_eq!(block_index.header_tips, ends);
+        let (header, record) = block_index.best_header();
+        assert!(!block_index.is_invalid(&header));
         assert_eq!(Some(record.chainwork), ends.last().map(|(work, _)| *work));
     }
 
-    /// Goes over to the best chain, as the engine does after each change.
-    fn follow(tree: &mut BlockTree) {
-        let best = tree.best_candidate().expect("the first block is one");
-        let (_, connect, fork_height) = tree.route(&best);
-        tree.set_active(fork_height, &connect);
+    /// Activates the best chain, as the engine does after each change.
+    fn activate_best(block_index: &mut BlockIndex) {
+        let best = block_index
+            .best_candidate()
+            .expect("the genesis block is a candidate");
+        let (_, connect, fork_height) = block_index.route(&best);
+        block_index.set_active(fork_height, &connect);
     }
 
     proptest! {
-        /// Whatever comes, is marked and is taken back, the tree finds the best chains that a look at every header finds.
+        /// After any sequence of insertions, invalidations and reconsiderations, the index picks
+        /// the same best chains as a brute-force scan.
         #[test]
-        fn b21_marks_leave_the_best_chains(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
-            let first = first_record();
+        fn b21_best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
+            let first = genesis_record();
             let mut hashes = vec![first.header.hash()];
-            let mut tree = BlockTree::new(hashes[0], vec![(hashes[0], first)]);
+            let mut block_index = BlockIndex::new(hashes[0], vec![(hashes[0], first)]);
             let mut bodies = HashSet::from([hashes[0]]);
             for (number, (step, pick)) in (1..).zip(steps) {
-                // Mostly near the end, so that chains grow.
+                // Mostly pick a recent block, so that chains grow long.
                 let near = hashes.len().saturating_sub(4);
                 let hash = match step {
                     0..5 => *pick.get(&hashes[near..]),
                     _ => *pick.get(&hashes),
                 };
-                let known = *tree.get(&hash).expect("it is in the tree");
+                let known = *block_index.get(&hash).expect("the block is in the index");
                 match step {
-                    0..6 if !tree.is_bad(&hash) => {
+                    0..6 if !block_index.is_invalid(&hash) => {
                         let record = record_after(&known, number);
                         let hash = record.header.hash();
-                        tree.insert(hash, record);
+                        block_index.insert(hash, record);
                         hashes.push(hash);
                         if step > 0 {
                             bodies.insert(hash);
-                            tree.body_stored(&hash, 1);
+                            block_index.body_stored(&hash, 1);
                         }
                     }
-                    6 if !tree.is_bad(&hash) && bodies.insert(hash) => {
-                        tree.body_stored(&hash, 1);
+                    6 if !block_index.is_invalid(&hash) && bodies.insert(hash) => {
+                        block_index.body_stored(&hash, 1);
                     }
-                    7 | 8 if known.height > 0 => tree.mark_invalid(&hash),
+                    7 | 8 if known.height > 0 => block_index.mark_invalid(&hash),
                     9 => {
-                        tree.clear_invalid(&hash, &mut |hash| bodies.contains(hash));
+                        block_index.clear_invalid(&hash, &mut |hash| bodies.contains(hash));
                     }
                     _ => {}
                 }
-                check(&tree);
-                follow(&mut tree);
-                check(&tree);
+                check(&block_index);
+                activate_best(&mut block_index);
+                check(&block_index);
             }
         }
     }

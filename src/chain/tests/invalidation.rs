@@ -1,26 +1,26 @@
-//! Blocks marked invalid by hand or by a rule, and marks taken back.
+//! Marking blocks invalid, manually or by validation, and reconsidering them.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use super::activation::Change;
-use super::engine::{Engine, Pending};
+use super::activation::TipChange;
+use super::engine::{Engine, PendingWrite};
 use super::*;
 use crate::consensus::CheckedBlock;
 use crate::primitives::OutPoint;
 use crate::storage::Store;
 
-/// B21, and the inverse law: going back restores every row.
+/// B21: disconnecting blocks restores every database entry, and so does reconnecting them.
 #[test]
-fn b21_invalidating_and_reconsidering_restores_every_row() {
+fn b21_invalidate_and_reconsider_restore_every_entry() {
     for depth in [1, 6, 100] {
         let mut chain = TestChain::new();
         let base = chain.extend(2);
         let before = active_state(&chain);
-        let payment = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
-        let first = chain.block_on(tip(&chain), vec![payment], 0);
+        let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
+        let first = chain.block_on(tip(&chain), vec![spend], 0);
         chain.submit(&first).unwrap();
         chain.extend(depth - 1);
         let after = active_state(&chain);
@@ -40,25 +40,26 @@ fn b21_invalidating_and_reconsidering_restores_every_row() {
             .reconsider_block_blocking(first.hash())
             .unwrap();
         assert_eq!(active_state(&chain), after);
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
-    /// The same of any payments: each with a coin that decides who pays, how many coins it spends at most, and whom it pays.
+    /// Disconnecting inverts connecting for random transactions. Each is generated from a coin that
+    /// selects the payer, a maximum input count and a payee.
     #[test]
-    fn taking_blocks_back_undoes_them_on_every_column(
+    fn disconnect_inverts_connect_in_every_column_family(
         blocks in prop::collection::vec(prop::collection::vec((any::<Index>(), 1_usize..4, 1_u8..4), 0..6), 1..8),
         first in any::<Index>(),
     ) {
         let chain = TestChain::new();
         let mut coins: Vec<(u8, OutPoint, u64)> = Vec::new();
         let (mut hashes, mut states) = (Vec::new(), vec![active_state(&chain)]);
-        for payments in blocks {
+        for spends in blocks {
             let mut txs = Vec::new();
-            for (payer, most, payee) in payments {
+            for (payer, most, payee) in spends {
                 if coins.is_empty() {
                     break;
                 }
@@ -93,13 +94,13 @@ proptest! {
     }
 }
 
-/// Taking back the mark of a block that broke a rule when it was connected only makes the node judge it again.
+/// Reconsidering a block that failed to connect only makes the node validate and reject it again.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 ── b2 ── b3 (pays itself too much)
+///  └── b1 ── b2 ── b3 (coinbase overpays)
 /// ```
 #[test]
-fn reconsidering_a_truly_invalid_block_judges_it_again() {
+fn reconsidered_invalid_block_is_rejected_again() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -122,18 +123,18 @@ fn reconsidering_a_truly_invalid_block_judges_it_again() {
         assert_eq!(chain.submit(&b3), Err(SubmitError::KnownInvalid(b3.hash())));
         let best = chain.reader().best_header().hash;
         assert!(chain.reader().missing_blocks_towards(&best, 9).is_empty());
-        assert_sound(&chain);
+        assert_consistent(&chain);
     }
 }
 
-/// A block was declared invalid while its parent's body was still on the way. The body came, the mark was taken back, and the
-/// block stayed out of every chain for good: it counted as known, and as never received.
+/// A block is invalidated while its parent's body is missing. After the body arrives and the block
+/// is reconsidered, it must become a tip candidate.
 /// ```text
 /// 0 ── a1 ── a2
-///  └── b1 (body comes late) ── b2 (marked meanwhile) ── b3
+///  └── b1 (body arrives late) ── b2 (invalidated meanwhile) ── b3
 /// ```
 #[test]
-fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
+fn block_invalidated_before_parent_body_arrives_can_be_reconsidered() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -161,16 +162,16 @@ fn a_mark_that_outlasts_a_missing_body_can_be_taken_back() {
     assert_eq!(tip(&chain), b[2].hash());
     chain.restart();
     assert_eq!(tip(&chain), b[2].hash());
-    assert_sound(&chain);
+    assert_consistent(&chain);
 }
 
-/// Killed when a bad block was marked, and the body below it, which had just come and led to it, was not written yet. To take
-/// back the mark then made a chain with a hole the best one, and the node stopped at it.
+/// The node crashes after marking b2 invalid but before writing b1's body, which triggered the
+/// validation. Reconsidering b2 must not select a chain with a missing body.
 /// ```text
-/// 0 ── b1 (body comes last) ── b2 (pays itself too much)
+/// 0 ── b1 (body arrives last) ── b2 (coinbase overpays)
 /// ```
 #[test]
-fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
+fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let source = TestChain::new();
     let b1 = branch(&source, tip(&source), 1, 1).remove(0);
     let b2 = source.block_with(b1.hash(), Vec::new(), 1, |block| {
@@ -188,22 +189,24 @@ fn a_kill_between_a_mark_and_the_body_below_it_leaves_no_chain_with_a_hole() {
     let headers = [b1.header, b2.header];
     engine.accept_headers(&headers, now).unwrap();
     engine.accept_block(received(&b2), now).unwrap();
-    let changed = engine.shared().tree_mut().body_stored(&b1.hash(), 1);
+    let changed = engine.shared().block_index_mut().body_stored(&b1.hash(), 1);
     let checked = CheckedBlock::trusted(Arc::new(b1.clone()), b1.hash());
-    let pending = Pending {
+    let pending = PendingWrite {
         block: Some(checked),
         raw: b1.to_bytes(),
         changed,
-        followed: false,
+        defer_sync: false,
     };
-    engine.step(&mut Change::new(Some(&pending)), now).unwrap();
-    assert!(engine.shared().tree().is_bad(&b2.hash()));
+    engine
+        .step(&mut TipChange::new(Some(&pending)), now)
+        .unwrap();
+    assert!(engine.shared().block_index().is_invalid(&b2.hash()));
     drop(engine);
 
     let mut engine = open();
     engine.reconsider(&b2.hash(), now).unwrap();
-    assert_eq!(engine.stats.height, 0, "the body of b1 is not there");
-    let taken = engine.accept_block(received(&b1), now);
-    assert_eq!(taken, Ok(BlockAccepted::NewTip { height: 1 }));
-    assert!(engine.shared().tree().is_bad(&b2.hash()));
+    assert_eq!(engine.stats.height, 0, "the body of b1 is not stored");
+    let accepted = engine.accept_block(received(&b1), now);
+    assert_eq!(accepted, Ok(BlockAccepted::NewTip { height: 1 }));
+    assert!(engine.shared().block_index().is_invalid(&b2.hash()));
 }

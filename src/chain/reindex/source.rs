@@ -1,4 +1,4 @@
-//! What can be read of the source of a reindex, and the order in which its blocks are taken.
+//! Recovers the headers of a reindex source and determines the order in which to import its blocks.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,37 +6,37 @@ use super::Blocks;
 use crate::primitives::{BlockHash, BlockHeader, Decode, HEADER_LEN};
 use crate::storage::{BodyState, Store};
 
-/// A header of the source.
-pub(super) struct KnownHeader {
+/// A header recovered from the source.
+pub(super) struct SourceHeader {
     pub header: BlockHeader,
     pub height: u32,
     received: Option<u64>,
     pub state: BodyState,
 }
 
-/// What can be read of the source's headers.
-pub(super) struct Known {
-    pub headers: HashMap<BlockHash, KnownHeader>,
-    /// Every header that leads to the first block, the first block left out.
+/// All headers that could be recovered from the source.
+pub(super) struct SourceIndex {
+    pub headers: HashMap<BlockHash, SourceHeader>,
+    /// All descendants of the genesis block, parents before children.
     pub parents_first: Vec<BlockHash>,
-    /// The blocks to take, in this order.
+    /// The blocks to import, in order.
     pub bodies: Vec<BlockHash>,
     pub old_height: Option<u32>,
     pub latest_time: u32,
-    /// Blocks of which not even the header can be had.
+    /// Number of blocks whose header could not be recovered.
     pub lost_headers: u64,
-    /// Blocks that do not lead to the first one, which are not among those to take.
-    pub astray: u64,
+    /// Number of stored blocks that do not connect to the genesis block. They are not imported.
+    pub unconnected: u64,
     pub unreadable: u64,
 }
 
-impl Known {
+impl SourceIndex {
     pub fn read(source: &Store, genesis: &BlockHeader, blocks: Blocks) -> Self {
         let mut headers = HashMap::new();
         let mut damaged = Vec::new();
         let header_scan = source.scan_headers(&mut |hash, record| match record {
             Some(record) => {
-                let known = KnownHeader {
+                let known = SourceHeader {
                     header: record.header,
                     height: record.height,
                     received: record.received,
@@ -53,14 +53,14 @@ impl Known {
             active.push((height, hash));
         });
         let mut lost = HashSet::new();
-        // Headers that the index, or a header above them, speaks of are in the bodies too.
-        let below = |known: &KnownHeader| {
+        // A lost header that the height index or a child refers to can be recovered from its body.
+        let below = |known: &SourceHeader| {
             let height = known.height.checked_sub(1)?;
             Some((height, known.header.prev_block))
         };
         let mut wanted = active.clone();
-        // The record of the coins names the tip too, and from its body the way leads down. What a repair puts together may have
-        // one of any age.
+        // The UTXO set statistics also name the tip, from which the bodies link back to genesis.
+        // After a RocksDB repair that record may be arbitrarily old, so it is not used then.
         if blocks == Blocks::All
             && let Ok(Some(stats)) = source.coin_stats()
         {
@@ -81,7 +81,7 @@ impl Known {
                 lost.insert(hash);
                 continue;
             };
-            let known = KnownHeader {
+            let known = SourceHeader {
                 header,
                 height,
                 received: None,
@@ -90,7 +90,8 @@ impl Known {
             wanted.extend(below(&known));
             headers.insert(hash, known);
         }
-        // Of the others neither the height is known nor whether they had a body.
+        // For the remaining corrupt headers, neither the height nor the presence of a body is
+        // known.
         damaged.retain(|hash| !headers.contains_key(hash));
         lost.extend(damaged);
         let active: Vec<BlockHash> = active.into_iter().map(|(_, hash)| hash).collect();
@@ -99,20 +100,20 @@ impl Known {
                 known.state = BodyState::Connected;
             }
         }
-        let first = genesis.hash();
-        let parents_first = parents_first(&headers, first);
-        let (bodies, astray) = match blocks {
+        let genesis_hash = genesis.hash();
+        let parents_first = parents_first(&headers, genesis_hash);
+        let (bodies, unconnected) = match blocks {
             Blocks::All | Blocks::Found => {
                 let bodies = body_order(&headers, &active, &parents_first);
                 let stored = headers.iter().filter(|(hash, known)| {
-                    **hash != first && known.state != BodyState::HeaderOnly
+                    **hash != genesis_hash && known.state != BodyState::HeaderOnly
                 });
-                let astray = stored.count() - bodies.len();
-                (bodies, astray)
+                let unconnected = stored.count() - bodies.len();
+                (bodies, unconnected)
             }
-            // A height may name a block of which nothing can be read.
+            // The height index may name a block that could not be recovered.
             Blocks::Active => {
-                let known = |hash: &BlockHash| *hash != first && headers.contains_key(hash);
+                let known = |hash: &BlockHash| *hash != genesis_hash && headers.contains_key(hash);
                 (active.into_iter().filter(known).collect(), 0)
             }
         };
@@ -124,24 +125,27 @@ impl Known {
             headers,
             old_height,
             lost_headers: lost.len() as u64,
-            astray: astray as u64,
+            unconnected: unconnected as u64,
             unreadable: header_scan.unreadable + height_scan.unreadable,
         }
     }
 }
 
-/// Every header that leads to `first`, each after its parent.
-fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) -> Vec<BlockHash> {
+/// All descendants of the genesis block, parents before children.
+fn parents_first(
+    headers: &HashMap<BlockHash, SourceHeader>,
+    genesis_hash: BlockHash,
+) -> Vec<BlockHash> {
     let mut children: HashMap<BlockHash, Vec<BlockHash>> = HashMap::new();
     for (hash, known) in headers {
         let siblings = children.entry(known.header.prev_block).or_default();
         siblings.push(*hash);
     }
-    let mut order = vec![first];
+    let mut order = vec![genesis_hash];
     let mut at = 0;
     while let Some(hash) = order.get(at) {
         let mut next = children.remove(hash).unwrap_or_default();
-        // Not the order of a hash table: equal sources give equal results.
+        // Sort, so that the result does not depend on hash map iteration order.
         next.sort_unstable();
         order.extend(next);
         at += 1;
@@ -150,24 +154,25 @@ fn parents_first(headers: &HashMap<BlockHash, KnownHeader>, first: BlockHash) ->
     order
 }
 
-/// The active chain, then the other blocks in the order of their reception, then those of which that is not known. Each comes
-/// after its parent, also where that one's place cannot be read, or where `preciousblock` has changed the order.
+/// The import order: the active chain, then other blocks in order of reception, then blocks whose
+/// order is unknown. A parent always precedes its children, even if its own position is unreadable
+/// or `preciousblock` changed the order.
 fn body_order(
-    headers: &HashMap<BlockHash, KnownHeader>,
+    headers: &HashMap<BlockHash, SourceHeader>,
     active: &[BlockHash],
     parents_first: &[BlockHash],
 ) -> Vec<BlockHash> {
     let rank: HashMap<_, _> = active.iter().zip(0_usize..).collect();
-    let mut places: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
-    // From the ends down: what a block builds on is needed no later than the block.
+    let mut positions: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
+    // Walk back from the leaves, giving each parent a position no later than its children's.
     for hash in parents_first.iter().rev() {
         let known = &headers[hash];
         let rank = rank.get(hash).copied().unwrap_or(usize::MAX);
         let own = (rank, known.received.unwrap_or(u64::MAX));
-        let place = places.get(hash).map_or(own, |above| own.min(*above));
-        places.insert(*hash, place);
-        let parent = places.entry(known.header.prev_block).or_insert(place);
-        *parent = place.min(*parent);
+        let position = positions.get(hash).map_or(own, |above| own.min(*above));
+        positions.insert(*hash, position);
+        let parent = positions.entry(known.header.prev_block).or_insert(position);
+        *parent = position.min(*parent);
     }
     let mut bodies: Vec<_> = parents_first
         .iter()
@@ -175,6 +180,6 @@ fn body_order(
         .copied()
         .collect();
     // The sort is stable, so that parents stay before their children.
-    bodies.sort_by_key(|hash| places[hash]);
+    bodies.sort_by_key(|hash| positions[hash]);
     bodies
 }

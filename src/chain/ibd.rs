@@ -1,41 +1,44 @@
-//! Many old blocks in one batch: what makes an import and a first synchronisation quick.
+//! Batched block connection for initial block download (IBD) and imports.
 //!
-//! While blocks come that extend the chain and are old, they are collected: their rows in a batch, their coins in a difference,
-//! their scripts with the threads that verify them. A [`Segment`] is written when it is large enough or nothing more comes; one
-//! more may be filled meanwhile, so that the cores verify while the disk writes. A coin that is made and spent within a segment
-//! never reaches the disk.
+//! Old blocks that extend the tip are staged in a [`Segment`]: their database entries go into a
+//! write batch, their coins into a UTXO diff, and their scripts to the script pool. A segment is
+//! committed when it is full or no more blocks arrive. A second segment fills meanwhile, so that
+//! script verification overlaps with disk writes. A coin that is created and spent within one
+//! segment is never written.
 //!
 //! # Invariants
-//! - A segment is a run of blocks on the active tip, so whatever a kill leaves is a prefix of the chain.
-//! - Nobody sees a block before its segment is written: until then the tree knows only its header, nothing is answered, and no
-//!   event tells of it.
-//! - The state after a segment is the state after its blocks one by one. Whatever is not the plain case (a fork, a block that
-//!   breaks a rule, a new block) is left to that way, after all segments are written.
+//! - A segment is a run of blocks on top of the active tip, so a crash leaves a prefix of the
+//!   chain.
+//! - A block is not visible before its segment is committed. Until then the block index has only
+//!   its header, the submitter gets no response, and no `Connected` event is published.
+//! - Committing a segment gives the same state as connecting its blocks one at a time. Forks,
+//!   invalid blocks and recent blocks take the single-block path, after all segments are committed.
 
 use std::sync::Arc;
 
+use super::block_index::BlockIndex;
+use super::connect::{
+    COIN_BYTES, CoinsView, ConnectEffects, ConnectError, cache_verified, missing, put_connected,
+    validate_for_connect,
+};
 use super::engine::{BlockAccepted, Engine};
 use super::error::SubmitError;
-use super::events::ChainEvent;
 use super::handle::Reply;
 use super::prepared::PreparedBlock;
-use super::scripts::PendingScripts;
-use super::shared::Shared;
-use super::transition::{
-    COIN_BYTES, Coins, Judged, TransitionError, judge, missing, put_connected, remember_verified,
-};
-use super::tree::BlockTree;
+use super::script_pool::PendingScripts;
+use super::state::SharedState;
 use crate::consensus::CheckedBlock;
+use crate::events::ChainEvent;
 use crate::primitives::{BlockHash, UtxoDiff};
 use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 
-/// A segment of this many bytes, rows and coins together, is written. Larger ones save more coins the way to the disk, and cost
-/// that memory twice or three times.
+/// Size (write batch plus UTXO diff) at which a segment is committed. Larger segments avoid writing
+/// more short-lived coins, but need two to three times their size in memory.
 const SEGMENT_BYTES: usize = 8 << 20;
-/// A segment of this many blocks is written. Tests see several.
+/// Block count at which a segment is committed. Small in tests, so that they span several segments.
 const SEGMENT_BLOCKS: usize = if cfg!(test) { 3 } else { 500 };
 
-/// A block that waits for its segment to be written.
+/// A block in a segment that is not committed yet.
 struct Staged {
     block: PreparedBlock,
     checked: CheckedBlock,
@@ -44,7 +47,7 @@ struct Staged {
     reply: Reply<BlockAccepted>,
 }
 
-/// A run of blocks that is written at once.
+/// Consecutive blocks that are committed in one write batch.
 struct Segment<'s> {
     batch: Batch<'s>,
     diff: UtxoDiff,
@@ -52,19 +55,19 @@ struct Segment<'s> {
     blocks: Vec<Staged>,
 }
 
-/// The segments that are not written yet.
-pub(super) struct CatchUp<'s> {
-    shared: &'s Shared,
-    /// Full: it waits for its scripts.
+/// The uncommitted segments: one being filled, and at most one being verified.
+pub(super) struct IbdPipeline<'s> {
+    shared: &'s SharedState,
+    /// A full segment that is waiting for script verification.
     full: Option<Segment<'s>>,
     open: Segment<'s>,
 }
 
-/// A block that is to be taken by itself.
+/// A block handed back for the single-block path, with its response channel.
 pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
 impl<'s> Segment<'s> {
-    fn new(shared: &'s Shared) -> Self {
+    fn new(shared: &'s SharedState) -> Self {
         Self {
             batch: shared.store.batch(),
             diff: UtxoDiff::default(),
@@ -79,9 +82,8 @@ impl<'s> Segment<'s> {
     }
 }
 
-impl<'s> CatchUp<'s> {
-    /// Nothing is collected.
-    pub fn new(shared: &'s Shared) -> Self {
+impl<'s> IbdPipeline<'s> {
+    pub fn new(shared: &'s SharedState) -> Self {
         Self {
             shared,
             full: None,
@@ -93,7 +95,7 @@ impl<'s> CatchUp<'s> {
         self.full.is_none() && self.open.blocks.is_empty()
     }
 
-    /// The last block that is collected.
+    /// Hash of the last staged block.
     pub fn last(&self) -> Option<BlockHash> {
         let last = self.staged().next_back();
         last.map(|staged| staged.checked.hash())
@@ -104,7 +106,7 @@ impl<'s> CatchUp<'s> {
         full.chain(&self.open.blocks)
     }
 
-    /// Collects a block, or hands it back with nothing changed.
+    /// Stages a block. If it needs the single-block path, returns it and changes nothing.
     pub fn stage(
         &mut self,
         engine: &mut Engine,
@@ -113,39 +115,41 @@ impl<'s> CatchUp<'s> {
         now: u64,
     ) -> Result<Option<NotStaged>, SubmitError> {
         let shared = self.shared;
-        let tree = shared.tree();
-        let Some((record, is_new)) = self.record_of(engine, &tree, &block, now) else {
+        let block_index = shared.block_index();
+        let Some((record, is_new)) = self.stageable_record(engine, &block_index, &block, now)
+        else {
             return Ok(Some((block, reply)));
         };
-        let Ok(checked) = shared.check_body(&tree, &mut block) else {
+        let Ok(checked) = shared.check_body(&block_index, &mut block) else {
             return Ok(Some((block, reply)));
         };
         let changes: Vec<&UtxoDiff> = std::iter::once(&self.open.diff)
             .chain(self.full.as_ref().map(|segment| &segment.diff))
             .collect();
-        let coins = Coins {
+        let coins = CoinsView {
             changes: &changes,
             cache: &engine.coins,
             store: &shared.store,
         };
-        let judged = match judge(shared, &tree, &checked, record.height, &coins) {
-            Ok(judged) => judged,
-            Err(TransitionError::Rule(..)) => return Ok(Some((block, reply))),
-            Err(TransitionError::Storage(error)) => {
-                let failure = SubmitError::from(error);
-                let _ = reply.send(Err(failure.clone()));
-                return Err(failure);
-            }
-        };
-        drop(tree);
+        let effects =
+            match validate_for_connect(shared, &block_index, &checked, record.height, &coins) {
+                Ok(effects) => effects,
+                Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
+                Err(ConnectError::Storage(error)) => {
+                    let failure = SubmitError::from(error);
+                    let _ = reply.send(Err(failure.clone()));
+                    return Err(failure);
+                }
+            };
+        drop(block_index);
         if is_new {
             self.insert_header(engine, &checked, &record);
         }
-        let Judged {
+        let ConnectEffects {
             diff,
             undo,
             scripts,
-        } = judged;
+        } = effects;
         let record = HeaderRecord {
             tx_count: u32::try_from(checked.txids().len()).ok(),
             ..record
@@ -164,7 +168,7 @@ impl<'s> CatchUp<'s> {
             reply,
         });
         if segment.is_full() {
-            self.write_full(engine, now)?;
+            self.commit_full(engine, now)?;
             let full = std::mem::replace(&mut self.open, Segment::new(shared));
             if !full.blocks.is_empty() {
                 self.full = Some(full);
@@ -173,33 +177,34 @@ impl<'s> CatchUp<'s> {
         Ok(None)
     }
 
-    /// The record that the block's header will have, and whether the header is new; `None` where this is not the plain case.
-    fn record_of(
+    /// Returns the block's future header record and whether the header is new. `None` if the block
+    /// needs the single-block path.
+    fn stageable_record(
         &self,
         engine: &Engine,
-        tree: &BlockTree,
+        block_index: &BlockIndex,
         block: &PreparedBlock,
         now: u64,
     ) -> Option<(HeaderRecord, bool)> {
         let header = &block.block().header;
         let hash = block.hash();
-        let active = tree.tip().0;
+        let active = block_index.tip().0;
         let tip = self.last().unwrap_or(active);
         if header.prev_block != tip
-            || !engine.is_catching_up(u64::from(header.time), now)
-            || tree.best_candidate() != Some(active)
+            || !engine.is_ibd_block(u64::from(header.time), now)
+            || block_index.best_candidate() != Some(active)
         {
             return None;
         }
-        let (record, is_new) = match tree.get(&hash) {
-            Some(known) if tree.is_plain(&hash) => (*known, false),
+        let (record, is_new) = match block_index.get(&hash) {
+            Some(known) if block_index.awaits_body(&hash) => (*known, false),
             Some(_) => return None,
             None => {
-                let judged = self.shared.judge_header(tree, header, &hash, now);
-                (judged.ok()?, true)
+                let effects = self.shared.validate_header(block_index, header, &hash, now);
+                (effects.ok()?, true)
             }
         };
-        let received = tree.next_received() + self.staged().count() as u64;
+        let received = block_index.next_received() + self.staged().count() as u64;
         let record = HeaderRecord {
             received: Some(received),
             ..record
@@ -207,7 +212,7 @@ impl<'s> CatchUp<'s> {
         Some((record, is_new))
     }
 
-    /// Tells the tree of a header, as if it had come alone.
+    /// Adds a header to the block index, as if it had been submitted without its body.
     fn insert_header(&self, engine: &Engine, checked: &CheckedBlock, record: &HeaderRecord) {
         let header_only = HeaderRecord {
             state: BodyState::HeaderOnly,
@@ -216,10 +221,10 @@ impl<'s> CatchUp<'s> {
             ..*record
         };
         let (before, after) = {
-            let mut tree = self.shared.tree_mut();
-            let before = tree.best_header().1.chainwork;
-            tree.insert(checked.hash(), header_only);
-            (before, tree.best_header().1.chainwork)
+            let mut block_index = self.shared.block_index_mut();
+            let before = block_index.best_header().1.chainwork;
+            block_index.insert(checked.hash(), header_only);
+            (before, block_index.best_header().1.chainwork)
         };
         if after > before {
             engine.publish(ChainEvent::HeadersAdvanced {
@@ -228,19 +233,19 @@ impl<'s> CatchUp<'s> {
         }
     }
 
-    /// Writes everything that is collected.
-    pub fn settle(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
-        self.write_full(engine, now)?;
+    /// Commits all staged blocks.
+    pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+        self.commit_full(engine, now)?;
         let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
         if !open.blocks.is_empty() {
             self.full = Some(open);
         }
-        self.write_full(engine, now)
+        self.commit_full(engine, now)
     }
 
-    /// Writes the full segment once its scripts are verified, and tells everybody. If one fails, everything that is collected is
-    /// taken apart.
-    fn write_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+    /// Waits for the full segment's scripts, commits it and responds to the submitters. If a script
+    /// fails, all staged blocks are resubmitted one at a time.
+    fn commit_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
         let Some(segment) = self.full.take() else {
             return Ok(());
         };
@@ -255,7 +260,7 @@ impl<'s> CatchUp<'s> {
             let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
             let mut blocks = segment.blocks;
             blocks.extend(open.blocks);
-            return take_apart(engine, blocks, now);
+            return resubmit_individually(engine, blocks, now);
         }
         let Segment {
             batch,
@@ -266,15 +271,16 @@ impl<'s> CatchUp<'s> {
         let written = write(engine, batch, &diff, &blocks, now).map_err(SubmitError::from);
         for staged in blocks {
             let height = staged.record.height;
-            let answer = written.clone().map(|()| BlockAccepted::NewTip { height });
-            // Nobody may be waiting any more, which is fine.
-            let _ = staged.reply.send(answer);
+            let result = written.clone().map(|()| BlockAccepted::NewTip { height });
+            // The submitter may have dropped its receiver.
+            let _ = staged.reply.send(result);
         }
         written
     }
 }
 
-/// Writes a run of blocks whose scripts are verified, then tells everybody but the senders.
+/// Commits blocks whose scripts are verified and publishes their events. The caller responds to the
+/// submitters.
 fn write(
     engine: &mut Engine,
     mut batch: Batch<'_>,
@@ -286,27 +292,30 @@ fn write(
     let last = blocks.last().expect("a full segment has blocks");
     let (tip, record) = (last.checked.hash(), last.record);
     let stats = engine.stats.after(diff, tip, record.height);
-    let stats = stats.ok_or_else(|| missing("coin stats that fit", &tip))?;
+    let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
     batch.apply(diff, &stats);
     let time = u64::from(record.header.time);
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);
     shared.store.commit(batch, durability)?;
     {
-        // At once: until then, readers find disk and tree at odds.
-        let mut tree = shared.tree_mut();
+        // Update the block index immediately: until then, it disagrees with the database.
+        let mut block_index = shared.block_index_mut();
         let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
         for (hash, staged) in hashes.iter().zip(blocks) {
-            tree.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
-            let received = tree.get(hash).and_then(|record| record.received);
-            assert_eq!(received, staged.record.received, "nothing came in between");
+            block_index.body_stored(hash, staged.record.tx_count.unwrap_or(u32::MAX));
+            let received = block_index.get(hash).and_then(|record| record.received);
+            assert_eq!(
+                received, staged.record.received,
+                "no other block is accepted while blocks are staged"
+            );
         }
-        tree.set_active(engine.stats.height, &hashes);
+        block_index.set_active(engine.stats.height, &hashes);
     }
-    engine.follow_coins(diff, time, now);
+    engine.update_coin_cache(diff, time, now);
     engine.stats = stats;
     for staged in blocks {
-        remember_verified(&shared, &staged.checked, staged.scripts.as_ref());
+        cache_verified(&shared, &staged.checked, staged.scripts.as_ref());
         engine.publish(ChainEvent::Connected {
             hash: staged.checked.hash(),
             height: staged.record.height,
@@ -320,14 +329,19 @@ fn write(
     Ok(())
 }
 
-/// Takes collected blocks one by one, as if they had come so.
-fn take_apart(engine: &mut Engine, blocks: Vec<Staged>, now: u64) -> Result<(), SubmitError> {
+/// Resubmits staged blocks through the single-block path.
+fn resubmit_individually(
+    engine: &mut Engine,
+    blocks: Vec<Staged>,
+    now: u64,
+) -> Result<(), SubmitError> {
     let shared = Arc::clone(engine.shared());
-    // Their headers are in the tree already; on the disk, a header must be there before its children.
+    // Their headers are in the block index but not on disk. Store them first, because a stored
+    // header needs a stored parent.
     let mut batch = shared.store.batch();
     for staged in &blocks {
         let hash = staged.checked.hash();
-        if let Some(record) = shared.tree().get(&hash) {
+        if let Some(record) = shared.block_index().get(&hash) {
             batch.put_header(&hash, record);
         }
     }

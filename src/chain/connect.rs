@@ -1,77 +1,81 @@
-//! The way from the active tip to another block, or a part of it: disconnect, connect, and one batch for all of it.
+//! Block connection and disconnection, collected into one atomic write batch (Bitcoin Core's
+//! `ActivateBestChainStep`).
 //!
-//! Connecting and disconnecting stand side by side, and each is the inverse of the other on every column.
+//! Disconnecting a block is the exact inverse of connecting it in every derived column family.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
-use super::scripts::PendingScripts;
-use super::shared::Shared;
-use super::tree::BlockTree;
+use super::script_pool::PendingScripts;
+use super::state::SharedState;
 use crate::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff, coins_of,
 };
 use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 
-/// Bytes of connected blocks whose scripts are being verified; beyond, the oldest is waited for.
+/// Maximum total size of connected blocks with script verification in flight. Above it, connection
+/// waits for the oldest block.
 const UNVERIFIED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 16 << 20 };
-/// Bytes of moved blocks that are kept for the events about them. Those of a deeper reorg are read again, so that its depth costs
-/// time and not memory. Tests keep a few small blocks, so that they see both ways.
-const KEPT_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
-/// A transition that takes this many bytes, rows and coins together, is written before the next one goes on: some thirty full
-/// blocks, or thousands of small ones. Until it is written it takes this memory about four times. Tests see both ways.
-const FULL_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
-/// What a coin in a difference takes, about.
+/// Maximum total size of blocks cached for their events. A deeper reorg reads the rest from disk
+/// again, so depth costs time rather than memory. Small in tests, to cover both paths.
+const CACHED_BLOCK_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
+/// Size (write batch plus UTXO diff) at which an update is committed and a new one begins: about
+/// thirty full blocks, or thousands of small ones. Peak memory is about four times this. Small in
+/// tests, to cover multi-batch changes.
+const MAX_UPDATE_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
+/// Approximate memory used per coin in a UTXO diff.
 pub(super) const COIN_BYTES: usize = 150;
 
-/// Why a transition stops.
-pub(super) enum TransitionError {
-    /// A block on the way breaks a rule.
+/// The reason why a block could not be connected.
+pub(super) enum ConnectError {
+    /// The named block violates a consensus rule.
     Rule(BlockHash, RuleError),
-    /// The disk.
+    /// A storage error.
     Storage(StorageError),
 }
 
-impl From<StorageError> for TransitionError {
+impl From<StorageError> for ConnectError {
     fn from(error: StorageError) -> Self {
         Self::Storage(error)
     }
 }
 
-/// A change of the active chain that is being put together. Nothing is written before [`Transition::finish`].
-pub(super) struct Transition<'s, 't> {
-    shared: &'s Shared,
-    tree: &'t BlockTree,
+/// A series of block disconnects and connects under construction. Nothing is written until the
+/// caller commits the batch from [`ChainUpdate::finish`].
+pub(super) struct ChainUpdate<'s, 't> {
+    shared: &'s SharedState,
+    block_index: &'t BlockIndex,
     cache: &'t CoinCache,
     batch: Batch<'s>,
     diff: UtxoDiff,
     unverified: VecDeque<Unverified>,
     unverified_bytes: usize,
-    kept: HashMap<BlockHash, Arc<Block>>,
-    kept_bytes: usize,
+    cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    cached_bytes: usize,
 }
 
-/// A transition that is ready to be written.
-pub(super) struct Finished<'s> {
+/// A [`ChainUpdate`] that is ready to commit.
+pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
     pub diff: UtxoDiff,
     pub stats: CoinStats,
-    /// The blocks that were moved, unless there are too many of them to be kept.
-    pub kept: HashMap<BlockHash, Arc<Block>>,
+    /// The disconnected and connected blocks, up to `CACHED_BLOCK_BYTES`.
+    pub cached_blocks: HashMap<BlockHash, Arc<Block>>,
 }
 
-/// Where the coins that a block spends are looked up: in changes that are not written yet, then in memory, then on the disk.
-pub(super) struct Coins<'a> {
-    /// The changes, the latest first.
+/// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
+pub(super) struct CoinsView<'a> {
+    /// Uncommitted diffs, newest first.
     pub changes: &'a [&'a UtxoDiff],
     pub cache: &'a CoinCache,
     pub store: &'a Store,
 }
 
-impl Coins<'_> {
-    /// Everything the block may spend, with one read of the disk.
+impl CoinsView<'_> {
+    /// Fetches the coins that the block spends, with one batched database read.
     fn fetch(&self, block: &CheckedBlock) -> Result<HashMap<OutPoint, Coin>, StorageError> {
         let mut found = HashMap::new();
         let mut missing = Vec::new();
@@ -92,43 +96,44 @@ impl Coins<'_> {
     }
 }
 
-/// What connecting a block does, and what is still to be verified.
-pub(super) struct Judged {
+/// The effects of connecting a block, pending script verification.
+pub(super) struct ConnectEffects {
     pub diff: UtxoDiff,
     pub undo: BlockUndo,
-    /// Nothing may be written before they are verified.
+    /// Must succeed before the effects are committed.
     pub scripts: Option<PendingScripts>,
 }
 
-/// Applies all rules that need coins to a block of `height` on top of `coins`; its scripts are verified meanwhile.
-pub(super) fn judge(
-    shared: &Shared,
-    tree: &BlockTree,
+/// Checks the UTXO-dependent rules for a block at `height` and starts verifying its scripts in the
+/// background.
+pub(super) fn validate_for_connect(
+    shared: &SharedState,
+    block_index: &BlockIndex,
     block: &CheckedBlock,
     height: u32,
-    coins: &Coins<'_>,
-) -> Result<Judged, TransitionError> {
+    coins: &CoinsView<'_>,
+) -> Result<ConnectEffects, ConnectError> {
     let parent = block.block().header.prev_block;
     let context = ConnectContext {
         height,
-        median_time_past: tree.median_time_past(&parent),
+        median_time_past: block_index.median_time_past(&parent),
         median_time_at: &|height| {
-            let ancestor = tree.ancestor(&parent, height);
-            ancestor.map_or(0, |hash| tree.median_time_past(&hash))
+            let ancestor = block_index.ancestor(&parent, height);
+            ancestor.map_or(0, |hash| block_index.median_time_past(&hash))
         },
     };
     let view = coins.fetch(block)?;
     let is_verified = |txid: &Txid| shared.signatures.contains(txid);
     let effect = connect_block(&shared.spec, block, &context, &view, &is_verified)
-        .map_err(|error| TransitionError::Rule(block.hash(), error))?;
-    Ok(Judged {
+        .map_err(|error| ConnectError::Rule(block.hash(), error))?;
+    Ok(ConnectEffects {
         diff: effect.diff,
         undo: effect.undo,
         scripts: shared.scripts.verify(block.block(), effect.script_checks),
     })
 }
 
-/// Puts the rows of a connected block into a batch, except its coins.
+/// Adds a connected block's database entries to the batch, except its UTXO changes.
 pub(super) fn put_connected(
     batch: &mut Batch<'_>,
     block: &CheckedBlock,
@@ -147,9 +152,9 @@ pub(super) fn put_connected(
     batch.put_header(&hash, &connected);
 }
 
-/// Remembers which scripts of a block were verified.
-pub(super) fn remember_verified(
-    shared: &Shared,
+/// Adds a block's verified transactions to the signature cache.
+pub(super) fn cache_verified(
+    shared: &SharedState,
     block: &CheckedBlock,
     scripts: Option<&PendingScripts>,
 ) {
@@ -165,56 +170,56 @@ struct Unverified {
     scripts: PendingScripts,
 }
 
-impl<'s, 't> Transition<'s, 't> {
+impl<'s, 't> ChainUpdate<'s, 't> {
     /// Starts at the active tip; `batch` may already hold the body of a new block.
     pub fn new(
-        shared: &'s Shared,
-        tree: &'t BlockTree,
+        shared: &'s SharedState,
+        block_index: &'t BlockIndex,
         cache: &'t CoinCache,
         batch: Batch<'s>,
     ) -> Self {
         Self {
             shared,
-            tree,
+            block_index,
             cache,
             batch,
             diff: UtxoDiff::default(),
             unverified: VecDeque::new(),
             unverified_bytes: 0,
-            kept: HashMap::new(),
-            kept_bytes: 0,
+            cached_blocks: HashMap::new(),
+            cached_bytes: 0,
         }
     }
 
-    /// What will be written.
+    /// The write batch under construction.
     pub const fn batch(&mut self) -> &mut Batch<'s> {
         &mut self.batch
     }
 
-    /// Whether it is to be written before more is added.
+    /// Whether the update must be committed before more blocks are added.
     pub fn is_full(&self) -> bool {
         let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
-        self.batch.size() + coins * COIN_BYTES >= FULL_BYTES
+        self.batch.size() + coins * COIN_BYTES >= MAX_UPDATE_BYTES
     }
 
-    /// Takes the block that is the tip now out of the active chain.
+    /// Disconnects the current tip.
     pub fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
         let store = &self.shared.store;
         let block = stored_block(store, hash)?;
         let undo = store.undo(hash)?.ok_or_else(|| missing("undo", hash))?;
         let height = self.height_of(hash);
         self.disconnect_coins(&block, &undo, height)
-            .ok_or_else(|| missing("undo data that fits", hash))?;
+            .ok_or_else(|| missing("undo data matching the block", hash))?;
         self.batch.delete_active(hash, height, block.txids());
         for (address, index) in touched_addresses(block.block(), &undo) {
             self.batch.delete_history(&address, height, index);
         }
-        self.keep(&block);
+        self.cache_block(&block);
         Ok(())
     }
 
-    /// Last transaction first: removes the coins it made, gives back the coins it spent. `None` where the undo data has another
-    /// length than the block asks for.
+    /// Removes the coins that a block created and restores those that it spent, last transaction
+    /// first. Returns `None` if the length of the undo data does not match the block's inputs.
     fn disconnect_coins(
         &mut self,
         block: &CheckedBlock,
@@ -236,36 +241,38 @@ impl<'s, 't> Transition<'s, 't> {
         spent.next().is_none().then_some(())
     }
 
-    /// Appends a block to the active chain, after all rules but its scripts, which [`Transition::verify`] waits for.
+    /// Connects a block after checking all rules except scripts. [`ChainUpdate::verify`] waits for
+    /// those.
     pub fn connect(
         &mut self,
         hash: &BlockHash,
-        fresh: Option<&CheckedBlock>,
-    ) -> Result<(), TransitionError> {
-        let block = match fresh {
+        new_block: Option<&CheckedBlock>,
+    ) -> Result<(), ConnectError> {
+        let block = match new_block {
             Some(block) if block.hash() == *hash => block.clone(),
             _ => stored_block(&self.shared.store, hash)?,
         };
         let height = self.height_of(hash);
-        let coins = Coins {
+        let coins = CoinsView {
             changes: &[&self.diff],
             cache: self.cache,
             store: &self.shared.store,
         };
-        let judged = match judge(self.shared, self.tree, &block, height, &coins) {
-            Ok(judged) => judged,
-            Err(error) => {
-                // A script of an earlier block that fails comes first.
-                self.verify()?;
-                return Err(error);
-            }
-        };
-        if let Some(record) = self.tree.get(hash) {
-            put_connected(&mut self.batch, &block, &judged.undo, record);
+        let effects =
+            match validate_for_connect(self.shared, self.block_index, &block, height, &coins) {
+                Ok(effects) => effects,
+                Err(error) => {
+                    // A script failure in an earlier block takes precedence.
+                    self.verify()?;
+                    return Err(error);
+                }
+            };
+        if let Some(record) = self.block_index.get(hash) {
+            put_connected(&mut self.batch, &block, &effects.undo, record);
         }
-        self.diff.merge(&judged.diff);
-        self.keep(&block);
-        if let Some(scripts) = judged.scripts {
+        self.diff.merge(&effects.diff);
+        self.cache_block(&block);
+        if let Some(scripts) = effects.scripts {
             self.unverified_bytes += block.encoded_len();
             self.unverified.push_back(Unverified { block, scripts });
             while self.unverified_bytes > UNVERIFIED_BYTES {
@@ -276,52 +283,54 @@ impl<'s, 't> Transition<'s, 't> {
     }
 
     /// Waits until the scripts of all connected blocks are verified.
-    pub fn verify(&mut self) -> Result<(), TransitionError> {
+    pub fn verify(&mut self) -> Result<(), ConnectError> {
         while !self.unverified.is_empty() {
             self.verify_next()?;
         }
         Ok(())
     }
 
-    fn verify_next(&mut self) -> Result<(), TransitionError> {
+    fn verify_next(&mut self) -> Result<(), ConnectError> {
         let Some(Unverified { block, scripts }) = self.unverified.pop_front() else {
             return Ok(());
         };
         self.unverified_bytes -= block.encoded_len();
         scripts
             .wait()
-            .map_err(|error| TransitionError::Rule(block.hash(), error))?;
-        remember_verified(self.shared, &block, Some(&scripts));
+            .map_err(|error| ConnectError::Rule(block.hash(), error))?;
+        cache_verified(self.shared, &block, Some(&scripts));
         Ok(())
     }
 
-    fn keep(&mut self, block: &CheckedBlock) {
-        self.kept_bytes = self.kept_bytes.saturating_add(block.encoded_len());
-        if self.kept_bytes <= KEPT_BYTES {
-            self.kept.insert(block.hash(), Arc::clone(block.block()));
+    fn cache_block(&mut self, block: &CheckedBlock) {
+        self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
+        if self.cached_bytes <= CACHED_BLOCK_BYTES {
+            self.cached_blocks
+                .insert(block.hash(), Arc::clone(block.block()));
         }
     }
 
-    /// Completes the batch: the coins, and the stats that describe them at `tip`. The caller has called [`Transition::verify`].
+    /// Adds the UTXO changes and the UTXO set statistics at `tip` to the batch.
+    /// [`ChainUpdate::verify`] must have succeeded.
     pub fn finish(
         mut self,
         before: &CoinStats,
         tip: &BlockHash,
-    ) -> Result<Finished<'s>, StorageError> {
+    ) -> Result<FinishedUpdate<'s>, StorageError> {
         let stats = before
             .after(&self.diff, *tip, self.height_of(tip))
-            .ok_or_else(|| missing("coin stats that fit", tip))?;
+            .ok_or_else(|| missing("a consistent UTXO statistics record", tip))?;
         self.batch.apply(&self.diff, &stats);
-        Ok(Finished {
+        Ok(FinishedUpdate {
             batch: self.batch,
             diff: self.diff,
             stats,
-            kept: self.kept,
+            cached_blocks: self.cached_blocks,
         })
     }
 
     fn height_of(&self, hash: &BlockHash) -> u32 {
-        self.tree.get(hash).map_or(0, |record| record.height)
+        self.block_index.get(hash).map_or(0, |record| record.height)
     }
 }
 
@@ -333,7 +342,7 @@ pub(super) fn missing(what: &str, hash: &BlockHash) -> StorageError {
     }
 }
 
-/// A block that is known to be stored.
+/// Reads a block that must be stored. A missing body is reported as corruption.
 pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlock, StorageError> {
     let (block, txids, length) = store
         .body_hashed(hash)?
@@ -341,7 +350,8 @@ pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlo
     Ok(CheckedBlock::hashed(Arc::new(block), *hash, txids, length))
 }
 
-/// The addresses that each transaction of a block pays or spends from, each pair once, with the transaction's place.
+/// The distinct `(address, transaction index)` pairs for all addresses that a block's transactions
+/// pay to or spend from.
 pub(super) fn touched_addresses(block: &Block, undo: &BlockUndo) -> Vec<(PubkeyHash, u32)> {
     let mut spent = undo.spent.iter();
     let mut touched = Vec::new();

@@ -1,0 +1,94 @@
+//! RocksDB options.
+
+use rocksdb::{BlockBasedOptions, Cache, DBRecoveryMode, LruCacheOptions, Options};
+
+use super::keys::column;
+
+/// Capacity of the block cache, shared by all column families and filled on demand. It fits the
+/// filter and index blocks for ten million UTXOs, which every lookup would otherwise read again.
+const BLOCK_CACHE_BYTES: usize = 64 << 20;
+/// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
+/// than a shard, so the filter or index of a large SST file would be read on every lookup.
+const BLOCK_CACHE_SHARD_BITS: i32 = 1;
+/// Memtable size per column family. Larger memtables delay flushes; smaller ones create many SST
+/// files.
+const WRITE_BUFFER_BYTES: usize = 16 << 20;
+/// Total memtable size across all column families.
+const ALL_WRITE_BUFFERS_BYTES: usize = 64 << 20;
+/// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
+/// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
+/// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
+/// filters.
+const L0_COMPACTION_TRIGGER: i32 = 32;
+/// Level-0 file count at which RocksDB slows writes down.
+const L0_SLOWDOWN_TRIGGER: i32 = 3 * L0_COMPACTION_TRIGGER;
+/// Level-0 file count at which RocksDB stops writes until compaction catches up.
+const L0_STOP_TRIGGER: i32 = 4 * L0_COMPACTION_TRIGGER;
+/// Maximum total size of the write-ahead log, which bounds recovery time.
+const MAX_WAL_BYTES: u64 = 64 << 20;
+/// Maximum number of open files. Also capped at half the process limit, to leave descriptors for
+/// connections and logs.
+const MAX_OPEN_FILES: i32 = 256;
+/// Number of RocksDB info log files to keep.
+const KEEP_LOG_FILES: usize = 2;
+
+/// Database-wide options.
+pub(super) fn database_options() -> Options {
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    options.set_paranoid_checks(true);
+    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    // Flush all column families atomically, so that a lost WAL rolls back whole batches rather than
+    // single column families.
+    options.set_atomic_flush(true);
+    options.set_max_open_files(max_open_files());
+    options.set_keep_log_file_num(KEEP_LOG_FILES);
+    // By default, RocksDB appends statistics to its info log every ten minutes, without bound.
+    options.set_stats_dump_period_sec(0);
+    options.set_max_total_wal_size(MAX_WAL_BYTES);
+    options.set_db_write_buffer_size(ALL_WRITE_BUFFERS_BYTES);
+    options
+}
+
+fn max_open_files() -> i32 {
+    #[cfg(unix)]
+    let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    #[cfg(not(unix))]
+    let allowed: Option<u64> = None;
+    let half = allowed.and_then(|allowed| i32::try_from(allowed / 2).ok());
+    half.map_or(MAX_OPEN_FILES, |half| half.min(MAX_OPEN_FILES))
+}
+
+/// Options for one column family.
+pub(super) fn column_options(name: &str) -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&shared_cache());
+    table.set_cache_index_and_filter_blocks(true);
+    // Every lookup needs the level-0 filter and index blocks, and they are small.
+    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // These column families mostly serve point lookups, many of them for absent keys.
+    if matches!(name, column::COINS | column::TRANSACTIONS) {
+        table.set_bloom_filter(10.0, false);
+    }
+    let mut options = Options::default();
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
+    options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
+    options.set_level_zero_stop_writes_trigger(L0_STOP_TRIGGER);
+    options
+}
+
+/// The block cache shared by all column families of all databases in the process.
+pub(super) fn shared_cache() -> Cache {
+    static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
+    CACHE
+        .get_or_init(|| {
+            let mut options = LruCacheOptions::default();
+            options.set_capacity(BLOCK_CACHE_BYTES);
+            options.set_num_shard_bits(BLOCK_CACHE_SHARD_BITS);
+            Cache::new_lru_cache_opts(&options)
+        })
+        .clone()
+}
