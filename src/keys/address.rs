@@ -1,74 +1,74 @@
-//! Addresses: Base58Check over a version byte and a key hash.
+//! P2PKH addresses: the Base58Check encoding of a version byte and a public key hash.
 
 use std::fmt;
 
 use crate::primitives::{PubkeyHash, sha256d};
 
-/// The bytes of a decoded address: version, key hash, checksum.
+/// Length of a decoded address: version, key hash and checksum.
 const DECODED_LEN: usize = 25;
-/// Version bytes of addresses for scripts on Bitcoin's networks (Bitcoin Core, `base58Prefixes`).
+/// P2SH version bytes of Bitcoin's networks (Bitcoin Core, `base58Prefixes`).
 const SCRIPT_VERSIONS: [u8; 2] = [5, 196];
 
-/// A P2PKH address of one network.
+/// A P2PKH address on a specific network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Address {
     version: u8,
     pubkey_hash: PubkeyHash,
 }
 
-/// Why a text is not an address of the network.
+/// The reason a string is not a valid address for the network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// A character outside the Base58 alphabet.
+    /// A character is outside the Base58 alphabet.
     #[error(
         "'{text}' is not an address: character '{character}' at position {position} is not Base58"
     )]
     Character {
-        /// What was given.
+        /// The input string.
         text: String,
-        /// The character.
+        /// The invalid character.
         character: char,
-        /// Its place, counted from 1.
+        /// Its position, starting at 1.
         position: usize,
     },
-    /// An address for a witness program (BIP173, BIP350), which no output of this chain can have.
+    /// A segwit address (BIP173, BIP350). This chain has no segwit outputs.
     #[error(
-        "'{text}' is a Bech32 address, for witnesses, which this chain has not: take a P2PKH one (type \"legacy\")"
+        "'{text}' is a Bech32 address, but this chain does not support segwit: use a P2PKH address (type \"legacy\")"
     )]
     Bech32 {
-        /// What was given.
+        /// The input string.
         text: String,
     },
-    /// An address for a script (BIP13), which no output of this chain can have.
+    /// A P2SH address (BIP13). This chain has no P2SH outputs.
     #[error(
-        "'{text}' is a P2SH address, for scripts, which this chain has not: take a P2PKH one (type \"legacy\")"
+        "'{text}' is a P2SH address, but this chain does not support P2SH: use a P2PKH address (type \"legacy\")"
     )]
     Script {
-        /// What was given.
+        /// The input string.
         text: String,
     },
-    /// Not the length of an address.
+    /// The decoded length is wrong.
     #[error(
-        "'{text}' is not an address: it holds {found} bytes instead of {DECODED_LEN} (cut off or too long?)"
+        "'{text}' is not an address: it has {found} bytes instead of {DECODED_LEN}; check for missing or extra characters"
     )]
     Length {
-        /// What was given.
+        /// The input string.
         text: String,
-        /// How many bytes it decodes to.
+        /// The decoded length in bytes, or the string's length if it is too long to decode.
         found: usize,
     },
-    /// The checksum is wrong: a typing mistake.
-    #[error("'{text}' is not an address: its checksum is wrong (a mistyped character?)")]
+    /// The checksum does not match, usually because of a typo.
+    #[error("'{text}' is not an address: its checksum is wrong; check for a typo")]
     Checksum {
-        /// What was given.
+        /// The input string.
         text: String,
     },
-    /// An address of another network.
+    /// The version byte belongs to another network.
     #[error(
-        "'{text}' is an address of another network: its version byte is {found:#04x}, this network's is {expected:#04x}"
+        "'{text}' is an address for another network: version byte {found:#04x}, expected {expected:#04x}"
     )]
     WrongNetwork {
-        /// What was given.
+        /// The input string.
         text: String,
         /// The network's version byte.
         expected: u8,
@@ -78,7 +78,7 @@ pub enum AddressError {
 }
 
 impl Address {
-    /// The address of a key hash on a network with this version byte.
+    /// Creates an address from a key hash and the network's version byte.
     pub const fn new(pubkey_hash: PubkeyHash, version: u8) -> Self {
         Self {
             version,
@@ -86,21 +86,21 @@ impl Address {
         }
     }
 
-    /// The key hash that it names.
+    /// Returns the public key hash.
     pub const fn pubkey_hash(&self) -> PubkeyHash {
         self.pubkey_hash
     }
 
-    /// Reads an address of the network with version byte `version`.
+    /// Parses an address for the network whose version byte is `version`.
     ///
     /// # Errors
-    /// [`AddressError`], which names the text and what is wrong with it.
+    /// Returns an [`AddressError`] that quotes the input and describes the problem.
     pub fn parse(text: &str, version: u8) -> Result<Self, AddressError> {
         let shown: String = text.chars().take(80).collect();
         if is_bech32(text) {
             return Err(AddressError::Bech32 { text: shown });
         }
-        // Base58 decoding takes quadratic time, so a text that no address can have is cut off first.
+        // Base58 decoding takes quadratic time, so reject overlong input first.
         if text.len() > 64 {
             return Err(AddressError::Length {
                 text: shown,
@@ -134,7 +134,8 @@ impl Address {
     }
 }
 
-/// Whether this is an address for witnesses of one of Bitcoin's networks. 25 bytes in Base58 have at most 35 characters.
+/// Returns whether `text` looks like a Bitcoin segwit address. A Base58 address has at most 35
+/// characters.
 fn is_bech32(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     text.len() > 35
@@ -143,7 +144,7 @@ fn is_bech32(text: &str) -> bool {
             .any(|start| text.starts_with(start))
 }
 
-/// Names the first character that is not Base58.
+/// Builds the error for the first character that is not Base58.
 fn not_base58(text: &str, error: &bs58::decode::Error) -> AddressError {
     let index = match error {
         bs58::decode::Error::InvalidCharacter { index, .. }
@@ -220,14 +221,14 @@ mod tests {
                 ..
             })
         ));
-        // Unless it is the network's own version.
+        // A P2SH version byte is rejected, unless the network uses it for P2PKH.
         let script = Address::new(PubkeyHash::ZERO, 5).to_string();
         assert!(matches!(
             Address::parse(&script, 0x6f),
             Err(AddressError::Script { .. })
         ));
         assert!(Address::parse(&script, 5).is_ok());
-        // What wallets hand out for Bitcoin unless told otherwise; the second one happens to be Base58.
+        // The default address type of Bitcoin wallets. The second example is also valid Base58.
         for witness in [
             "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080",
             "tb1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq",

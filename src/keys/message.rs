@@ -1,21 +1,22 @@
-//! Signed messages in Bitcoin's format: a signature from which the key, and so the address, can be recovered.
+//! Signed messages in Bitcoin's format (Bitcoin Core, `common/signmessage.cpp`).
 //!
-//! Bitcoin Core, `common/signmessage.cpp`: double SHA-256 over a fixed heading and the message, each behind its length; 65 bytes
-//! of signature, the first of which says which of the possible keys signed and that its public key is compressed.
+//! The digest is the double SHA-256 of a fixed prefix and the message, each preceded by its length.
+//! The 65-byte signature allows public key recovery: its first byte encodes the recovery ID and
+//! whether the key is compressed.
 
 use k256::ecdsa::{RecoveryId, Signature as EcdsaSignature, VerifyingKey};
 
 use super::secp::{PublicKey, SecretKey};
 use crate::primitives::{PubkeyHash, sha256d, write_compact_size};
 
-/// Keeps a signed message from being a signed transaction.
+/// Domain separator that prevents a message signature from being valid for a transaction.
 const HEADING: &[u8] = b"Bitcoin Signed Message:\n";
-/// The first byte of a signature whose key is compressed, without the two bits of recovery.
+/// Header byte for a compressed key, before adding the recovery ID.
 const COMPRESSED: u8 = 31;
-/// The same with an uncompressed key.
+/// Header byte for an uncompressed key, before adding the recovery ID.
 const UNCOMPRESSED: u8 = 27;
 
-/// What a message's signature signs.
+/// Returns the digest that is signed for `message`.
 fn message_hash(message: &[u8]) -> [u8; 32] {
     let mut bytes = Vec::with_capacity(HEADING.len() + message.len() + 10);
     for part in [HEADING, message] {
@@ -25,7 +26,7 @@ fn message_hash(message: &[u8]) -> [u8; 32] {
     sha256d(&bytes)
 }
 
-/// Signs a message. The 65 bytes are shown in Base64.
+/// Signs a message. The 65-byte signature is conventionally displayed in Base64.
 pub fn sign_message(key: &SecretKey, message: &[u8]) -> [u8; 65] {
     let (signature, recovery) = key.sign_recoverable(&message_hash(message));
     let mut bytes = [0; 65];
@@ -34,19 +35,20 @@ pub fn sign_message(key: &SecretKey, message: &[u8]) -> [u8; 65] {
     bytes
 }
 
-/// The hash of the key that signed a message; `None` if no key can have made this signature.
+/// Recovers the hash of the public key that signed a message. Returns `None` if the signature is
+/// invalid or its key is uncompressed.
 pub fn message_signer(signature: &[u8; 65], message: &[u8]) -> Option<PubkeyHash> {
     let (first, rest) = signature.split_first()?;
     let (compressed, recovery) = match first.checked_sub(COMPRESSED) {
         Some(recovery) => (true, recovery),
         None => (false, first.checked_sub(UNCOMPRESSED)?),
     };
-    // Above 3 follow forms that wallets made up for other kinds of addresses.
+    // Values above 3 are wallet extensions for other address types, and are rejected.
     let recovery = RecoveryId::from_byte(recovery)?;
     let signature = EcdsaSignature::from_slice(rest).ok()?;
     let hash = message_hash(message);
     let point = VerifyingKey::recover_from_prehash(&hash, &signature, recovery).ok()?;
-    // No output of this chain pays an uncompressed key, but other software may have signed with one.
+    // Other software can sign with an uncompressed key, but this chain has no address for one.
     compressed.then(|| PublicKey::from_point(point).pubkey_hash())
 }
 
@@ -78,7 +80,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(16))]
-        /// rust-bitcoin finds the same signer in our signatures, and we in those that it makes.
+        /// Quarry and rust-bitcoin each recover the correct key from the other's signatures.
         #[test]
         fn agrees_with_rust_bitcoin(secret in proptest::array::uniform32(1_u8..), message in ".{0,300}") {
             let key = SecretKey::from_bytes(&secret).expect("in range");

@@ -1,4 +1,4 @@
-//! Keys, signatures and addresses: the only place that knows the curve.
+//! Keys, signatures and addresses. This is the only module that uses secp256k1 directly.
 
 mod address;
 mod message;

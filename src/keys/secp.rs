@@ -1,4 +1,4 @@
-//! secp256k1 keys and ECDSA signatures, in the encodings that the chain accepts.
+//! secp256k1 keys and ECDSA signatures, restricted to the encodings that consensus accepts.
 
 use std::fmt;
 
@@ -8,68 +8,68 @@ use zeroize::Zeroizing;
 
 use crate::primitives::{PubkeyHash, hash160};
 
-/// Why bytes are not a key.
+/// The reason a byte string is not a valid key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// Not the 33 bytes of a compressed key.
+    /// The public key is not in the 33-byte compressed form.
     #[error(
-        "a public key has 33 bytes and begins with 02 or 03; found {len} bytes beginning with {first:02x}"
+        "expected a 33-byte public key starting with 02 or 03, found {len} bytes starting with {first:02x}"
     )]
     NotCompressed {
-        /// How many bytes were found.
+        /// The length in bytes.
         len: usize,
-        /// The first of them.
+        /// The first byte.
         first: u8,
     },
-    /// No point of the curve has this coordinate.
-    #[error("the public key is not a point of the curve")]
+    /// No curve point has this x coordinate.
+    #[error("the public key is not a point on the curve")]
     NotOnCurve,
-    /// Zero, or not below the order of the curve.
-    #[error("the secret key is not between 1 and the order of the curve")]
+    /// The secret key is zero or not below the curve order.
+    #[error("the secret key must be nonzero and below the curve order")]
     SecretOutOfRange,
 }
 
-/// Why bytes are not a signature in the accepted form.
+/// The reason a byte string is not a canonical signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
-    /// Not strict DER (BIP66).
+    /// The encoding is not strict DER (BIP66).
     #[error("the signature is not strict DER (BIP66)")]
     NotStrictDer,
-    /// `r` or `s` is zero or not below the order of the curve.
-    #[error("the signature's numbers are out of range")]
+    /// `r` or `s` is zero or not below the curve order.
+    #[error("the signature's R or S value is out of range")]
     OutOfRange,
-    /// `s` is in the upper half, so that a third party could have changed it (BIP62 rule 5).
-    #[error("the signature's S value is in the upper half")]
+    /// `s` is above half the curve order, which would allow malleability (BIP62 rule 5).
+    #[error("the signature has a high S value")]
     HighS,
 }
 
-/// A secret key. It is wiped from memory when dropped and never shown.
+/// A secret key. It is zeroized on drop, and its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct SecretKey(SigningKey);
 
-/// A public key in compressed form: a point of the curve.
+/// A compressed public key, known to be on the curve.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PublicKey {
     bytes: [u8; 33],
     point: VerifyingKey,
 }
 
-/// An ECDSA signature whose `s` is in the lower half.
+/// A low-S ECDSA signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Signature(EcdsaSignature);
 
 impl SecretKey {
-    /// The key of a 32-byte big-endian number.
+    /// Creates a key from a 32-byte big-endian scalar.
     ///
     /// # Errors
-    /// [`KeyError::SecretOutOfRange`] for zero and for numbers not below the order of the curve.
+    /// Returns [`KeyError::SecretOutOfRange`] if the scalar is zero or not below the curve order.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, KeyError> {
         SigningKey::from_slice(bytes)
             .map(Self)
             .map_err(|_| KeyError::SecretOutOfRange)
     }
 
-    /// The public key.
+    /// Returns the corresponding public key.
     pub fn public_key(&self) -> PublicKey {
         PublicKey::from_point(*self.0.verifying_key())
     }
@@ -77,7 +77,7 @@ impl SecretKey {
     /// Signs a 32-byte digest, deterministically (RFC 6979) and with low S.
     ///
     /// # Panics
-    /// Never: signing a 32-byte digest fails only with a probability of 2^-256.
+    /// Only if signing fails, which has a probability of about 2^-256.
     pub fn sign(&self, digest: &[u8; 32]) -> Signature {
         let signature: EcdsaSignature = self
             .0
@@ -86,16 +86,16 @@ impl SecretKey {
         Signature(signature.normalize_s())
     }
 
-    /// The same with what is needed to recover the public key from signature and digest.
+    /// Like [`Self::sign`], but also returns the ID needed for public key recovery.
     pub(super) fn sign_recoverable(&self, digest: &[u8; 32]) -> (EcdsaSignature, RecoveryId) {
-        // The curve's signatures have a low S, and the recovery fits that.
+        // k256 normalizes to low S and adjusts the recovery ID to match.
         self.0.sign_prehash_recoverable(digest)
     }
 
-    /// The 32 bytes that [`from_bytes`](Self::from_bytes) reads.
+    /// Returns the 32-byte scalar, in the form that [`from_bytes`](Self::from_bytes) reads.
     ///
     /// # Security
-    /// They are the key: show them to nobody who may not spend.
+    /// Anyone who learns these bytes can spend the key's coins.
     pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.0.to_bytes().into())
     }
@@ -114,10 +114,10 @@ impl PublicKey {
         Self { bytes, point }
     }
 
-    /// Reads a compressed key.
+    /// Parses a compressed public key.
     ///
     /// # Errors
-    /// [`KeyError`] for another length or form, and for a point that is not on the curve.
+    /// Returns a [`KeyError`] if the key is not in compressed form or not on the curve.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         let first = bytes.first().copied().unwrap_or_default();
         if bytes.len() != 33 || !matches!(first, 2 | 3) {
@@ -131,12 +131,12 @@ impl PublicKey {
             .map_err(|_| KeyError::NotOnCurve)
     }
 
-    /// The 33 bytes of the compressed form.
+    /// Returns the 33-byte compressed encoding.
     pub const fn to_bytes(&self) -> [u8; 33] {
         self.bytes
     }
 
-    /// What an output that pays this key holds.
+    /// Returns the HASH160 of the key, as used in P2PKH outputs.
     pub fn pubkey_hash(&self) -> PubkeyHash {
         hash160(&self.bytes)
     }
@@ -149,15 +149,15 @@ impl fmt::Debug for PublicKey {
 }
 
 impl Signature {
-    /// The DER encoding.
+    /// Returns the DER encoding.
     pub fn to_der(&self) -> Vec<u8> {
         self.0.to_der().as_bytes().to_vec()
     }
 
-    /// Reads strict DER (BIP66, without the hash type) with low S.
+    /// Parses a low-S signature in strict DER (BIP66), without the sighash type byte.
     ///
     /// # Errors
-    /// [`SignatureError`], by the first rule that is broken.
+    /// Returns a [`SignatureError`] for the first rule that fails.
     pub fn from_der_strict(der: &[u8]) -> Result<Self, SignatureError> {
         let (r, s) = split_strict_der(der).ok_or(SignatureError::NotStrictDer)?;
         let scalars = to_scalar(r).zip(to_scalar(s));
@@ -171,15 +171,16 @@ impl Signature {
     }
 }
 
-/// Whether `signature` is the holder of `key` signing `digest`.
+/// Returns whether `signature` is valid for `digest` under `key`.
 pub fn verify(key: &PublicKey, digest: &[u8; 32], signature: &Signature) -> bool {
     key.point.verify_prehash(digest, &signature.0).is_ok()
 }
 
-/// The bytes of `r` and `s` of a signature in strict DER.
+/// Extracts `r` and `s` from a strict DER signature.
 ///
-/// BIP66: `30 len 02 lenR R 02 lenS S`, lengths of one byte that add up, both numbers non-empty, not negative, and without a
-/// padding zero that the sign does not ask for. The encoding without the hash type has 8 to 72 bytes.
+/// BIP66 requires `30 len 02 lenR R 02 lenS S` with consistent one-byte lengths. Both integers must
+/// be non-empty, non-negative and free of unnecessary zero padding. Without the sighash type, the
+/// encoding has 8 to 72 bytes.
 fn split_strict_der(der: &[u8]) -> Option<(&[u8], &[u8])> {
     if !(8..=72).contains(&der.len()) {
         return None;
@@ -194,7 +195,7 @@ fn split_strict_der(der: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.is_empty().then_some((r, s))
 }
 
-/// The bytes of the positive integer at the front, and the rest.
+/// Splits a leading non-negative DER integer from the remaining bytes.
 fn split_der_integer(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.strip_prefix(&[0x02])?.split_first()?;
     let (integer, rest) = rest.split_at_checked(usize::from(*len))?;
@@ -206,7 +207,7 @@ fn split_der_integer(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
-/// A DER integer as 32 bytes, if it fits.
+/// Left-pads a DER integer to 32 bytes, or returns `None` if it is too large.
 fn to_scalar(integer: &[u8]) -> Option<[u8; 32]> {
     let digits = match integer {
         [0, rest @ ..] => rest,
@@ -238,8 +239,8 @@ mod tests {
         );
     }
 
-    // RFC 6979 for secp256k1 with SHA-256: the vector of key 1 and the message "Satoshi Nakamoto" that trezor-crypto,
-    // python-ecdsa and Bitcoin Core's `key_tests.cpp` share.
+    // The RFC 6979 vector for secp256k1 with SHA-256, key 1 and the message "Satoshi Nakamoto",
+    // shared by trezor-crypto, python-ecdsa and Bitcoin Core's `key_tests.cpp`.
     #[test]
     fn rfc6979_vector() {
         let mut one = [0; 32];
@@ -270,7 +271,7 @@ mod tests {
             refused(&hex::decode("3006020100020101").unwrap()),
             SignatureError::OutOfRange
         );
-        // r = 1, s = order − 1: valid numbers, but s in the upper half.
+        // r = 1, s = order − 1: both in range, but S is high.
         let high =
             "3026020101022100fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364140";
         assert_eq!(refused(&hex::decode(high).unwrap()), SignatureError::HighS);
@@ -292,7 +293,7 @@ mod tests {
             PublicKey::from_bytes(&[0; 33]),
             Err(KeyError::NotCompressed { .. })
         ));
-        // x = 5 is not the coordinate of a point.
+        // No curve point has x = 5.
         let mut off = [0; 33];
         (off[0], off[32]) = (2, 5);
         assert!(matches!(

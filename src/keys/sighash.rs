@@ -1,37 +1,40 @@
-//! The legacy signature hash with type `ALL`: what a signature of a P2PKH input signs.
+//! The legacy signature hash for `SIGHASH_ALL`, which P2PKH inputs sign.
 
 use sha2::{Digest, Sha256};
 
 use crate::primitives::{Encode, Script, Transaction, sha256, write_compact_size};
 
-/// The hash type byte that follows a signature: all inputs and all outputs are signed.
+/// The sighash type that commits to all inputs and outputs. It is appended to each signature.
 pub const SIGHASH_ALL: u8 = 1;
 
-/// The digest that input `input` of `tx` signs, spending an output guarded by `script_code`.
+/// Returns the digest to sign for input `input` of `tx`, which spends an output locked by
+/// `script_code`.
 ///
-/// Bitcoin Core, `script/interpreter.cpp`, `SignatureHash`: the transaction with every input script emptied but this one's,
-/// which is `script_code`, followed by the hash type as four bytes.
+/// As in Bitcoin Core's `SignatureHash` (`script/interpreter.cpp`), this hashes the transaction
+/// with this input's script set to `script_code` and all others emptied, followed by the four-byte
+/// sighash type.
 pub fn signature_hash(tx: &Transaction, input: usize, script_code: &Script) -> [u8; 32] {
     SighashCache::new(tx).signature_hash(input, script_code)
 }
 
-/// The parts of a transaction's signature hashes that its inputs share.
+/// Precomputed data shared by the signature hashes of a transaction's inputs.
 ///
-/// The encoding with all scripts emptied is made once; each input's digest then differs in one splice. What comes before the
-/// splice is hashed once for all inputs, which halves the quadratic cost that legacy signature hashes have (CVE-2013-2292).
+/// The transaction is serialized once with empty input scripts, and each digest splices in one
+/// script. The SHA-256 midstate before each splice is cached, which halves the quadratic cost of
+/// legacy signature hashing (CVE-2013-2292).
 #[derive(Debug)]
 pub struct SighashCache {
-    /// The encoding with empty input scripts, followed by the hash type.
+    /// The serialization with empty input scripts, followed by the sighash type.
     blank: Vec<u8>,
-    /// Where each input's (empty) script length is in `blank`, and the hash of all before it.
+    /// For each input, the offset of its script length in `blank` and the midstate up to there.
     inputs: Vec<(usize, Sha256)>,
-    /// Bytes that were hashed.
+    /// Number of bytes hashed so far.
     #[cfg(test)]
     hashed: std::sync::atomic::AtomicUsize,
 }
 
 impl SighashCache {
-    /// Prepares the digests of `tx`.
+    /// Precomputes the shared data for `tx`.
     pub fn new(tx: &Transaction) -> Self {
         let mut blank = Vec::with_capacity(tx.encoded_len() + 4);
         let mut script_at = Vec::with_capacity(tx.inputs.len());
@@ -63,10 +66,10 @@ impl SighashCache {
         }
     }
 
-    /// The digest of one input.
+    /// Returns the digest to sign for one input.
     ///
     /// # Panics
-    /// Where the transaction has no input of that index.
+    /// Panics if `input` is out of range.
     pub fn signature_hash(&self, input: usize, script_code: &Script) -> [u8; 32] {
         let (at, prefix) = &self.inputs[input];
         let mut hash = prefix.clone();
@@ -80,7 +83,7 @@ impl SighashCache {
         sha256(&hash.finalize())
     }
 
-    /// How many bytes were hashed so far, in making it and for digests.
+    /// Returns the number of bytes hashed so far, including precomputation.
     #[cfg(test)]
     pub(crate) fn hashed_bytes(&self) -> usize {
         self.hashed.load(std::sync::atomic::Ordering::Relaxed)
@@ -94,7 +97,8 @@ mod tests {
         OutPoint, PubkeyHash, SEQUENCE_FINAL, TxIn, TxOut, Txid, UncheckedAmount, sha256d,
     };
 
-    // B23: what inputs share is the same as the encoding of Bitcoin Core's `SignatureHash`, made anew for each.
+    // B23: cached midstates give the same digests as serializing for each input, as Core's
+    // `SignatureHash` does.
     #[test]
     fn b23_shared_prefixes_give_the_digests_of_the_whole_encoding() {
         for count in [1, 2, 252, 253, 300] {

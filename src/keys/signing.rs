@@ -1,42 +1,43 @@
-//! The input script of a P2PKH spend: written by signers, taken apart by the rules.
+//! Building and parsing the scriptSig of a P2PKH input.
 
 use super::secp::{KeyError, PublicKey, SecretKey, Signature, SignatureError};
 use super::sighash::{SIGHASH_ALL, SighashCache};
 use crate::primitives::{Script, Transaction};
 
-/// The longest signature push: 72 bytes of DER and the hash type.
+/// Maximum length of the signature push: 72 bytes of DER plus the sighash type.
 const MAX_SIGNATURE_PUSH: usize = 73;
 
-/// Why an input script is not `<signature ‖ 01> <compressed key>`.
+/// The reason a scriptSig is not `<signature ‖ 01> <compressed key>`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptSigError {
-    /// Not exactly two direct pushes of the right lengths.
+    /// The script is not exactly two direct pushes of valid lengths.
     #[error("expected two pushes, a signature and a 33-byte public key")]
     NotTwoPushes,
-    /// Another hash type than `ALL`.
+    /// The sighash type is not `SIGHASH_ALL`.
     #[error("hash type {0:#04x}, expected 0x01 (ALL)")]
     HashType(u8),
-    /// The signature's form.
+    /// The signature is malformed or not canonical.
     #[error(transparent)]
     Signature(#[from] SignatureError),
-    /// The key's form.
+    /// The public key is invalid.
     #[error(transparent)]
     PublicKey(#[from] KeyError),
 }
 
-/// Signs one input that spends a P2PKH output and writes its script.
+/// Signs a P2PKH input and sets its scriptSig.
 ///
 /// # Panics
-/// Where the transaction has no input of that index.
+/// Panics if `input` is out of range.
 pub fn sign_input(tx: &mut Transaction, input: usize, key: &SecretKey) {
     let script = signed_script(&SighashCache::new(tx), input, key);
     tx.inputs[input].script_sig = script;
 }
 
-/// The script of an input that spends a P2PKH output, signed; for transactions of many inputs, which share `digests`.
+/// Returns the signed scriptSig for a P2PKH input. Reuse `digests` when signing several inputs of a
+/// transaction.
 ///
 /// # Panics
-/// Where the transaction has no input of that index.
+/// Panics if `input` is out of range.
 pub fn signed_script(digests: &SighashCache, input: usize, key: &SecretKey) -> Script {
     let public_key = key.public_key();
     let script_code = Script::p2pkh(&public_key.pubkey_hash());
@@ -51,12 +52,13 @@ pub fn signed_script(digests: &SighashCache, input: usize, key: &SecretKey) -> S
     Script::from(script)
 }
 
-/// Takes an input script apart: exactly `<push strict-DER low-S signature ‖ 01> <push 33-byte compressed key>`.
+/// Parses a scriptSig of exactly the form `<strict-DER low-S signature ‖ 01> <33-byte compressed
+/// key>`, both as direct pushes.
 ///
-/// With no other form accepted, nobody but the signer can change a transaction's id.
+/// Accepting only this form prevents third-party txid malleability.
 ///
 /// # Errors
-/// [`ScriptSigError`], by the first part that is not as it must be.
+/// Returns a [`ScriptSigError`] for the first invalid part.
 pub fn parse_script_sig(script: &Script) -> Result<(Signature, PublicKey), ScriptSigError> {
     let (signature, rest) = split_push(script.as_bytes())?;
     let (key, rest) = split_push(rest)?;
@@ -73,7 +75,7 @@ pub fn parse_script_sig(script: &Script) -> Result<(Signature, PublicKey), Scrip
     ))
 }
 
-/// The data of the direct push (1 to 75 bytes) at the front, and the rest.
+/// Splits the data of a leading direct push (1 to 75 bytes) from the remaining script.
 fn split_push(bytes: &[u8]) -> Result<(&[u8], &[u8]), ScriptSigError> {
     match bytes.split_first() {
         Some((len @ 1..=75, rest)) => rest.split_at_checked(usize::from(*len)),

@@ -1,42 +1,42 @@
-//! Secret keys as text: the wallet import format (WIF), Base58Check over a version byte, the key and a mark of compression.
+//! Wallet import format (WIF): the Base58Check encoding of a version byte, a secret key and a
+//! compression flag.
 
 use zeroize::Zeroizing;
 
 use super::secp::SecretKey;
 
-/// Version, key, mark of compression.
+/// Length of the version byte, key and compression flag.
 const PAYLOAD_LEN: usize = 34;
-/// The mark that the key's public key is compressed.
+/// Flag indicating that the public key is compressed.
 const COMPRESSED: u8 = 1;
-/// No text of this format is longer: 38 bytes with the checksum are at most 52 characters.
+/// Input length limit. A valid WIF key is 38 bytes with its checksum, or at most 52 characters.
 const MAX_TEXT: usize = 64;
 
-/// Why a text is not a secret key of the network. It never quotes the text.
+/// The reason a string is not a valid WIF key for the network. It never includes the input, which
+/// may be secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WifError {
-    /// Not Base58 with a right checksum.
-    #[error("not a key in wallet import format (mistyped?)")]
+    /// The string is not valid Base58Check, or its payload is not a key.
+    #[error("not a key in wallet import format; check for a typo")]
     Malformed,
-    /// A key whose public key is uncompressed, which no output of this chain can be spent with.
-    #[error("the key is for an uncompressed public key; this chain knows compressed ones only")]
+    /// The key is for an uncompressed public key, which cannot spend any output on this chain.
+    #[error("the key is for an uncompressed public key; this chain supports only compressed keys")]
     Uncompressed,
-    /// A key of another network.
-    #[error(
-        "the key is of another network: its version byte is {found:#04x}, this network's is {expected:#04x}"
-    )]
+    /// The version byte belongs to another network.
+    #[error("the key is for another network: version byte {found:#04x}, expected {expected:#04x}")]
     WrongNetwork {
         /// The network's version byte.
         expected: u8,
-        /// The key's.
+        /// The key's version byte.
         found: u8,
     },
 }
 
 impl SecretKey {
-    /// Reads a key in wallet import format of the network with version byte `version`.
+    /// Parses a WIF key for the network whose version byte is `version`.
     ///
     /// # Errors
-    /// [`WifError`], which names what is wrong and not the text.
+    /// Returns a [`WifError`], which does not include the input.
     pub fn from_wif(text: &str, version: u8) -> Result<Self, WifError> {
         if text.len() > MAX_TEXT {
             return Err(WifError::Malformed);
@@ -58,10 +58,10 @@ impl SecretKey {
         }
     }
 
-    /// The text of [`from_wif`](Self::from_wif).
+    /// Encodes the key in the format that [`from_wif`](Self::from_wif) parses.
     ///
     /// # Security
-    /// Whoever reads it owns the key's coins.
+    /// Anyone who learns this string can spend the key's coins.
     pub fn to_wif(&self, version: u8) -> Zeroizing<String> {
         let mut payload = Zeroizing::new([0; PAYLOAD_LEN]);
         payload[0] = version;
@@ -75,7 +75,7 @@ impl SecretKey {
 mod tests {
     use super::*;
 
-    /// The key 1, as every Bitcoin wallet writes it.
+    /// The secret key 1 in Bitcoin mainnet WIF.
     const ONE: &str = "KwDiBf89QgGbjEhKnhXJuH7LrciVrZi3qYjgd9M7rFU73sVHnoWn";
 
     fn one() -> SecretKey {
@@ -87,9 +87,9 @@ mod tests {
     #[test]
     fn the_key_one_is_what_all_wallets_write() {
         assert_eq!(one().to_wif(0x80).as_str(), ONE);
-        let read = SecretKey::from_wif(ONE, 0x80).expect("right");
+        let read = SecretKey::from_wif(ONE, 0x80).expect("valid WIF");
         assert_eq!(read.public_key(), one().public_key());
-        let theirs = bitcoin::PrivateKey::from_wif(ONE).expect("right");
+        let theirs = bitcoin::PrivateKey::from_wif(ONE).expect("valid WIF");
         assert_eq!(theirs.to_bytes(), *one().to_bytes());
     }
 

@@ -1,4 +1,4 @@
-//! What the waiting transactions mean for the holder of a key, without a look at the others.
+//! Index of mempool transactions by address (public key hash).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,27 +7,27 @@ use super::entry::Entry;
 use super::pool::Pool;
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 
-/// What the waiting transactions would change for the holder of a key, in base units.
+/// The effect of the mempool's transactions on the balance of one address, in satoshis.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressDelta {
-    /// Outputs to the key.
+    /// Total value of unconfirmed outputs that pay the address.
     pub received: u128,
-    /// Coins of the key that are spent.
+    /// Total value of the address's coins that unconfirmed transactions spend.
     pub spent: u128,
-    /// The transactions that do either, each after those it depends on; [`AddressDelta::MOST`] of them where there are more.
+    /// The transactions involved, parents before children; at most [`AddressDelta::MAX_TXIDS`].
     pub txids: Vec<Txid>,
 }
 
 impl AddressDelta {
-    /// The most transactions that are named. Anybody may send thousands to one address.
+    /// Maximum length of `txids`. An attacker could send thousands of transactions to one address.
     pub const MOST: usize = 100;
 }
 
-/// Which waiting transactions pay to a key or spend its coins.
+/// Maps each address to the mempool transactions that pay it or spend its coins.
 #[derive(Debug, Default)]
 pub(super) struct Keys(BTreeMap<(PubkeyHash, Txid), Share>);
 
-/// What one transaction does for one key, in base units.
+/// The satoshis that one transaction pays to and spends from one address.
 #[derive(Debug, Clone, Copy, Default)]
 struct Share {
     received: u64,
@@ -35,7 +35,6 @@ struct Share {
 }
 
 impl Keys {
-    /// Takes in a transaction that comes.
     pub(super) fn insert(&mut self, entry: &Entry) {
         for output in &entry.tx.outputs {
             if let (Some(key), Ok(value)) = (output.script_pubkey.as_p2pkh(), output.value.check())
@@ -49,7 +48,6 @@ impl Keys {
         }
     }
 
-    /// Forgets one that leaves.
     pub(super) fn remove(&mut self, entry: &Entry) {
         let outputs = entry.tx.outputs.iter();
         let paid = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
@@ -70,7 +68,7 @@ impl Keys {
 }
 
 impl Pool {
-    /// What the waiting transactions would change for the holder of a key.
+    /// Returns the effect of the mempool's transactions on the balance of an address.
     pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
         let mut delta = AddressDelta::default();
         for (_, share) in self.keys.of(key) {
@@ -83,7 +81,7 @@ impl Pool {
         delta
     }
 
-    /// The transactions that pay to a key or spend its coins, each after those it depends on.
+    /// Returns the transactions that pay an address or spend its coins, parents before children.
     pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
         let all = self.in_order(self.keys.of(key).map(|(txid, _)| txid));
         all.into_iter()

@@ -1,7 +1,7 @@
-//! Whether a transaction may enter the pool.
+//! Consensus and policy checks for mempool admission (Bitcoin Core's `MemPoolAccept`).
 //!
-//! The order of the checks is that of their cost. What needs the chain's coins comes after what does not, so that nobody makes
-//! the node read its database for nothing; signatures come last.
+//! Checks run cheapest first. Those that need no UTXO lookup come first, so that an attacker cannot
+//! cause database reads for free. Signatures are verified last, by the caller.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,33 +16,35 @@ use crate::consensus::{
 };
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, UtxoView};
 
-/// The chain as the pool sees it: the block that the next one builds on, and the coins that were asked for.
+/// The chain state that transactions are validated against: the tip and prefetched UTXOs.
 #[derive(Clone, Copy)]
 pub struct ChainView<'a> {
-    /// The rules.
+    /// The consensus parameters.
     pub spec: &'a ChainSpec,
-    /// The tip.
+    /// Hash of the tip.
     pub tip: BlockHash,
-    /// Its height.
+    /// Height of the tip.
     pub tip_height: u32,
-    /// The median time of the tip and the ten blocks before it, in seconds since 1970.
+    /// Median time past of the tip, in Unix seconds.
     pub median_time_past: u32,
-    /// The same of the block at a height of the active chain.
+    /// Returns the median time past of the active chain's block at a height.
     pub median_time_at: &'a dyn Fn(u32) -> u32,
-    /// The coins of the chain, as far as [`Pool::wanted_coins`] named them; one that is not in here does not exist.
+    /// The UTXOs fetched for [`Pool::required_outpoints`](super::Pool::required_outpoints). An
+    /// outpoint that is absent here counts as spent or nonexistent.
     pub coins: &'a HashMap<OutPoint, Coin>,
 }
 
-/// The coins of the pool over those of the chain.
+/// Mempool outputs layered over the chain's UTXOs (Bitcoin Core's `CCoinsViewMemPool`).
 struct Coins<'a> {
     pool: &'a Pool,
     view: &'a ChainView<'a>,
-    /// Coins of transactions that come with the one that is judged.
+    /// Outputs of other transactions in the same batch or package.
     made: Option<&'a HashMap<OutPoint, Coin>>,
 }
 
 impl Coins<'_> {
-    /// The fee and the spent coins of a transaction in the block after the tip.
+    /// Checks the inputs of `tx` for inclusion in the next block. Returns its fee and the coins it
+    /// spends.
     fn spend(&self, tx: &Transaction) -> Result<(Amount, Vec<Coin>), RuleError> {
         let view = self.view;
         let context = SpendContext {
@@ -65,7 +67,8 @@ impl UtxoView for Coins<'_> {
                 Some(Coin {
                     value: output.value.check().ok()?,
                     pubkey_hash: output.script_pubkey.as_p2pkh()?,
-                    // It would be in the next block at the earliest, so relative locks count from there (BIP68).
+                    // The parent confirms in the next block at the earliest, so BIP68 relative
+                    // locks count from that height.
                     height: self.view.tip_height + 1,
                     is_coinbase: false,
                 })
@@ -79,8 +82,8 @@ impl UtxoView for Coins<'_> {
 }
 
 impl Pool {
-    /// The coins of the chain that judging `tx` needs: those it spends, and those it would make, which show that it is in the
-    /// chain already.
+    /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
+    /// own outputs, which reveal whether it is already confirmed.
     pub fn wanted_coins(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
         let made = (0..)
             .zip(&tx.outputs)
@@ -91,10 +94,11 @@ impl Pool {
             .chain(made)
     }
 
-    /// The checks that need no coins of the chain. `tip_height` and `median_time_past` are those of the tip.
+    /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
+    /// tip.
     ///
     /// # Errors
-    /// The first reason against it.
+    /// Returns the first check that fails.
     pub fn check_without_coins(
         &self,
         spec: &ChainSpec,
@@ -108,7 +112,7 @@ impl Pool {
             return Err(RejectError::Coinbase);
         }
         self.check_standard(tx)?;
-        // BIP113: the lock time must have passed for the block after the tip.
+        // BIP113: the transaction must be final in the next block.
         if !is_final(tx, tip_height.saturating_add(1), median_time_past) {
             return Err(RejectError::NotFinal {
                 lock_time: tx.lock_time,
@@ -149,7 +153,7 @@ impl Pool {
         Ok(())
     }
 
-    /// First seen, first kept: for what comes back from a reorganisation.
+    /// Rejects any double spend of a mempool transaction, for cases in which RBF does not apply.
     fn check_conflicts(&self, tx: &Transaction) -> Result<(), RejectError> {
         for input in &tx.inputs {
             let outpoint = input.previous_output;
@@ -163,10 +167,10 @@ impl Pool {
         Ok(())
     }
 
-    /// Every check but that of the scripts. `now` is in seconds since 1970.
+    /// Runs every admission check except script verification. `now` is in Unix seconds.
     ///
     /// # Errors
-    /// The first reason against it.
+    /// Returns the first check that fails.
     pub fn check(
         &self,
         tx: Arc<Transaction>,
@@ -198,8 +202,8 @@ impl Pool {
         Ok(candidate)
     }
 
-    /// Every rule but those of its fee, of its place among the others and of its scripts. `made` has the coins of transactions that
-    /// come with it. What it replaces is not looked for.
+    /// Runs every check except fees, chain limits, conflicts and scripts. `package_coins` holds the
+    /// outputs of other transactions in the same batch or package.
     pub(super) fn examine(
         &self,
         tx: Arc<Transaction>,
@@ -215,7 +219,8 @@ impl Pool {
             view.tip_height,
             view.median_time_past,
         )?;
-        // Core, `PreChecks`: an unspent output of it is in the chain, so it is.
+        // As in Core's `PreChecks`: if one of its outputs is in the UTXO set, the transaction is
+        // already confirmed.
         if (0..)
             .zip(&tx.outputs)
             .any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
@@ -245,7 +250,8 @@ impl Pool {
         })
     }
 
-    /// Whether it pays enough and may stand where it would among those that wait; what goes when it comes.
+    /// Checks fees, conflicts and chain limits, as far as they apply to this kind of admission.
+    /// Returns the transactions that the candidate would replace.
     fn check_place(
         &self,
         candidate: &Candidate,
@@ -276,12 +282,12 @@ impl Pool {
         }
     }
 
-    /// Whether a transaction pays enough alone.
+    /// Checks that a transaction meets the minimum fee rates on its own.
     pub(super) fn check_own_fee(&self, candidate: &Candidate, now: u64) -> Result<(), RejectError> {
         self.check_fee(candidate.fee, &candidate.sums(), now)
     }
 
-    /// Whether a package pays enough as a whole.
+    /// Checks that a package meets the minimum fee rates as a whole.
     pub(super) fn check_package_fee(&self, sums: &Package, now: u64) -> Result<(), RejectError> {
         self.check_fee(sums.paid(), sums, now)
     }
@@ -293,7 +299,8 @@ impl Pool {
             .collect()
     }
 
-    /// `fee` is what is told; what counts is that of the sums.
+    /// Compares the modified fee in `sums` with both minimum rates. `fee` is used only in the
+    /// error.
     fn check_fee(&self, fee: Amount, sums: &Package, now: u64) -> Result<(), RejectError> {
         let required = fee_at(self.policy.min_relay_fee, sums.size);
         if sums.fee < required.into() {
@@ -316,8 +323,8 @@ impl Pool {
         Ok(())
     }
 
-    /// The limits of a family of unconfirmed transactions beyond the number of ancestors: their bytes, and the descendants of each
-    /// ancestor, without those that are replaced.
+    /// Checks the total ancestor size, and each ancestor's descendant count and size. Transactions
+    /// about to be replaced are not counted.
     fn check_family(
         &self,
         parents: &BTreeSet<Txid>,
@@ -353,7 +360,8 @@ impl Pool {
         check_package_size(above, policy.max_package_size)
     }
 
-    /// Whether the limits of unconfirmed families leave room for a transaction of so many bytes that spends outputs of these.
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
+    /// the ancestor and descendant limits.
     pub fn has_room_below(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
         let here = parents.iter().filter(|txid| self.get(txid).is_some());
         let parents: BTreeSet<Txid> = here.copied().collect();
@@ -362,7 +370,8 @@ impl Pool {
             .is_ok()
     }
 
-    /// The limits of a family that is a parent and its child alone.
+    /// Checks the ancestor and descendant limits for a parent and child with no other mempool
+    /// relatives.
     pub(super) fn check_pair(&self, parent: &Txid, sums: &Package) -> Result<(), RejectError> {
         let (policy, found) = (&self.policy, sums.count);
         if found > policy.max_ancestors {
@@ -381,8 +390,8 @@ impl Pool {
 }
 
 impl Candidate {
-    /// Whether it pays no more than its sender means to, in base units for 1000 bytes: a slip of the decimal point is not sent. The
-    /// last of all checks, as in Bitcoin Core.
+    /// Enforces the submitter's `maxfeerate`, in sat/kvB, which guards against a mistyped fee. As
+    /// in Bitcoin Core, this check runs last.
     pub(super) fn check_highest_fee(&self, max_rate: Option<u64>) -> Result<(), RejectError> {
         let Some(max_rate) = max_rate else {
             return Ok(());
@@ -399,7 +408,8 @@ impl Candidate {
         })
     }
 
-    /// Among several that are tried out nothing is replaced (Bitcoin Core, `testmempoolaccept` of many).
+    /// Rejects a replacement. As in Bitcoin Core, `testmempoolaccept` allows no RBF when it is
+    /// given several transactions.
     pub(super) fn replaces_nothing(&self) -> Result<(), RejectError> {
         match self.replaced.direct.first() {
             Some(other) => Err(RejectError::ReplacementInPackage { other: *other }),
@@ -419,7 +429,7 @@ const fn check_package_size(found: u64, limit: u64) -> Result<(), RejectError> {
     Ok(())
 }
 
-/// One for each P2PKH output, none in the pushes of an input script.
+/// Counts signature operations: one per P2PKH output. Input scripts contain only pushes.
 fn sigops(tx: &Transaction) -> u64 {
     tx.outputs.len() as u64
 }

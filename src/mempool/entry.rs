@@ -1,4 +1,4 @@
-//! One transaction: as it comes, and in the pool.
+//! Mempool entries, and candidates on their way to becoming entries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,34 +9,36 @@ use crate::chain::MempoolEvent;
 use crate::consensus::{ChainSpec, ScriptChecks, has_relative_lock, is_final};
 use crate::primitives::{Amount, Coin, OutPoint, Transaction, TxIn, Txid};
 
-/// Memory of an entry beyond its bytes: the structures, their places in the indexes, which may be half empty, the allocator's
-/// share. Measured generously: the limit must hold for the process, not for the estimate.
+/// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)
+/// and allocator overhead. Rounded up from measurements, so that real memory use stays within the
+/// mempool's limit.
 const ENTRY_OVERHEAD: u64 = 1700;
-/// Memory of an input beyond its bytes: the coin, the places in the indexes of spent coins and of keys.
+/// Memory per input beyond its serialized size: the spent coin and its slots in the spender and
+/// address indexes.
 const INPUT_OVERHEAD: u64 = 350;
-/// Memory of an output beyond its bytes, with its place in the index of keys.
+/// Memory per output beyond its serialized size, including its slot in the address index.
 const OUTPUT_OVERHEAD: u64 = 150;
 
-/// Sums over a set of transactions.
+/// Totals for a set of transactions, such as an entry and its ancestors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Package {
-    /// How many there are.
+    /// Number of transactions.
     pub count: u64,
-    /// Their encoded bytes.
+    /// Serialized size in bytes.
     pub size: u64,
-    /// Their signature operations.
+    /// Number of signature operations.
     pub sigops: u64,
-    /// Their fees in base units, with the priorities that were given to them (`prioritisetransaction`).
+    /// Modified fees in satoshis: base fees plus `prioritisetransaction` deltas.
     pub fee: i128,
 }
 
 impl Package {
-    /// Fees by bytes.
+    /// Returns the fee rate of the whole set.
     pub fn rate(&self) -> FeeRate {
         FeeRate::new(self.fee, self.size)
     }
 
-    /// The fees as an amount; none where priorities make them less than nothing.
+    /// Returns the fees as an amount, or zero if fee deltas make them negative.
     pub(super) fn paid(&self) -> Amount {
         let units = u64::try_from(self.fee.max(0)).unwrap_or(u64::MAX);
         Amount::from_units(units).unwrap_or(Amount::MAX)
@@ -57,32 +59,34 @@ impl Package {
     }
 }
 
-/// Why a transaction comes.
+/// Why a transaction is being admitted, which determines the policy checks that apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Occasion {
-    /// Somebody sends it.
+    /// An ordinary submission: all checks apply.
     New,
-    /// Somebody sends it with a child that pays for both: no fee is asked for, and it replaces nothing.
+    /// Part of a CPFP package. Fees are checked for the whole package instead, and RBF is not
+    /// allowed.
     InPackage,
-    /// It was in the chain or the pool before: no fee is asked for, it replaces nothing, and chains may be longer.
+    /// Previously confirmed or in the mempool. No minimum fee applies, RBF is not allowed, and the
+    /// ancestor limit is higher.
     Returning,
 }
 
-/// How a transaction comes.
+/// The circumstances in which a transaction is submitted.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Arrival {
-    /// In seconds since 1970.
+    /// Arrival time in Unix seconds.
     pub(super) time: u64,
-    /// Whether it was made on this node.
+    /// Whether it was submitted locally (wallet or RPC).
     pub(super) local: bool,
-    /// Whether peers are still to be told of it.
+    /// Whether it still has to be announced to peers.
     pub(super) relay: bool,
     pub(super) occasion: Occasion,
-    /// The highest fee rate that its sender means to pay, in base units for 1000 bytes.
+    /// The submitter's `maxfeerate`, in sat/kvB.
     pub(super) max_fee_rate: Option<u64>,
 }
 
-/// A transaction that has passed every check but that of its scripts.
+/// A transaction that has passed every admission check except script verification.
 #[derive(Debug, Clone)]
 pub struct Candidate {
     pub(super) tx: Arc<Transaction>,
@@ -93,7 +97,7 @@ pub struct Candidate {
     pub(super) sigops: u64,
     pub(super) spent: Vec<Coin>,
     pub(super) parents: BTreeSet<Txid>,
-    /// What goes when it comes.
+    /// The mempool transactions that inserting this one evicts by RBF.
     pub(super) replaced: Replaced,
     pub(super) time: u64,
     pub(super) height: u32,
@@ -102,27 +106,27 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Its id.
+    /// Returns the txid.
     pub const fn txid(&self) -> Txid {
         self.txid
     }
 
-    /// What is left to verify, on any thread, before it may be inserted.
+    /// Returns the script checks that must pass before insertion. They can run on any thread.
     pub fn script_checks(&self) -> ScriptChecks<'_> {
         ScriptChecks::new(&self.tx, &self.spent)
     }
 
-    /// Its fee.
+    /// Returns the base fee.
     pub const fn fee(&self) -> Amount {
         self.fee
     }
 
-    /// Its encoded size in bytes.
+    /// Returns the serialized size in bytes.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// It alone, with its priority.
+    /// Returns the totals for this transaction alone, using its modified fee.
     pub(super) fn sums(&self) -> Package {
         Package {
             count: 1,
@@ -133,43 +137,43 @@ impl Candidate {
     }
 }
 
-/// What a transaction would push out.
+/// The transactions that a replacement evicts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Replaced {
-    /// Those that spend one of its coins.
+    /// Direct conflicts: transactions that spend one of the same coins.
     pub(super) direct: BTreeSet<Txid>,
-    /// They and everything that depends on them.
+    /// The direct conflicts and all their descendants.
     pub(super) all: BTreeSet<Txid>,
 }
 
-/// A transaction with its place in the graph.
+/// A mempool transaction with its links and cached totals (Bitcoin Core's `CTxMemPoolEntry`).
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) tx: Arc<Transaction>,
     pub(super) txid: Txid,
     pub(super) fee: Amount,
-    /// By how many base units its fee counts for more, or for less.
+    /// Fee delta from `prioritisetransaction`, in satoshis.
     pub(super) priority: i64,
-    /// The transaction alone.
+    /// Totals for this transaction alone.
     pub(super) own: Package,
-    /// The coins it spends, in the order of its inputs.
+    /// The coins it spends, in input order.
     pub(super) spent: Vec<Coin>,
-    /// When it came, in seconds since 1970.
+    /// Arrival time in Unix seconds.
     pub(super) time: u64,
-    /// The height of the tip when it came.
+    /// Tip height at arrival.
     pub(super) height: u32,
     pub(super) local: bool,
-    /// Whether peers were to be told of it when it came.
+    /// Whether it had to be announced to peers on arrival.
     pub(super) relay: bool,
-    /// Its number in the order of arrival.
+    /// Sequence number in arrival order.
     pub(super) arrival: i64,
-    /// The transactions in the pool whose outputs it spends.
+    /// In-mempool parents.
     pub(super) parents: BTreeSet<Txid>,
-    /// The transactions in the pool that spend its outputs.
+    /// In-mempool children.
     pub(super) children: BTreeSet<Txid>,
-    /// Itself and everything in the pool that it depends on.
+    /// Totals for this transaction and its in-mempool ancestors.
     pub(super) ancestors: Package,
-    /// Itself and everything in the pool that depends on it.
+    /// Totals for this transaction and its in-mempool descendants.
     pub(super) descendants: Package,
 }
 
@@ -195,14 +199,15 @@ impl Entry {
         }
     }
 
-    /// The place in the order of mining: the rate of the whole that must be mined for it, or its own where that is less, so that a
-    /// child never counts for more than it pays (Bitcoin Core, `CompareTxMemPoolEntryByAncestorFee`).
+    /// Returns the sort key for mining, the ancestor score: the lower of the ancestor fee rate and
+    /// the entry's own, so that a child gains nothing from a high-fee parent (Bitcoin Core,
+    /// `CompareTxMemPoolEntryByAncestorFee`).
     pub(super) fn mining_rank(&self) -> Rank {
         self.rank(mining_rate(&self.own, &self.ancestors))
     }
 
-    /// The place in the order of keeping: the rate of the whole that would go with it, or its own where that is more (Bitcoin Core,
-    /// `CompareTxMemPoolEntryByDescendantScore`).
+    /// Returns the sort key for eviction, the descendant score: the higher of the descendant fee
+    /// rate and the entry's own (Bitcoin Core, `CompareTxMemPoolEntryByDescendantScore`).
     pub(super) fn keeping_rank(&self) -> Rank {
         self.rank(self.own.rate().max(self.descendants.rate()))
     }
@@ -215,7 +220,7 @@ impl Entry {
         }
     }
 
-    /// The transaction alone, without its priority.
+    /// Returns the totals for this transaction alone, using its base fee.
     pub(super) fn as_paid(&self) -> Package {
         Package {
             fee: self.fee.units().into(),
@@ -223,7 +228,7 @@ impl Entry {
         }
     }
 
-    /// The memory it takes, in bytes, estimated from above.
+    /// Returns an upper estimate of the entry's memory use, in bytes.
     pub(super) fn usage(&self) -> u64 {
         let (inputs, outputs) = (self.tx.inputs.len() as u64, self.tx.outputs.len() as u64);
         ENTRY_OVERHEAD + self.own.size + inputs * INPUT_OVERHEAD + outputs * OUTPUT_OVERHEAD
@@ -233,8 +238,9 @@ impl Entry {
         self.tx.inputs.iter().map(|input| input.previous_output)
     }
 
-    /// Whether a block at `height` whose parent has the median time `median_time_past` may come too early for it. It was in time
-    /// for some block, and what that depended on below the fork has not changed.
+    /// Returns whether, after a reorg, a lock time, relative lock or coinbase maturity might bar
+    /// this entry from a block at `height`. `median_time_past` is that of the block's parent. The
+    /// entry was valid before the reorg, and the chain below the fork point is unchanged.
     pub(super) fn may_be_early(
         &self,
         spec: &ChainSpec,
@@ -250,7 +256,7 @@ impl Entry {
             || self.spent.iter().any(is_young)
     }
 
-    /// The event of its coming.
+    /// Returns the event that announces this entry's addition.
     pub(super) fn added(&self) -> MempoolEvent {
         MempoolEvent::Added {
             tx: Arc::clone(&self.tx),
@@ -279,36 +285,37 @@ impl Entry {
     }
 }
 
-/// The rate by which a transaction is mined, of its own sums and those with all that it still needs.
+/// Returns the ancestor score, given a transaction's own totals and the totals including its
+/// ancestors that are not yet in the block.
 pub(super) fn mining_rate(own: &Package, needed: &Package) -> FeeRate {
     own.rate().min(needed.rate())
 }
 
-/// What there is to know of a transaction in the pool.
+/// Details of a mempool transaction, as reported by `getmempoolentry`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntryInfo {
-    /// Its id.
+    /// The txid.
     pub txid: Txid,
-    /// Its fee.
+    /// The base fee.
     pub fee: Amount,
-    /// By how many base units it counts for more, or for less (`prioritisetransaction`).
+    /// Fee delta from `prioritisetransaction`, in satoshis.
     pub priority: i64,
-    /// Its encoded size in bytes.
+    /// Serialized size in bytes.
     pub size: u64,
-    /// Its signature operations.
+    /// Number of signature operations.
     pub sigops: u64,
-    /// When it came, in seconds since 1970.
+    /// Arrival time in Unix seconds.
     pub time: u64,
-    /// The height of the tip when it came.
+    /// Tip height at arrival.
     pub height: u32,
-    /// Whether it was made on this node.
+    /// Whether it was submitted locally (wallet or RPC).
     pub local: bool,
-    /// The transactions in the pool whose outputs it spends.
+    /// In-mempool parents.
     pub depends: Vec<Txid>,
-    /// The transactions in the pool that spend its outputs.
+    /// In-mempool children.
     pub spent_by: Vec<Txid>,
-    /// Itself and everything in the pool that it depends on.
+    /// Totals for this transaction and its in-mempool ancestors.
     pub ancestors: Package,
-    /// Itself and everything in the pool that depends on it.
+    /// Totals for this transaction and its in-mempool descendants.
     pub descendants: Package,
 }

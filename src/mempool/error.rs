@@ -1,225 +1,226 @@
-//! Why a transaction is refused, and why the task ends.
+//! Reject reasons for transactions, and fatal errors of the mempool thread.
 
 use crate::consensus::RuleError;
 use crate::primitives::{Amount, OutPoint, Txid};
 
-/// Why a transaction is not taken.
+/// The reason a transaction was rejected from the mempool.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RejectError {
-    /// It breaks a rule of the chain.
+    /// The transaction violates a consensus rule.
     #[error(transparent)]
     Rule(RuleError),
-    /// A coinbase is valid in a block only.
-    #[error("a coinbase is valid in a block only")]
+    /// The transaction is a coinbase.
+    #[error("a coinbase transaction is only valid in a block")]
     Coinbase,
-    /// It cannot be in the next block yet.
-    #[error("the lock time {lock_time} has not passed at the next block")]
+    /// The transaction's lock time bars it from the next block.
+    #[error("lock time {lock_time} has not been reached at the next block")]
     NotFinal {
-        /// Its lock time, a height or a time.
+        /// The lock time: a block height or a Unix time.
         lock_time: u32,
     },
-    /// A coin is not known here. It may be that of a transaction that has not come yet.
-    #[error("{outpoint} is not known here, or is already spent in the chain")]
+    /// An input is in neither the UTXO set nor the mempool. The transaction may be an orphan.
+    #[error("input {outpoint} is unknown or already spent in the chain")]
     MissingInputs {
-        /// The coin.
+        /// The missing outpoint.
         outpoint: OutPoint,
     },
-    /// It is here already.
+    /// The transaction is already in the mempool.
     #[error("the transaction is already in the mempool")]
     AlreadyInMempool,
-    /// It is in a block already.
+    /// The transaction is already confirmed.
     #[error("the transaction is already in the chain")]
     AlreadyKnown,
-    /// Another transaction in the mempool spends one of its coins, and this one comes back from a reorganisation: nothing is
-    /// replaced by what was there before.
-    #[error("{outpoint} is spent by {other}, which came first")]
+    /// The transaction double-spends a mempool transaction, and RBF does not apply because it is
+    /// being re-added after a reorg or is part of a CPFP package.
+    #[error("input {outpoint} is already spent by mempool transaction {other}")]
     Conflict {
-        /// The coin.
+        /// The outpoint that both transactions spend.
         outpoint: OutPoint,
-        /// The transaction that spends it.
+        /// The conflicting mempool transaction.
         other: Txid,
     },
-    /// It pushes out what it depends on.
+    /// The transaction would replace one of its own parents.
     #[error("the transaction spends an output of {parent}, which it would replace")]
     SpendsReplaced {
-        /// The transaction that would go.
+        /// The parent that would be replaced.
         parent: Txid,
     },
-    /// BIP125 rule 2: it depends on an unconfirmed transaction that those it replaces do not.
+    /// BIP125 rule 2: the replacement has an unconfirmed parent that the originals do not have.
     #[error(
-        "the transaction replaces others and depends on the unconfirmed {parent}, on which they do not"
+        "the replacement adds an unconfirmed input from {parent}, which the original transactions do not spend from"
     )]
     NewUnconfirmed {
-        /// What it depends on.
+        /// The new unconfirmed parent.
         parent: Txid,
     },
-    /// Its rate is not above that of one that it replaces.
+    /// The replacement's fee rate does not exceed that of a transaction it would evict.
     #[error(
-        "the fee rate {found} is not above the {rate} of {other}, which it would replace (in base units for 1000 bytes)"
+        "fee rate {found} sat/kvB must exceed the {rate} sat/kvB of {other}, which it would replace"
     )]
     ReplacementRate {
-        /// Its rate, in base units for 1000 bytes.
+        /// The replacement's fee rate, in sat/kvB.
         found: u64,
-        /// What it would replace.
+        /// The transaction that would be evicted.
         other: Txid,
-        /// The rate of that; with what it needs, if it would only go along.
+        /// The fee rate of `other`, in sat/kvB. If `other` is a descendant of a direct conflict,
+        /// this includes its ancestors.
         rate: u64,
     },
-    /// BIP125 rules 3 and 4: it does not pay for what goes and for its own relay.
-    #[error("the fee is {fee}, replacing the others that spend the same coins takes {required}")]
+    /// BIP125 rules 3 and 4: the replacement does not pay the evicted fees plus its own relay.
+    #[error(
+        "fee {fee} is too low to replace the conflicting transactions: at least {required} is required"
+    )]
     ReplacementFee {
-        /// Its fee.
+        /// The fee paid.
         fee: Amount,
-        /// The least that is taken.
+        /// The minimum fee.
         required: Amount,
     },
-    /// A package that replaces others: its child does not pay for its parent.
+    /// Package RBF: the child does not raise the package's fee rate above the parent's.
     #[error(
-        "the fee rate of parent and child together, {found}, is not above the {parent} of the parent alone (in base units for 1000 bytes)"
+        "package fee rate {found} sat/kvB must exceed the parent's fee rate of {parent} sat/kvB"
     )]
     ChildRate {
-        /// The rate of both, in base units for 1000 bytes.
+        /// The package's fee rate, in sat/kvB.
         found: u64,
-        /// That of the parent.
+        /// The parent's fee rate, in sat/kvB.
         parent: u64,
     },
-    /// BIP125 rule 5: too much would go.
+    /// BIP125 rule 5: the replacement would evict too many transactions.
     #[error(
-        "the transaction replaces {found} others with all that depends on them, at most {limit} are allowed"
+        "the replacement would evict {found} transactions including descendants, limit {limit}"
     )]
     TooManyReplaced {
-        /// How many would go.
+        /// Number of transactions that would be evicted.
         found: u64,
-        /// The most that may go.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// It replaces another, and is judged together with others.
-    #[error("the transaction replaces {other}, and nothing is replaced within a package")]
+    /// The transaction is a replacement, in a `testmempoolaccept` call with several transactions.
+    #[error(
+        "the transaction would replace {other}, but replacement is not allowed when testing a package"
+    )]
     ReplacementInPackage {
-        /// What it would replace.
+        /// A transaction that would be replaced.
         other: Txid,
     },
-    /// Policy: too large.
-    #[error("the transaction has {found} bytes, this node relays at most {limit}")]
+    /// Policy: the transaction is too large.
+    #[error("transaction size {found} bytes exceeds the relay limit of {limit}")]
     TooLarge {
-        /// Its bytes.
+        /// Serialized size in bytes.
         found: u64,
-        /// The most that is taken.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// Policy: too many outputs.
-    #[error("the transaction has {found} signature operations, this node relays at most {limit}")]
+    /// Policy: the transaction has too many signature operations (one per output).
+    #[error("{found} signature operations exceed the relay limit of {limit}")]
     TooManySigops {
-        /// Its signature operations.
+        /// Number of signature operations.
         found: u64,
-        /// The most that is taken.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// Policy: an output too small to be worth keeping.
-    #[error("output {index} is {value}, this node relays at least {limit}")]
+    /// Policy: an output is below the dust limit.
+    #[error("output {index} has value {value}, below the dust limit of {limit}")]
     Dust {
-        /// The output's place.
+        /// Index of the output.
         index: usize,
-        /// Its amount.
+        /// Value of the output.
         value: Amount,
-        /// The least that is taken.
+        /// The dust limit.
         limit: Amount,
     },
-    /// Policy: the fee is below the node's minimum.
-    #[error("the fee is {fee}, this node asks for at least {required}")]
+    /// Policy: the fee is below the minimum relay fee.
+    #[error("fee {fee} is below the minimum relay fee of {required}")]
     FeeTooLow {
-        /// Its fee.
+        /// The fee paid.
         fee: Amount,
-        /// The least that is taken.
+        /// The minimum fee.
         required: Amount,
     },
-    /// The fee is above what its sender means to pay.
-    #[error(
-        "the fee is {fee} for {size} bytes, above the highest that was asked for (maxfeerate), {allowed}"
-    )]
+    /// The fee exceeds the submitter's `maxfeerate`.
+    #[error("fee {fee} for {size} bytes exceeds the maximum of {allowed} set by maxfeerate")]
     FeeAboveLimit {
-        /// Its fee.
+        /// The fee paid.
         fee: Amount,
-        /// Its bytes.
+        /// Serialized size in bytes.
         size: u64,
-        /// The most that its sender means to pay.
+        /// The highest fee that `maxfeerate` allows for this size.
         allowed: Amount,
     },
-    /// Policy: the mempool was full of transactions that pay more.
-    #[error("the fee is {fee}, the mempool is full and takes {required} or more")]
+    /// Policy: the fee is below the rolling minimum fee (`mempoolminfee`) set by earlier evictions.
+    #[error(
+        "fee {fee} is below the current minimum of {required}, raised because the mempool is full"
+    )]
     BelowFloor {
-        /// Its fee.
+        /// The fee paid.
         fee: Amount,
-        /// The least that is taken now.
+        /// The current minimum fee.
         required: Amount,
     },
-    /// Policy: it was the least worth keeping.
-    #[error("the mempool is full of transactions that pay more")]
+    /// Policy: the mempool is full, and the transaction was evicted as soon as it was added.
+    #[error("the mempool is full of transactions with higher fee rates")]
     Full,
-    /// Policy: it depends on too many unconfirmed transactions.
-    #[error(
-        "the transaction depends on {found} unconfirmed ones with itself, at most {limit} are allowed"
-    )]
+    /// Policy: the transaction has too many unconfirmed ancestors.
+    #[error("too many unconfirmed ancestors: {found} including this transaction, limit {limit}")]
     TooLongChain {
-        /// How many, itself included.
+        /// Ancestor count, including the transaction itself.
         found: u64,
-        /// The most that is taken.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// Policy: an unconfirmed transaction that it depends on has too many that depend on it.
+    /// Policy: one of the transaction's unconfirmed ancestors would have too many descendants.
     #[error(
-        "{ancestor}, on which the transaction depends, would have {found} unconfirmed descendants with itself, at most {limit} are allowed"
+        "ancestor {ancestor} would have too many unconfirmed descendants: {found} including itself, limit {limit}"
     )]
     TooManyDescendants {
-        /// What it depends on.
+        /// The ancestor whose limit would be exceeded.
         ancestor: Txid,
-        /// How many, that one included.
+        /// Descendant count, including the ancestor itself.
         found: u64,
-        /// The most that is taken.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// Policy: it and the unconfirmed transactions that it depends on, or one of these and what depends on it, are too large
-    /// together.
-    #[error(
-        "the transaction would be one of related unconfirmed ones of {found} bytes, at most {limit} are allowed"
-    )]
+    /// Policy: the transaction with its ancestors, or an ancestor with its descendants, would be
+    /// too large.
+    #[error("exceeds the ancestor or descendant size limit: {found} bytes, limit {limit}")]
     PackageTooLarge {
-        /// Their bytes.
+        /// Total serialized size in bytes.
         found: u64,
-        /// The most that is taken.
+        /// The maximum allowed.
         limit: u64,
     },
-    /// The mempool has stopped, as the node is about to.
+    /// The mempool thread has stopped because the node is shutting down.
     #[error("the node is stopping")]
     Stopped,
-    /// Our own fault: the coins could not be read.
-    #[error("the database cannot be read: {0}")]
+    /// A local failure: the UTXO set could not be read.
+    #[error("cannot read the database: {0}")]
     Storage(String),
 }
 
-/// What a refusal means, whatever its reason.
+/// The broad category of a [`RejectError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectClass {
-    /// No state of the chain or of a mempool makes it valid.
+    /// The transaction is invalid regardless of chain and mempool state.
     Invalid,
-    /// It is in a block already.
+    /// The transaction is already confirmed.
     InChain,
-    /// What it spends is not known, or is spent in the chain.
+    /// An input is unknown or already spent in the chain.
     MissingInputs,
-    /// Another that waits spends its coin.
+    /// A mempool transaction spends one of the same coins.
     Conflict,
-    /// It pays more than its sender meant to.
+    /// The fee exceeds the submitter's `maxfeerate`.
     AboveFeeLimit,
-    /// The tip, what waits already or this node's policy speaks against it.
+    /// The rejection depends on the current tip, the mempool's contents or local policy.
     NotNow,
-    /// The mempool has stopped.
+    /// The mempool thread has stopped.
     Stopped,
-    /// The database failed.
+    /// The database could not be read.
     Storage,
 }
 
 impl RejectError {
-    /// Bitcoin Core's short name where Core has the reason.
+    /// Returns the short reject reason, which matches Bitcoin Core's where Core has one.
     pub const fn reject_reason(&self) -> &'static str {
         match self {
             Self::Rule(error) => error.reject_reason(),
@@ -251,7 +252,7 @@ impl RejectError {
         }
     }
 
-    /// What the refusal means for whoever asks.
+    /// Returns the category of this rejection.
     pub const fn class(&self) -> RejectClass {
         match self {
             Self::Rule(error) if is_wrong_everywhere(error) => RejectClass::Invalid,
@@ -284,14 +285,18 @@ impl RejectError {
         }
     }
 
-    /// Whether no state of an honest node would let it relay such a transaction. An id commits to the coins and scripts, so a
-    /// wrong signature or sum is wrong on every branch; what depends on the tip, on what came first or on policy is nobody's fault.
+    /// Returns whether relaying this transaction is peer misbehavior, because no honest node could
+    /// have accepted it.
+    ///
+    /// A txid commits to the inputs and scripts, so a bad signature or amount is invalid on every
+    /// branch. Rejections that depend on the tip, on arrival order or on policy are not
+    /// misbehavior.
     pub fn is_senders_fault(&self) -> bool {
         self.class() == RejectClass::Invalid
     }
 }
 
-/// Whether a transaction that breaks the rule breaks it on every branch of the chain.
+/// Returns whether a transaction that violates this rule is invalid on every branch.
 const fn is_wrong_everywhere(error: &RuleError) -> bool {
     match error {
         RuleError::TransactionVersion(_)
@@ -313,7 +318,7 @@ const fn is_wrong_everywhere(error: &RuleError) -> bool {
         | RuleError::SequenceLock { .. }
         | RuleError::MissingCoin { .. }
         | RuleError::ImmatureCoinbase { .. } => false,
-        // Rules of blocks: no transaction alone breaks them.
+        // Block-level rules, which a single transaction cannot violate.
         RuleError::TargetInvalid { .. }
         | RuleError::TargetAboveLimit { .. }
         | RuleError::HighHash { .. }
@@ -344,10 +349,10 @@ impl From<RuleError> for RejectError {
     }
 }
 
-/// Why the mempool's thread ended by itself. The node must stop.
+/// A fatal error of the mempool thread. The node must shut down.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MempoolError {
-    /// The coins could not be read.
+    /// The UTXO set could not be read.
     #[error("the mempool cannot read the database: {0}")]
     Storage(String),
 }

@@ -1,8 +1,9 @@
-//! What fee rate gets a transaction into one of the next blocks.
+//! Fee estimation for `estimatesmartfee`.
 //!
-//! The method is Bitcoin Core's (`policy/fees/block_policy_estimator.cpp`), in small: of transactions of about equal rates, which
-//! part was in a block within so many blocks? Older blocks count less. Beside it stands what waits now: a backlog that came with
-//! the last minute is not in any statistics yet.
+//! This is a simplified version of Bitcoin Core's `policy/fees/block_policy_estimator.cpp`.
+//! Transactions are grouped into fee rate buckets, and each bucket tracks the share confirmed
+//! within each number of blocks, with exponential decay. The current mempool backlog is considered
+//! too, because a recent burst of transactions is not yet in the statistics.
 
 mod file;
 
@@ -11,64 +12,66 @@ use std::collections::HashMap;
 use super::pool::Pool;
 use crate::primitives::Txid;
 
-/// The longest wait that is told apart, in blocks.
+/// The highest confirmation target tracked, in blocks.
 pub const MAX_TARGET: u32 = 48;
-/// The rates of the first bucket end here, in base units for 1000 bytes; below it nothing is told apart.
+/// Upper bound of the first bucket, in sat/kvB. Lower fee rates are not distinguished.
 const LOWEST_RATE: f64 = 100.0;
-/// By how much each bucket's rates exceed those of the one before.
+/// Ratio between the fee rates of consecutive buckets.
 const SPACING: f64 = 1.1;
-/// From the lowest rate to ten million.
+/// Number of buckets, enough to reach ten million sat/kvB.
 const BUCKETS: usize = 122;
-/// What is left of a block's weight after the next (Bitcoin Core, `SHORT_DECAY`): half after 18 blocks.
+/// Per-block decay of the statistics (Bitcoin Core, `SHORT_DECAY`): a half-life of 18 blocks.
 const DECAY: f64 = 0.962;
-/// Transactions that say enough about a rate, decayed. Fewer than in Bitcoin Core, since a private network has fewer.
+/// Minimum decayed transaction count for a group of buckets to be meaningful. Lower than in Bitcoin
+/// Core, because private networks have less traffic.
 const ENOUGH: f64 = 3.0;
-/// The part of them that must have been confirmed in time (Bitcoin Core, `SUCCESS_PCT`).
+/// Share of transactions that must confirm within the target (Bitcoin Core, `SUCCESS_PCT`).
 const SUCCESS: f64 = 0.85;
-/// Blocks after which no statistics mean that there was room for everybody.
+/// After this many blocks, a lack of data is taken to mean that blocks are not full.
 const WARM_UP: u32 = 10;
 
-/// What a transaction should pay.
+/// An estimated fee rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FeeEstimate {
-    /// Base units for 1000 bytes.
+    /// The fee rate in sat/kvB.
     pub rate: u64,
-    /// Within how many blocks such transactions were confirmed: more than was asked for where none was in time.
+    /// The confirmation target that the estimate is valid for. It is higher than requested if no
+    /// fee rate met the requested target.
     pub blocks: u32,
 }
 
-/// Transactions of about one rate.
+/// Decayed statistics for one range of fee rates.
 #[derive(Debug, Clone)]
 struct Bucket {
-    /// Those that were confirmed within 1, 2, … blocks.
+    /// Number of transactions confirmed within 1, 2, … blocks.
     confirmed: Vec<f64>,
-    /// All that left the pool, into a block or otherwise.
+    /// Number of transactions that left the mempool, confirmed or not.
     left: f64,
-    /// The sum of their rates.
+    /// Sum of the fee rates of the transactions that left the mempool.
     rates: f64,
 }
 
-/// A transaction whose wait is measured.
+/// A mempool transaction whose confirmation time is being measured.
 #[derive(Debug, Clone, Copy)]
 struct Waiting {
     bucket: usize,
     rate: u64,
-    /// The height of the tip when it came.
+    /// Tip height at arrival.
     height: u32,
 }
 
-/// Who was confirmed in time.
+/// The fee rates that met a confirmation target.
 #[derive(Debug, Clone, Copy)]
 enum InTime {
-    /// Those of this rate, in base units for 1000 bytes, and above.
+    /// This fee rate, in sat/kvB, and all higher ones met the target.
     From(u64),
-    /// Not even those who paid most.
+    /// Even the highest fee rates missed the target.
     Nobody,
-    /// Too few were seen.
+    /// There is not enough data.
     Unknown,
 }
 
-/// The statistics.
+/// Confirmation statistics by fee rate.
 #[derive(Debug)]
 pub(super) struct Estimator {
     buckets: Vec<Bucket>,
@@ -94,12 +97,13 @@ impl Default for Estimator {
 }
 
 impl Estimator {
-    /// Goes on above `height`, which may be another than that of the last run.
+    /// Lowers the loaded height to the tip's `height`, in case the chain is shorter than in the
+    /// previous run.
     pub(super) fn resume_at(&mut self, height: u32) {
         self.height = self.height.min(height);
     }
 
-    /// A transaction that depends on nothing unconfirmed has come; `rate` is in base units for 1000 bytes.
+    /// Starts tracking a new transaction that has no unconfirmed parents. `rate` is in sat/kvB.
     pub(super) fn arrived(&mut self, txid: Txid, rate: u64, height: u32) {
         let waiting = Waiting {
             bucket: bucket_of(rate),
@@ -109,8 +113,8 @@ impl Estimator {
         self.waiting.insert(txid, waiting);
     }
 
-    /// A block has come; its transactions are told by [`Estimator::confirmed`] after. A height that was seen before, as on the
-    /// other branch of a reorganisation, says nothing new.
+    /// Decays the statistics for a new block; call [`Estimator::confirmed`] for its transactions
+    /// afterwards. Heights already seen, as in a reorg, are ignored.
     pub(super) fn block(&mut self, height: u32) {
         if height <= self.height {
             return;
@@ -125,7 +129,7 @@ impl Estimator {
         }
     }
 
-    /// It is in the block at `height`.
+    /// Records that a transaction was confirmed at `height`.
     pub(super) fn confirmed(&mut self, txid: &Txid, height: u32) {
         let Some(bucket) = self.leave(txid) else {
             return;
@@ -138,7 +142,8 @@ impl Estimator {
         }
     }
 
-    /// It left the pool otherwise. Having waited a block or more in vain, it speaks against its rate.
+    /// Records that a transaction left the mempool unconfirmed. It counts as a failure for its fee
+    /// rate if it missed at least one block.
     pub(super) fn dropped(&mut self, txid: &Txid) {
         match self.waiting.get(txid) {
             Some(waiting) if waiting.height < self.height => {
@@ -148,12 +153,12 @@ impl Estimator {
         }
     }
 
-    /// Nothing more is learnt from it.
+    /// Stops tracking a transaction without recording an outcome.
     pub(super) fn forget(&mut self, txid: &Txid) {
         self.waiting.remove(txid);
     }
 
-    /// The bucket of a transaction that leaves, and the height at which it came.
+    /// Counts a transaction as having left the mempool. Returns its bucket and arrival height.
     fn leave(&mut self, txid: &Txid) -> Option<(usize, u32)> {
         let waiting = self.waiting.remove(txid)?;
         let bucket = &mut self.buckets[waiting.bucket];
@@ -162,19 +167,20 @@ impl Estimator {
         Some((waiting.bucket, waiting.height))
     }
 
-    /// The lowest rate whose transactions and all that paid more were confirmed within `target` blocks, or as soon as any were; 0
-    /// where nothing speaks against any rate. `None` while too little was seen.
+    /// Returns the lowest fee rate at and above which transactions confirmed within `target`
+    /// blocks, or within the nearest higher target that was met. The rate is 0 if the data rules
+    /// out no fee rate. Returns `None` if there is not enough data.
     fn by_history(&self, target: u32) -> Option<FeeEstimate> {
         let mut were_late = false;
         for blocks in target..=MAX_TARGET {
             match self.in_time(blocks) {
                 InTime::From(rate) => return Some(FeeEstimate { rate, blocks }),
-                // Whatever sufficed for a later block is the best that is known.
+                // Fall back to the next higher target.
                 InTime::Nobody => were_late = true,
                 InTime::Unknown => break,
             }
         }
-        // Few speak against it: there was room for everybody.
+        // Hardly any transactions were delayed, so blocks are not full.
         let had_room = self.blocks >= WARM_UP && !were_late;
         had_room.then_some(FeeEstimate {
             rate: 0,
@@ -182,7 +188,7 @@ impl Estimator {
         })
     }
 
-    /// Who was confirmed within `target` blocks.
+    /// Finds the fee rates that confirmed within `target` blocks.
     fn in_time(&self, target: u32) -> InTime {
         let overdue = self.overdue(target);
         let mut found = InTime::Unknown;
@@ -202,14 +208,14 @@ impl Estimator {
                     InTime::Nobody | InTime::Unknown => InTime::Nobody,
                 };
             }
-            // The mean rate of the group; those that are overdue have no part in the sum.
+            // The group's mean fee rate, excluding overdue transactions.
             found = InTime::From(as_u64(rates / left));
             group = (0.0, 0.0, 0.0, 0.0);
         }
         found
     }
 
-    /// By bucket, the transactions that have waited longer than `target` blocks.
+    /// Counts, per bucket, the mempool transactions that have already missed `target` blocks.
     fn overdue(&self, target: u32) -> Vec<f64> {
         let mut counts = vec![0.0; BUCKETS];
         for waiting in self.waiting.values() {
@@ -222,11 +228,12 @@ impl Estimator {
 }
 
 impl Pool {
-    /// The fee rate with which a transaction is expected to be in one of the next `target` blocks of `max_block_size` bytes, or as
-    /// soon as any was where none was in time; targets beyond [`MAX_TARGET`] count as that. `None` while too little was seen.
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes.
+    /// Returns `None` if there is not enough data.
     ///
-    /// Never less than what the pool asks for, and than the step by which a replacement must pay more: with fees of 0, which are
-    /// the default, everything else would lead nowhere.
+    /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
+    /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
+    /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
     pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
         let target = target.clamp(1, MAX_TARGET);
         let least = self
@@ -245,7 +252,8 @@ impl Pool {
         })
     }
 
-    /// A rate that is above all of what waits but the best `room` bytes; `None` where all of it fits.
+    /// Returns a fee rate that outbids all but the best `capacity` bytes of the mempool, or `None`
+    /// if the whole mempool fits.
     fn backlog_rate(&self, room: u64) -> Option<u64> {
         if self.total.size <= room {
             return None;
@@ -273,13 +281,13 @@ fn bucket_of(rate: u64) -> usize {
     usize::try_from(as_u64(steps)).map_or(BUCKETS - 1, |steps| (steps + 1).min(BUCKETS - 1))
 }
 
-/// Rates are far below 2^53, where this is exact.
+/// Converts a fee rate exactly: fee rates are far below 2^53.
 #[allow(clippy::cast_precision_loss, reason = "exact below 2^53")]
 const fn as_f64(rate: u64) -> f64 {
     rate as f64
 }
 
-/// Rounded down; never negative here.
+/// Rounds a non-negative value down.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -303,7 +311,8 @@ mod tests {
         estimator.by_history(target).map(|found| found.rate)
     }
 
-    /// Every block ten transactions of each rate come; those of `late` wait that many blocks, others one.
+    /// Simulates `blocks` blocks with ten new transactions per fee rate in each. `delay` maps a fee
+    /// rate to the blocks it takes to confirm.
     pub(super) fn run(blocks: u32, rates: &[u64], late: &dyn Fn(u64) -> u32) -> Estimator {
         let mut estimator = Estimator::default();
         let mut due: Vec<(u32, Txid)> = Vec::new();
@@ -337,7 +346,8 @@ mod tests {
         assert!(patient <= 1_000, "{patient}");
     }
 
-    /// There, the least was said to be enough for the next block, since nobody was overdue any more.
+    /// Once every late transaction has confirmed, none is overdue. That must not be read as "any
+    /// fee rate meets the target".
     #[test]
     fn where_nobody_made_it_in_time_the_rate_of_a_later_block_is_told() {
         let estimator = run(40, &[20_000], &|_| 2);
@@ -346,7 +356,7 @@ mod tests {
         assert_eq!(estimator.by_history(1), Some(found));
     }
 
-    // Useful from the tenth block on: also where nobody sends anything.
+    // Estimates are available from the tenth block on, even without any transactions.
     #[test]
     fn little_is_needed_to_know_something() {
         let mut estimator = Estimator::default();
@@ -358,7 +368,7 @@ mod tests {
         assert_eq!(rate(&run(10, &[3_000], &|_| 1), 2), Some(3_000));
     }
 
-    /// There, a payment that waited for the next block left no estimate.
+    /// A few unconfirmed transactions that are not yet overdue must not suppress the estimate.
     #[test]
     fn where_few_pay_the_least_is_enough_until_some_are_overdue() {
         let mut estimator = Estimator::default();
@@ -383,7 +393,7 @@ mod tests {
         assert_eq!(rate(&estimator, MAX_TARGET / 2), Some(9_000));
     }
 
-    // They once counted as if they had paid nothing, unless the others of their group paid as much.
+    // Overdue transactions must not enter the group's mean as if they paid no fee.
     #[test]
     fn a_few_that_are_overdue_do_not_lower_the_rate() {
         let mut estimator = run(12, &[1_000], &|_| 1);

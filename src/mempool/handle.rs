@@ -1,4 +1,4 @@
-//! How to ask the mempool: commands to its thread, each with a one-shot reply.
+//! [`MempoolHandle`] and the commands it sends to the mempool thread, each with a oneshot reply.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,26 +21,26 @@ use super::waiting::Waiting;
 use crate::chain::Clock;
 use crate::primitives::{Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid};
 
-/// Where a transaction comes from.
+/// The origin of a submitted transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TxSource {
-    /// This node: its wallet or RPC.
+    /// This node's wallet or RPC server.
     Local,
-    /// A peer. What it sends before the parents is kept for a while, within its quota.
+    /// A peer. Transactions with missing inputs are kept as orphans, within the peer's quota.
     Peer(PeerName),
 }
 
-/// A transaction that is sent from here.
+/// A transaction to submit, with an optional fee limit.
 #[derive(Debug, Clone)]
 pub struct Offer {
     /// The transaction.
     pub tx: Arc<Transaction>,
-    /// The highest fee rate that its sender means to pay, in base units for 1000 bytes.
+    /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
     pub max_fee_rate: Option<u64>,
 }
 
 impl Offer {
-    /// At any fee.
+    /// Creates a submission without a fee limit.
     pub const fn new(tx: Arc<Transaction>) -> Self {
         Self {
             tx,
@@ -49,34 +49,34 @@ impl Offer {
     }
 }
 
-/// A transaction that was taken, or was here before.
+/// A transaction that was accepted or was already in the mempool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
-    /// Its id.
+    /// The txid.
     pub txid: Txid,
-    /// Its fee.
+    /// The base fee.
     pub fee: Amount,
-    /// Its encoded size in bytes.
+    /// Serialized size in bytes.
     pub size: u64,
-    /// Whether it was not here before.
+    /// False if the transaction was already in the mempool.
     pub newly: bool,
 }
 
-/// What came of a package.
+/// The result of submitting a package.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackageAnswer {
-    /// The verdict on each transaction, in the order given.
+    /// The result for each transaction, in submission order.
     pub answers: Vec<Result<Accepted, RejectError>>,
-    /// Those that were taken together, since not each pays enough alone.
+    /// The transactions accepted on their combined fee rate, because some paid too little alone.
     pub together: Vec<Txid>,
-    /// The rate of those together.
+    /// The combined fee rate of `together`.
     pub rate: Option<FeeRate>,
-    /// What they replaced.
+    /// The transactions that the package replaced.
     pub replaced: Vec<Txid>,
 }
 
 impl PackageAnswer {
-    /// Nothing of `count` transactions was taken, as the mempool has stopped.
+    /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
     pub(super) fn refused(count: usize) -> Self {
         Self {
             answers: vec![Err(RejectError::Stopped); count],
@@ -87,21 +87,22 @@ impl PackageAnswer {
     }
 }
 
-/// A question to the pool that any thread may put; it runs on the mempool's own.
+/// A read-only closure that runs on the mempool thread.
 type Question = Box<dyn FnOnce(&Pool) + Send>;
 
-/// What is to be done with transactions that are given together.
+/// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// Each is judged by itself, and taken if it passes.
+    /// Validate and accept each transaction individually.
     Each,
-    /// A child and its parents: it may pay for them.
+    /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
     Package,
-    /// Each is judged as if those before it were taken; nothing changes.
+    /// Validate each transaction as if the earlier ones were accepted, but change nothing
+    /// (`testmempoolaccept`).
     DryRun,
 }
 
-/// Transactions for the thread, with their ids.
+/// A batch of transactions, with their txids, for the mempool thread to process.
 pub(super) struct Submission {
     pub(super) offers: Vec<(Txid, Offer)>,
     pub(super) source: TxSource,
@@ -109,31 +110,32 @@ pub(super) struct Submission {
     pub(super) reply: oneshot::Sender<PackageAnswer>,
 }
 
-/// What the thread is told.
+/// A request to the mempool thread.
 pub(super) enum Command {
-    /// Judge transactions, and take those that pass.
+    /// Validate transactions and accept the valid ones.
     Submit(Submission),
-    /// Answer a question.
+    /// Run a read-only query.
     Ask(Question),
-    /// Add to the priority of a transaction.
+    /// Add to a transaction's fee delta.
     Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
-    /// Judge what was read from a file; tells when it is done.
+    /// Validate transactions read from a mempool file, and reply when all are processed.
     Restore(Vec<Saved>, oneshot::Sender<()>),
-    /// Tell what waits for its parents.
+    /// List the orphans.
     Orphans(oneshot::Sender<Vec<OrphanInfo>>),
-    /// Write the file; tells its path, or why not.
+    /// Write the mempool file, and reply with its path or an error message.
     Save(oneshot::Sender<Result<PathBuf, String>>),
-    /// End.
+    /// Shut the thread down.
     Stop,
 }
 
-/// Access to the mempool. Clones share it.
+/// A cloneable handle to the mempool thread.
 ///
-/// Each question is answered by the mempool's thread, after every event of the chain that was published before. Once the mempool
-/// has stopped, questions get empty answers and transactions [`RejectError::Stopped`].
+/// The thread answers each query after applying all chain events published before it. Once the
+/// thread has stopped, queries return empty results and submissions fail with
+/// [`RejectError::Stopped`].
 ///
 /// # Panics
-/// The `_blocking` forms panic on threads of the async runtime; they are for OS threads.
+/// The `_blocking` methods panic if called from within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
     pub(super) commands: mpsc::Sender<Command>,
@@ -142,7 +144,7 @@ pub struct MempoolHandle {
     pub(super) waiting: Waiting,
 }
 
-/// Defines a question in its two forms.
+/// Defines the async and the blocking form of a query.
 macro_rules! question {
     ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $answer:ty, |$pool:ident| $body:expr) => {
         $(#[$doc])*
@@ -154,7 +156,7 @@ macro_rules! question {
             }
         }
 
-        /// The same, for OS threads.
+        #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
         pub fn $blocking(&self, $($arg: $type),*) -> $answer {
             let (question, answer) = ask(move |$pool: &Pool| $body);
             match self.commands.blocking_send(question) {
@@ -170,88 +172,92 @@ fn ask<A: Send + 'static>(
 ) -> (Command, oneshot::Receiver<A>) {
     let (reply, answer) = oneshot::channel();
     let question = move |pool: &Pool| {
-        // Whoever asked may have gone; then nobody misses the answer.
+        // The caller may have dropped the receiver.
         let _ = reply.send(question(pool));
     };
     (Command::Ask(Box::new(question)), answer)
 }
 
 impl MempoolHandle {
-    /// The transaction, if it is known to wait; answered at once and from any thread. It may have left a moment ago, and one that
-    /// came a moment ago may be missing: [`MempoolHandle::get`] is exact.
+    /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
+    /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
     pub fn glimpse(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.waiting.get(txid)
     }
 
     question! {
-        /// The transaction, if it waits.
+        /// Returns a transaction if it is in the mempool.
         get, get_blocking, (txid: Txid) -> Option<Arc<Transaction>>, |pool| pool.get(&txid).cloned()
     }
     question! {
-        /// Whether the transaction waits.
+        /// Returns whether a transaction is in the mempool.
         contains, contains_blocking, (txid: Txid) -> bool, |pool| pool.get(&txid).is_some()
     }
     question! {
-        /// Every id, the best to mine first.
+        /// Returns all txids, highest ancestor score first.
         ids, ids_blocking, () -> Vec<Txid>, |pool| pool.ids().collect()
     }
     question! {
-        /// The first `count` of those ids.
+        /// Returns the `count` txids with the highest ancestor scores, highest first.
         first_ids, first_ids_blocking, (count: usize) -> Vec<Txid>, |pool| pool.ids().take(count).collect()
     }
     question! {
-        /// What there is to know of one transaction.
+        /// Returns the details of a mempool transaction.
         entry, entry_blocking, (txid: Txid) -> Option<EntryInfo>, |pool| pool.entry(&txid)
     }
     question! {
-        /// What there is to know of all, the best to mine first.
+        /// Returns the details of all transactions, highest ancestor score first.
         entries, entries_blocking, () -> Vec<EntryInfo>, |pool| pool.entries()
     }
     question! {
-        /// Every transaction and when it came, in seconds since 1970; each after those it depends on.
+        /// Returns all transactions with their arrival times in Unix seconds, parents before
+        /// children.
         transactions, transactions_blocking, () -> Vec<(Txid, Arc<Transaction>, u64)>, |pool| pool.transactions()
     }
     question! {
-        /// The transactions that were made on this node, each after those it depends on.
+        /// Returns the locally submitted transactions, parents before children.
         own_transactions, own_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.own_transactions()
     }
     question! {
-        /// Some of them, the best to mine first; see [`Pool::portion`].
+        /// Returns one page of the mempool; see [`Pool::page`].
         portion, portion_blocking, (after: Option<Cursor>, max_bytes: u64) -> Portion, |pool| pool.portion(after, max_bytes)
     }
     question! {
-        /// Which transaction spends a coin.
+        /// Returns the mempool transaction that spends an outpoint.
         spends, spends_blocking, (outpoint: OutPoint) -> Option<Txid>, |pool| pool.spender(&outpoint)
     }
     question! {
-        /// What the waiting transactions would change for the holder of a key.
+        /// Returns the effect of the mempool's transactions on the balance of an address.
         address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
     }
     question! {
-        /// The transactions that pay to a key or spend its coins, each after those it depends on.
+        /// Returns the transactions that pay an address or spend its coins, parents before
+        /// children.
         address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
         |pool| pool.address_transactions(&key)
     }
     question! {
-        /// The transactions with these short ids, in that order; see [`Pool::by_short_ids`]. Empty once the mempool has stopped.
+        /// Looks up transactions by BIP152 short ID; see [`Pool::by_short_ids`]. Returns an empty
+        /// list once the mempool has stopped.
         by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
         |pool| pool.by_short_ids(&key, &ids)
     }
     question! {
-        /// The transactions for a block with room for `max_bytes` and `max_sigops`; `None` once the mempool has stopped.
+        /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
+        /// once the mempool has stopped.
         template, template_blocking, (max_bytes: u64, max_sigops: u64) -> Option<TemplateTransactions>,
         |pool| Some(pool.template(max_bytes, max_sigops))
     }
 
-    /// Figures of the whole pool; `None` once the mempool has stopped.
+    /// Returns mempool statistics, or `None` once the mempool has stopped.
     pub async fn info(&self) -> Option<MempoolInfo> {
         let (question, answer) = self.ask_info();
         self.commands.send(question).await.ok()?;
         answer.await.ok()
     }
 
-    /// The same, for OS threads.
+    /// Blocking form of [`Self::info`].
     pub fn info_blocking(&self) -> Option<MempoolInfo> {
         let (question, answer) = self.ask_info();
         self.commands.blocking_send(question).ok()?;
@@ -264,36 +270,38 @@ impl MempoolHandle {
     }
 
     question! {
-        /// What there is to know of everything that a transaction here depends on; `None` where it is not here.
+        /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
         ancestors, ancestors_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.ancestors(&txid)
     }
     question! {
-        /// What there is to know of everything that depends on a transaction here; `None` where it is not here.
+        /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
         descendants, descendants_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.descendants(&txid)
     }
     question! {
-        /// Whether the limits of unconfirmed families leave room for a transaction of so many bytes that spends outputs of these.
+        /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
+        /// within the ancestor and descendant limits.
         has_room_below, has_room_below_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
         |pool| pool.has_room_below(&parents, size)
     }
     question! {
-        /// Every id, the best to mine first, and the number of changes up to now.
+        /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
         ids_at, ids_at_blocking, () -> (Vec<Txid>, u64), |pool| (pool.ids().collect(), pool.sequence())
     }
     question! {
-        /// The transaction that spends each of some coins.
+        /// Returns the mempool transaction, if any, that spends each outpoint.
         spenders, spenders_blocking, (outpoints: Vec<OutPoint>) -> Vec<Option<Txid>>,
         |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
     }
     question! {
-        /// Every priority.
+        /// Returns all fee deltas set by `prioritisetransaction`.
         priorities, priorities_blocking, () -> Vec<Priority>, |pool| pool.priorities()
     }
 
-    /// Judges a transaction and takes it if it passes. One that is here already is no error: the answer says so.
+    /// Validates a transaction and adds it to the mempool. If it is already there, the call
+    /// succeeds with [`Accepted::newly`] set to false.
     ///
     /// # Errors
-    /// Why it is refused.
+    /// Returns the reject reason.
     pub async fn submit(
         &self,
         tx: impl Into<Arc<Transaction>>,
@@ -302,10 +310,10 @@ impl MempoolHandle {
         only(self.submit_many(vec![tx.into()], source).await)
     }
 
-    /// [`MempoolHandle::submit`] for OS threads.
+    /// Blocking form of [`Self::submit`].
     ///
     /// # Errors
-    /// Why it is refused.
+    /// Returns the reject reason.
     pub fn submit_blocking(
         &self,
         tx: impl Into<Arc<Transaction>>,
@@ -314,8 +322,8 @@ impl MempoolHandle {
         only(self.submit_many_blocking(vec![tx.into()], source))
     }
 
-    /// The same for many at once, which is quicker: their signatures are verified on all cores. One may come before what it depends
-    /// on. The answers have the order of the transactions.
+    /// Submits a batch, which is faster than one at a time because signatures are verified in
+    /// parallel. Children may precede their parents. Results are in submission order.
     pub async fn submit_many<T: Into<Arc<Transaction>>>(
         &self,
         transactions: Vec<T>,
@@ -334,7 +342,7 @@ impl MempoolHandle {
         }
     }
 
-    /// [`MempoolHandle::submit_many`] for OS threads.
+    /// Blocking form of [`Self::submit_many`].
     pub fn submit_many_blocking<T: Into<Arc<Transaction>>>(
         &self,
         transactions: Vec<T>,
@@ -344,7 +352,7 @@ impl MempoolHandle {
         self.offer_blocking(offers.collect(), source)
     }
 
-    /// [`MempoolHandle::submit_many`], each with the highest fee that is meant, for OS threads.
+    /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
     pub fn offer_blocking(
         &self,
         offers: Vec<Offer>,
@@ -354,15 +362,16 @@ impl MempoolHandle {
             .answers
     }
 
-    /// What [`MempoolHandle::offer_blocking`] would say of each if those before it were taken, changing nothing. One that is here
-    /// already is [`RejectError::AlreadyInMempool`].
+    /// Validates each transaction as if the earlier ones were accepted, without changing the
+    /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
+    /// [`RejectError::AlreadyInMempool`].
     pub fn test_accept_blocking(&self, offers: Vec<Offer>) -> Vec<Result<Accepted, RejectError>> {
         self.send_blocking(submission(offers, TxSource::Local, Mode::DryRun))
             .answers
     }
 
-    /// Judges a child, the last of `offers`, and its parents. Those of the parents that pay too little alone are taken if the child
-    /// pays for them; nothing is taken of them otherwise.
+    /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
+    /// little alone are accepted only if the child pays for them.
     pub fn submit_package_blocking(&self, offers: Vec<Offer>) -> PackageAnswer {
         self.send_blocking(submission(offers, TxSource::Local, Mode::Package))
     }
@@ -379,7 +388,7 @@ impl MempoolHandle {
         }
     }
 
-    /// What came before its parents and waits for them, the oldest first. For OS threads.
+    /// Returns the orphan transactions, oldest first.
     pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
         let (reply, answer) = oneshot::channel();
         match self.commands.blocking_send(Command::Orphans(reply)) {
@@ -388,10 +397,11 @@ impl MempoolHandle {
         }
     }
 
-    /// Adds to the priority of a transaction, here or not, in base units.
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
     ///
     /// # Errors
-    /// A sentence: there are too many, or the mempool has stopped.
+    /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
@@ -402,8 +412,8 @@ impl MempoolHandle {
         result.map_err(|error| error.to_string())
     }
 
-    /// The fee rate with which a transaction is expected to be in one of the next `target` blocks of `max_block_size` bytes; `None`
-    /// while too little was seen. See [`Pool::estimate_fee`].
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
+    /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
     pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
         let now = (self.clock)();
         let (question, answer) = ask(move |pool| pool.estimate_fee(target, max_block_size, now));
@@ -411,10 +421,10 @@ impl MempoolHandle {
         answer.blocking_recv().ok()?
     }
 
-    /// Writes the file of waiting transactions now, as happens when the node stops; tells where it is.
+    /// Writes the mempool file now, as at shutdown, and returns its path.
     ///
     /// # Errors
-    /// A sentence: there is no such file, the disk failed, or the mempool has stopped.
+    /// Returns a message if no file is configured, the write fails or the mempool has stopped.
     pub fn save_blocking(&self) -> Result<PathBuf, String> {
         let (reply, answer) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
@@ -424,19 +434,20 @@ impl MempoolHandle {
         answer.blocking_recv().unwrap_or_else(|_| Err(stopped()))
     }
 
-    /// Judges the transactions of a file that [`MempoolHandle::save_blocking`] wrote, and takes those that pass. `as_new` lets them
-    /// come now, otherwise they come when they came; priorities are not taken over. Returns when all are judged.
+    /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
+    /// processed. If `as_new` is set, the current time replaces the stored arrival times. Stored
+    /// fee deltas are ignored.
     ///
     /// # Errors
-    /// A sentence: the file cannot be read, or the mempool has stopped.
+    /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
     pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
         if !path.is_file() {
-            return Err(format!("there is no file {}", path.display()));
+            return Err(format!("file not found: {}", path.display()));
         }
         let (mut found, damage) = saved::load(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         if let Some(damage) = damage {
-            return Err(format!("{} is damaged: {damage}", path.display()));
+            return Err(format!("{} is corrupt: {damage}", path.display()));
         }
         let now = (self.clock)();
         for saved in &mut found {
@@ -452,24 +463,25 @@ impl MempoolHandle {
         answer.blocking_recv().map_err(stopped)
     }
 
-    /// A counter of the changes of the set of transactions, and of priorities, to wait for.
+    /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
+    /// change.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.changed.clone()
     }
 
-    /// Asks the thread to end; commands sent before are still answered.
+    /// Asks the mempool thread to stop. Commands sent earlier are still processed.
     pub async fn stop(&self) {
-        // An error means that it has ended already.
+        // Sending fails only if the thread has already stopped.
         let _ = self.commands.send(Command::Stop).await;
     }
 
-    /// The same for OS threads.
+    /// Blocking form of [`Self::stop`].
     pub fn stop_blocking(&self) {
         let _ = self.commands.blocking_send(Command::Stop);
     }
 }
 
-/// The command, where its answer comes, and how many verdicts that has.
+/// Builds a submit command. Also returns the reply receiver and the number of transactions.
 fn submission(
     offers: Vec<Offer>,
     source: TxSource,
@@ -477,7 +489,7 @@ fn submission(
 ) -> (Command, oneshot::Receiver<PackageAnswer>, usize) {
     let (reply, answer) = oneshot::channel();
     let count = offers.len();
-    // The ids are made here, where many can make them at once.
+    // Hash on the caller's thread, to keep this work off the single mempool thread.
     let offers = offers.into_iter().map(|offer| (offer.tx.txid(), offer));
     let command = Command::Submit(Submission {
         offers: offers.collect(),

@@ -1,36 +1,39 @@
-//! Transactions of peers whose parents have not come yet.
+//! The orphanage: transactions from peers whose parents are not yet known.
 //!
-//! A batch of gossip may overtake the one with the parents. Such an orphan is kept for a while and judged again when something it
-//! spends from has come. Whoever sends orphans makes this node keep and later check them, so everything is bounded by peer, and
-//! checks come in small portions between other work (CVE-2024-52914: a parent for which a hundred costly orphans waited stopped
-//! Bitcoin Core for hours).
+//! A gossip batch can overtake the batch that carries its parents. An orphan is kept for a limited
+//! time and revalidated when a parent arrives. Orphans cost memory and CPU time, so storage is
+//! bounded per peer, and revalidation runs in small batches between other work. In CVE-2024-52914,
+//! a hundred expensive orphans of one parent could stall Bitcoin Core for hours.
 //!
 //! # Invariants
-//! Each orphan is charged to the one peer that sent it first. No peer is charged for more than [`MAX_OF_PEER`] or
-//! [`MAX_BYTES_OF_PEER`], and all together for no more than [`MAX_ORPHANS`] and [`MAX_BYTES`]. An id is in `waiting_for` for every
-//! transaction that an orphan spends from, and nowhere else.
+//! - Each orphan is charged to the peer that sent it first.
+//! - No peer exceeds [`MAX_PER_PEER`] or [`MAX_BYTES_PER_PEER`], and the totals stay within
+//!   [`MAX_ORPHANS`] and [`MAX_BYTES`].
+//! - `by_parent` lists each orphan under exactly the txids it spends from.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use crate::primitives::{Encode, Transaction, Txid};
 
-/// How a peer is told apart: its id, as events name it.
+/// A peer ID in the text form that peer events use.
 pub type PeerName = Arc<str>;
 
-/// Orphans of one peer at most (Bitcoin Core, `DEFAULT_MAX_ORPHAN_TRANSACTIONS`); beyond, its oldest goes.
+/// Maximum orphans per peer (Bitcoin Core, `DEFAULT_MAX_ORPHAN_TRANSACTIONS`). Above it, the peer's
+/// oldest orphan is evicted.
 pub(super) const MAX_OF_PEER: usize = 100;
-/// Their bytes at most: four of the largest that are relayed.
+/// Maximum orphan bytes per peer: four transactions of the maximum relay size.
 pub(super) const MAX_BYTES_OF_PEER: usize = 400_000;
-/// Orphans of all peers at most; beyond, the oldest of whoever has the most bytes goes.
+/// Maximum orphans in total. Above it, the peer using the most bytes loses its oldest orphan.
 pub(super) const MAX_ORPHANS: usize = 3_000;
-/// Their bytes at most.
+/// Maximum orphan bytes in total.
 pub(super) const MAX_BYTES: usize = 10_000_000;
-/// Seconds after which an orphan is dropped (Bitcoin Core, `ORPHAN_TX_EXPIRE_TIME`).
+/// Seconds until an orphan expires (Bitcoin Core, `ORPHAN_TX_EXPIRE_TIME`).
 const EXPIRY: u64 = 20 * 60;
-/// Orphans that are judged at once: other work comes in between.
+/// Maximum orphans revalidated in one batch, so that other work can run in between.
 pub(super) const PORTION: usize = 20;
-/// Their inputs at most, unless one alone has more: about 20 ms of signatures.
+/// Maximum inputs in one batch, about 20 ms of signature checks. A single larger orphan forms a
+/// batch of its own.
 const PORTION_INPUTS: usize = 250;
 
 #[derive(Debug)]
@@ -38,46 +41,47 @@ struct Orphan {
     tx: Arc<Transaction>,
     peer: PeerName,
     bytes: usize,
-    /// Its number in the order of arrival.
+    /// Sequence number in arrival order.
     number: u64,
     expires: u64,
-    /// Whether it is to be judged again.
+    /// Whether the orphan is queued for revalidation.
     is_ready: bool,
 }
 
-/// A transaction that waits for its parents.
+/// An orphan transaction and its sender.
 #[derive(Debug, Clone)]
 pub struct OrphanInfo {
-    /// Its id.
+    /// The txid.
     pub txid: Txid,
     /// The transaction.
     pub tx: Arc<Transaction>,
-    /// Who sent it.
+    /// The peer that sent it.
     pub peer: PeerName,
 }
 
-/// What one peer is charged for.
+/// The orphans charged to one peer.
 #[derive(Debug, Default)]
 struct Account {
-    /// Its orphans by their number: the oldest first.
+    /// Txids by sequence number, oldest first.
     orphans: BTreeMap<u64, Txid>,
     bytes: usize,
 }
 
-/// All orphans.
+/// Orphan storage with per-peer accounting (Bitcoin Core's `TxOrphanage`).
 #[derive(Debug, Default)]
 pub(super) struct Orphans {
     orphans: HashMap<Txid, Orphan>,
     accounts: BTreeMap<PeerName, Account>,
     waiting_for: HashMap<Txid, BTreeSet<Txid>>,
-    /// Those to be judged again, in order.
+    /// Queue of orphans to revalidate.
     ready: VecDeque<Txid>,
     bytes: usize,
     numbers: u64,
 }
 
 impl Orphans {
-    /// Keeps a transaction that misses something. One that is here already, or is larger than a peer may have, changes nothing.
+    /// Stores an orphan. Duplicates, and transactions larger than a peer's whole quota, are
+    /// ignored.
     pub(super) fn keep(&mut self, txid: Txid, tx: Arc<Transaction>, peer: &PeerName, now: u64) {
         let bytes = tx.encoded_len();
         if bytes > MAX_BYTES_OF_PEER || self.orphans.contains_key(&txid) {
@@ -134,7 +138,7 @@ impl Orphans {
         }
     }
 
-    /// All of them, the oldest first.
+    /// Returns all orphans, oldest first.
     pub(super) fn list(&self) -> Vec<OrphanInfo> {
         let mut all: Vec<(&Txid, &Orphan)> = self.orphans.iter().collect();
         all.sort_unstable_by_key(|(_, orphan)| orphan.number);
@@ -146,7 +150,6 @@ impl Orphans {
         all.into_iter().map(info).collect()
     }
 
-    /// Forgets one.
     pub(super) fn remove(&mut self, txid: &Txid) {
         let Some(orphan) = self.orphans.remove(txid) else {
             return;
@@ -169,7 +172,7 @@ impl Orphans {
         }
     }
 
-    /// Forgets all of a peer that is gone, or sent one that nothing could make valid.
+    /// Removes all orphans of a peer, after it disconnects or sends an invalid orphan.
     pub(super) fn forget_peer(&mut self, peer: &str) {
         while let Some(account) = self.accounts.get(peer) {
             let theirs: Vec<Txid> = account.orphans.values().copied().collect();
@@ -179,18 +182,19 @@ impl Orphans {
         }
     }
 
-    /// Forgets all: which peers are gone was missed.
+    /// Removes all orphans. Used when peer disconnect events may have been missed.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// A transaction is in the pool or the chain, so it is no orphan. If it was not there before, whatever spends from it is judged
-    /// again; else whoever sends it once more would have the same orphans looked at each time.
+    /// Records that a transaction is in the mempool or the chain, and removes it from the
+    /// orphanage. Its orphan children are queued for revalidation only if it `is_new`; otherwise an
+    /// attacker could trigger the same work repeatedly by resending it.
     pub(super) fn taken(&mut self, txid: &Txid, is_new: bool) {
         self.remove(txid);
         if is_new {
             for child in self.waiting_for.get(txid).into_iter().flatten() {
-                // Once, however many parents come before its turn.
+                // Queue each orphan once, however many of its parents arrive first.
                 if let Some(orphan) = self.orphans.get_mut(child)
                     && !std::mem::replace(&mut orphan.is_ready, true)
                 {
@@ -200,7 +204,7 @@ impl Orphans {
         }
     }
 
-    /// Forgets what waited too long. `now` is in seconds since 1970.
+    /// Removes expired orphans. `now` is in Unix seconds.
     pub(super) fn expire(&mut self, now: u64) {
         let old = self
             .orphans
@@ -212,12 +216,12 @@ impl Orphans {
         }
     }
 
-    /// Whether [`Orphans::next_portion`] may give something.
+    /// Returns whether [`Orphanage::next_batch`] may yield any orphans.
     pub(super) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
-    /// The next ones to be judged again, each once. They stay here until they are removed.
+    /// Dequeues the next batch of orphans to revalidate. They stay in the orphanage until removed.
     pub(super) fn next_portion(&mut self) -> Vec<(Txid, Arc<Transaction>)> {
         let (mut portion, mut inputs) = (Vec::new(), 0);
         while let Some(txid) = self.ready.front() {
@@ -238,20 +242,19 @@ impl Orphans {
         portion
     }
 
-    /// Who is charged for an orphan.
+    /// Returns the peer that an orphan is charged to.
     pub(super) fn peer_of(&self, txid: &Txid) -> Option<PeerName> {
         self.orphans
             .get(txid)
             .map(|orphan| Arc::clone(&orphan.peer))
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.orphans.len()
     }
 }
 
-/// What a transaction spends from, each once.
+/// Returns the distinct txids that a transaction spends from.
 fn parents(tx: &Transaction) -> BTreeSet<Txid> {
     let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
     sources.collect()
@@ -334,10 +337,14 @@ mod tests {
         }
         check(&orphans);
         assert!(orphans.bytes > MAX_BYTES - 200_000);
-        assert!(orphans.peer_of(&small).is_some(), "who has little keeps it");
+        assert!(
+            orphans.peer_of(&small).is_some(),
+            "the peer using the fewest bytes keeps its orphan"
+        );
     }
 
-    /// A hundred orphans of many inputs, and their parent: they are judged in portions, none of them large.
+    /// When the parent of a hundred many-input orphans arrives, each revalidation batch stays
+    /// small.
     #[test]
     fn t11_what_a_parent_brings_is_judged_in_small_portions() {
         let mut orphans = Orphans::default();
@@ -354,7 +361,7 @@ mod tests {
         assert_eq!(orphans.len(), 100);
         assert!(!orphans.has_ready());
         orphans.taken(&parent.txid(), true);
-        // A second parent of the same changes nothing.
+        // A repeated notification must not queue the orphans twice.
         orphans.taken(&parent.txid(), true);
         let mut portions = 0;
         while orphans.has_ready() {
@@ -371,7 +378,7 @@ mod tests {
         check(&orphans);
     }
 
-    /// Four orphans of 2,400 inputs were judged 2,400 times each, once for each parent.
+    /// Otherwise an orphan with 2,400 parents would be validated 2,400 times.
     #[test]
     fn t11_many_parents_bring_an_orphan_once() {
         let mut orphans = Orphans::default();
@@ -390,8 +397,8 @@ mod tests {
         assert_eq!(orphans.next_portion().len(), 1);
     }
 
-    /// One batch with 256 copies of a payment that was known had a hundred orphans of it judged 256 times, which kept the mempool
-    /// busy for seconds, and cost nothing.
+    /// Otherwise a batch of 256 copies of a known transaction would revalidate its orphans 256
+    /// times, stalling the mempool for seconds at no cost to the attacker.
     #[test]
     fn what_is_known_brings_no_orphans() {
         let mut orphans = Orphans::default();

@@ -1,48 +1,50 @@
-//! What this node takes beyond the rules of the chain. Another node may choose otherwise without leaving the network.
+//! Mempool policy: local limits on top of the consensus rules. Nodes may differ in policy.
 
 use crate::primitives::Amount;
 
-/// The limits of one node's mempool.
+/// The configurable limits of the mempool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
-    /// The fee below which nothing is taken, in base units for 1000 bytes.
+    /// Minimum relay fee rate, in sat/kvB.
     pub min_relay_fee: u64,
-    /// By how much the fee floor exceeds what was last evicted, in base units for 1000 bytes; without it a full pool could be
-    /// churned for nothing.
+    /// Incremental relay fee rate, in sat/kvB: the margin by which a transaction must outbid one
+    /// that it replaces or that was evicted. Without it, an attacker could churn a full mempool for
+    /// free.
     pub incremental_fee: u64,
-    /// The largest transaction in bytes: a larger one makes a block hard to fill and is costly to check.
+    /// Maximum transaction size in bytes. Larger ones are expensive to validate and make blocks
+    /// hard to fill.
     pub max_tx_size: u64,
-    /// The most signature operations (P2PKH outputs) in one transaction (BIP54).
+    /// Maximum signature operations (P2PKH outputs) per transaction (BIP54).
     pub max_tx_sigops: u64,
-    /// The smallest output: less costs every node more to keep than it is worth to its owner.
+    /// Minimum output value. A smaller output costs nodes more to store than it is worth.
     pub dust_limit: Amount,
-    /// The most unconfirmed transactions that one may depend on, itself included (Bitcoin Core, `DEFAULT_ANCESTOR_LIMIT`). Bounds
-    /// the work of every insertion.
+    /// Maximum in-mempool ancestors of a transaction, including itself (Bitcoin Core,
+    /// `DEFAULT_ANCESTOR_LIMIT`). Bounds the cost of an insertion.
     pub max_ancestors: u64,
-    /// The most unconfirmed transactions that may depend on one, itself included (Bitcoin Core, `DEFAULT_DESCENDANT_LIMIT`). Bounds
-    /// what one removal takes along.
+    /// Maximum in-mempool descendants of a transaction, including itself (Bitcoin Core,
+    /// `DEFAULT_DESCENDANT_LIMIT`). Bounds the cost of a removal.
     pub max_descendants: u64,
-    /// The most bytes of a transaction with all unconfirmed ones that it depends on, or that depend on it (Bitcoin Core,
-    /// `DEFAULT_ANCESTOR_SIZE_LIMIT_KVB`).
+    /// Maximum size in bytes of a transaction with its ancestors, or with its descendants (Bitcoin
+    /// Core, `DEFAULT_ANCESTOR_SIZE_LIMIT_KVB`).
     pub max_package_size: u64,
-    /// `max_ancestors` for transactions that a reorganisation returns, which were valid together once. A block can hold a chain of
-    /// thousands, and letting all of it back would take time that grows with its square.
+    /// Replaces `max_ancestors` for transactions re-added after a reorg. A block can hold a chain
+    /// of thousands, and re-adding all of it at once would take quadratic time.
     pub max_returning_ancestors: u64,
-    /// The most memory the transactions may take, in bytes, estimated from above.
+    /// Maximum estimated memory use, in bytes.
     pub max_usage: u64,
-    /// After how many seconds a transaction is dropped (Bitcoin Core, `DEFAULT_MEMPOOL_EXPIRY_HOURS`).
+    /// Seconds until a transaction expires (Bitcoin Core, `DEFAULT_MEMPOOL_EXPIRY_HOURS`).
     pub expiry: u64,
 }
 
 impl Default for Policy {
-    /// No fee is asked for: on a private network whoever wants one sets it.
+    /// The default minimum relay fee is zero, which suits a private network.
     fn default() -> Self {
         Self {
             min_relay_fee: 0,
             incremental_fee: 1000,
             max_tx_size: 100_000,
             max_tx_sigops: 2500,
-            dust_limit: Amount::from_units(1).expect("1 is below the supply"),
+            dust_limit: Amount::from_units(1).expect("1 satoshi is below MAX_MONEY"),
             max_ancestors: 25,
             max_descendants: 25,
             max_package_size: 101_000,

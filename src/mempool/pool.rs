@@ -15,26 +15,26 @@ use super::reorg::Returned;
 use crate::chain::{MempoolEvent, RemovalReason};
 use crate::primitives::{Amount, BlockHash, OutPoint, Transaction, Txid};
 
-/// Figures of the whole pool.
+/// Mempool statistics, as reported by `getmempoolinfo`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MempoolInfo {
-    /// Whether the file of the last run has been taken in.
+    /// Whether loading of the saved mempool has finished.
     pub is_loaded: bool,
-    /// How many transactions there are.
+    /// Number of transactions.
     pub count: usize,
-    /// Their encoded bytes.
+    /// Total serialized size in bytes.
     pub bytes: u64,
-    /// The memory they take, in bytes, estimated from above.
+    /// Upper estimate of memory use, in bytes.
     pub usage: u64,
-    /// The most memory they may take.
+    /// Limit on `usage`, in bytes.
     pub max_usage: u64,
-    /// Their fees.
+    /// Sum of base fees.
     pub total_fee: Amount,
-    /// What a transaction must pay now, in base units for 1000 bytes.
+    /// Current minimum fee rate for admission, in sat/kvB (`mempoolminfee`).
     pub min_fee_rate: u64,
-    /// What a transaction must pay at any time, in base units for 1000 bytes.
+    /// Configured minimum relay fee rate, in sat/kvB.
     pub min_relay_fee: u64,
-    /// By how much a replacement must pay more, in base units for 1000 bytes.
+    /// Incremental relay fee rate for replacements, in sat/kvB.
     pub incremental_fee: u64,
 }
 
@@ -99,28 +99,30 @@ impl Pool {
         }
     }
 
-    /// The tip that everything in here was judged against.
+    /// Returns the tip that the entries were validated against.
     pub const fn tip(&self) -> BlockHash {
         self.tip
     }
 
-    /// What has changed since the last call, in order.
+    /// Returns the events recorded since the previous call, in order.
     pub fn take_events(&mut self) -> Vec<MempoolEvent> {
         self.events_taken += self.events.len() as u64;
         std::mem::take(&mut self.events)
     }
 
-    /// The number of the next change, counted from 1 (Bitcoin Core, `mempool_sequence`).
+    /// Returns the sequence number of the next event, starting at 1 (Bitcoin Core,
+    /// `mempool_sequence`).
     pub const fn sequence(&self) -> u64 {
         1 + self.events_taken + self.events.len() as u64
     }
 
-    /// Takes a transaction whose scripts were verified, and makes room for it. `now` is in seconds since 1970.
+    /// Adds a candidate whose scripts have been verified, then trims the mempool to its size limit.
+    /// `now` is in Unix seconds.
     ///
     /// The pool must not have changed since the candidate was checked.
     ///
     /// # Errors
-    /// [`RejectError::Full`] where it is the least worth keeping.
+    /// Returns [`RejectError::Full`] if trimming evicts the candidate itself.
     pub fn insert(&mut self, candidate: Candidate, now: u64) -> Result<(), RejectError> {
         let txid = candidate.txid;
         self.remove_replaced(&candidate.replaced);
@@ -133,7 +135,8 @@ impl Pool {
         }
     }
 
-    /// Makes room after transactions were linked in, and tells of those that are kept.
+    /// Completes the insertion of linked transactions: trims the mempool, then records events for
+    /// the additions that remain and for older entries that were evicted.
     pub(super) fn welcome(&mut self, newcomers: &[Txid], now: u64) {
         let gone = self.make_room(now);
         for entry in newcomers.iter().filter_map(|txid| self.entries.get(txid)) {
@@ -150,7 +153,7 @@ impl Pool {
         }));
     }
 
-    /// Links a transaction in, without making room or telling.
+    /// Adds a transaction as the latest arrival.
     pub(super) fn insert_quietly(&mut self, candidate: Candidate) {
         let number = self.next_arrival();
         self.insert_as(candidate, number);
@@ -161,7 +164,7 @@ impl Pool {
         self.arrivals.end - 1
     }
 
-    /// [`Pool::insert_quietly`] at a place in the order of arrival.
+    /// Adds a transaction at a given position in the arrival order.
     pub(super) fn insert_as(&mut self, candidate: Candidate, arrival: i64) {
         let mut entry = Entry::new(candidate, arrival);
         let ancestors = self.ancestors_of(&entry.parents);
@@ -186,10 +189,11 @@ impl Pool {
         self.entries.insert(entry.txid, entry);
     }
 
-    /// Unlinks one transaction and corrects the sums of its kin. What depends on it stays.
+    /// Removes one transaction and updates its relatives' totals. Its descendants stay.
     ///
-    /// Nothing that it depends on may stay if anything that depends on it does; callers take whole descendancies, or what a block
-    /// confirms, ancestors first.
+    /// The transaction must not have both ancestors and descendants left, or their totals become
+    /// wrong. Callers therefore remove descendants first, or, for a confirmed transaction,
+    /// ancestors first.
     pub(super) fn unlink(&mut self, txid: &Txid) -> Option<Entry> {
         let descendants = self.descendants_of(txid);
         let entry = self.entries.remove(txid)?;
@@ -224,11 +228,11 @@ impl Pool {
         Some(entry)
     }
 
-    /// Removes a transaction and everything that depends on it; returns their ids.
+    /// Removes a transaction and its descendants, and returns their txids.
     pub(super) fn unlink_with_descendants(&mut self, txid: &Txid) -> Vec<Txid> {
         let mut all = self.descendants_of(txid);
         all.push(*txid);
-        // The later in the graph the more ancestors, so children go before their parents.
+        // A child has more ancestors than its parent, so this removes children first.
         all.sort_by_key(|txid| {
             std::cmp::Reverse(self.entries.get(txid).map(|entry| entry.ancestors.count))
         });
@@ -245,7 +249,7 @@ impl Pool {
         }
     }
 
-    /// Changes an entry's sums and keeps both orders right.
+    /// Applies `change` to an entry's totals and repositions the entry in both score indexes.
     pub(super) fn update(&mut self, txid: &Txid, change: impl FnOnce(&mut Entry)) {
         let Some(entry) = self.entries.get_mut(txid) else {
             return;
@@ -259,12 +263,12 @@ impl Pool {
         self.for_keeping.insert(after.1);
     }
 
-    /// Everything in the pool that a transaction with these parents depends on, the parents included.
+    /// Returns `parents` and all their in-mempool ancestors.
     pub(super) fn ancestors_of(&self, parents: &BTreeSet<Txid>) -> Vec<Txid> {
         self.reach(parents, |entry| &entry.parents)
     }
 
-    /// Everything in the pool that depends on a transaction, itself not included.
+    /// Returns a transaction's in-mempool descendants, excluding itself.
     pub(super) fn descendants_of(&self, txid: &Txid) -> Vec<Txid> {
         let children = self.entries.get(txid).map(|entry| &entry.children);
         children.map_or_else(Vec::new, |children| {
@@ -287,23 +291,23 @@ impl Pool {
         found
     }
 
-    /// The transaction, if it waits here.
+    /// Returns a transaction if it is in the mempool.
     pub fn get(&self, txid: &Txid) -> Option<&Arc<Transaction>> {
         self.entries.get(txid).map(|entry| &entry.tx)
     }
 
-    /// What there is to know of a transaction that waits here.
+    /// Returns the details of a mempool transaction.
     pub fn entry(&self, txid: &Txid) -> Option<EntryInfo> {
         self.entries.get(txid).map(Entry::info)
     }
 
-    /// What there is to know of everything that a transaction here depends on, parents before children.
+    /// Returns a transaction's in-mempool ancestors, parents before children.
     pub fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
         let entry = self.entries.get(txid)?;
         Some(self.infos(&self.ancestors_of(&entry.parents)))
     }
 
-    /// What there is to know of everything that depends on a transaction here, parents before children.
+    /// Returns a transaction's in-mempool descendants, parents before children.
     pub fn descendants(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
         self.entries.get(txid)?;
         Some(self.infos(&self.descendants_of(txid)))
@@ -314,12 +318,12 @@ impl Pool {
         entries.into_iter().map(Entry::info).collect()
     }
 
-    /// Some of the entries, each after those it depends on; among equals in the order of arrival.
+    /// Returns the entries for `txids`, parents before children, with ties in arrival order.
     pub(super) fn in_order<'a>(&self, txids: impl Iterator<Item = &'a Txid>) -> Vec<&Entry> {
         parents_first(txids.filter_map(|txid| self.entries.get(txid)))
     }
 
-    /// Sums over some transactions that wait.
+    /// Returns the totals for a set of mempool transactions.
     pub(super) fn sums(&self, txids: &[Txid]) -> Package {
         let entries = txids.iter().filter_map(|txid| self.entries.get(txid));
         entries.fold(Package::default(), |mut sums, entry| {
@@ -328,32 +332,32 @@ impl Pool {
         })
     }
 
-    /// Which transaction spends a coin.
+    /// Returns the mempool transaction that spends an outpoint.
     pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.spends.get(outpoint).copied()
     }
 
-    /// How many transactions wait.
+    /// Returns the number of transactions.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether nothing waits.
+    /// Returns whether the mempool is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Every id, the best to mine first.
+    /// Returns all txids, highest ancestor score first.
     pub fn ids(&self) -> impl Iterator<Item = Txid> {
         self.for_mining.iter().rev().map(|rank| rank.txid)
     }
 
-    /// All there is to know, the best to mine first.
+    /// Returns the details of all transactions, highest ancestor score first.
     pub fn entries(&self) -> Vec<EntryInfo> {
         self.ids().filter_map(|txid| self.entry(&txid)).collect()
     }
 
-    /// Every transaction and when it came, in seconds since 1970; each after those it depends on.
+    /// Returns all transactions with their arrival times in Unix seconds, parents before children.
     pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
         let entries = self.parents_first();
         entries
@@ -361,18 +365,18 @@ impl Pool {
             .collect()
     }
 
-    /// The transactions that were made on this node, each after those it depends on.
+    /// Returns the locally submitted transactions, parents before children.
     pub fn own_transactions(&self) -> Vec<Arc<Transaction>> {
         let own = parents_first(self.entries.values().filter(|entry| entry.local));
         own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
     }
 
-    /// Every entry after those it depends on; among equals in the order of arrival.
+    /// Returns all entries, parents before children, with ties in arrival order.
     pub(super) fn parents_first(&self) -> impl Iterator<Item = &Entry> {
         parents_first(self.entries.values()).into_iter()
     }
 
-    /// Figures of the whole pool. `now` is in seconds since 1970.
+    /// Returns mempool statistics. `now` is in Unix seconds.
     pub fn info(&self, now: u64) -> MempoolInfo {
         MempoolInfo {
             is_loaded: self.is_loaded,
@@ -388,7 +392,7 @@ impl Pool {
     }
 }
 
-/// Entries, each after those it depends on: one that depends on another has more ancestors than it.
+/// Sorts entries topologically, using the fact that a child has more ancestors than its parent.
 fn parents_first<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<&'a Entry> {
     let mut entries: Vec<&Entry> = entries.collect();
     entries.sort_unstable_by_key(|entry| (entry.ancestors.count, entry.arrival));

@@ -1,4 +1,4 @@
-//! What waits, told in portions: to a peer that asks what it has missed.
+//! Pagination of the mempool, for peers that sync it (as with BIP35).
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -10,15 +10,16 @@ use super::pool::Pool;
 use super::rate::{FeeRate, Rank};
 use crate::primitives::{Transaction, Txid};
 
-/// A point in the order of mining. It stays good while transactions come and go, and a peer may carry it.
+/// A position in the ancestor score order. It stays valid as the mempool changes, and can be handed
+/// to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cursor(Rank);
 
 impl Cursor {
-    /// The length of its bytes.
+    /// Serialized length in bytes.
     pub const LEN: usize = 32;
 
-    /// The bytes that stand for it. They mean something to this node alone, and until it stops.
+    /// Serializes the cursor. The bytes are meaningful only to this node, until it restarts.
     #[must_use]
     pub fn to_bytes(self) -> [u8; Self::LEN] {
         let (fee, size) = self.0.rate.parts();
@@ -29,7 +30,7 @@ impl Cursor {
         bytes
     }
 
-    /// Any bytes are some point.
+    /// Deserializes a cursor. Every byte string is a valid position.
     #[must_use]
     pub fn from_bytes(bytes: [u8; Self::LEN]) -> Self {
         let fee = i128::from_be_bytes(std::array::from_fn(|at| bytes[at]));
@@ -38,28 +39,30 @@ impl Cursor {
         Self(Rank {
             rate: FeeRate::new(fee, size),
             arrival: Reverse(arrival),
-            // Below every id, so that what is at this point is not after it.
+            // The lowest txid, so that the next page excludes the entry at this position.
             txid: Txid::ZERO,
         })
     }
 }
 
-/// Some of what waits.
+/// One page of mempool transactions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Portion {
-    /// The transactions, each after those it depends on.
+    /// The transactions, parents before children.
     pub transactions: Vec<(Txid, Arc<Transaction>)>,
-    /// Where the next portion begins; `None` after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<Cursor>,
 }
 
 impl Pool {
-    /// The best transactions to mine after the point `after`, or from the first, up to `max_bytes`.
+    /// Returns up to `max_bytes` of transactions in descending ancestor score, starting after the
+    /// cursor `after`, or from the top.
     ///
-    /// Each comes with everything that it depends on and that was not told before it, so that whoever takes the portions in order
-    /// never lacks a parent; what was told with a child may be told again later. What does not fit in a whole portion with all that
-    /// it needs is passed over and ends the portion, which may then be empty. So the work grows with `max_bytes` and not with the
-    /// pool.
+    /// Each transaction is preceded by its ancestors that have not been sent yet, so a peer that
+    /// processes pages in order never lacks a parent. An ancestor sent early may be repeated on a
+    /// later page. A transaction that, with its ancestors, exceeds a whole page is skipped and ends
+    /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
+    /// mempool's size.
     pub fn portion(&self, after: Option<Cursor>, max_bytes: u64) -> Portion {
         let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
         let mut portion = Portion::default();
@@ -94,7 +97,7 @@ impl Pool {
         portion
     }
 
-    /// A transaction and everything in the pool that it depends on, parents before children.
+    /// Returns a transaction and its in-mempool ancestors, parents before children.
     fn with_ancestors(&self, txid: &Txid) -> Vec<&Entry> {
         let parents = self.entries.get(txid).map(|entry| &entry.parents);
         let mut family = parents.map_or_else(Vec::new, |parents| self.ancestors_of(parents));
@@ -110,7 +113,8 @@ mod tests {
     use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, output, payment};
     use crate::primitives::Encode;
 
-    /// Independent payments, the fees rising, and below them a chain whose last pays best of all.
+    /// Builds a mempool of independent transactions with rising fees, plus a chain of three whose
+    /// last member pays the most.
     fn pool() -> Model {
         let mut model = Model::new(Policy::default(), 20);
         for number in 0..18 {
@@ -133,7 +137,7 @@ mod tests {
         while let Some(next) = portions.last().unwrap().next {
             let next = Cursor::from_bytes(next.to_bytes());
             portions.push(pool.portion(Some(next), max_bytes));
-            assert!(portions.len() < 100, "it ends");
+            assert!(portions.len() < 100, "pagination must terminate");
         }
         portions
     }
@@ -163,7 +167,8 @@ mod tests {
             let best = model.pool.ids().next().unwrap();
             assert!(first[..3].iter().any(|(txid, _)| *txid == best));
         }
-        // The chain of three needs room for three: its parents are told alone, the rest all the same.
+        // The chain's last member does not fit in a page with its two ancestors, so it alone is
+        // skipped.
         let portions = all(&model.pool, 2 * size);
         let told: HashSet<Txid> = portions
             .iter()
@@ -180,7 +185,7 @@ mod tests {
         let mut rest = model.pool.portion(first.next, u64::MAX);
         let block = first.transactions.iter().map(|(_, tx)| (**tx).clone());
         model.connect(block.collect());
-        // The parents that came with the best child were told twice.
+        // The rest repeats the ancestors that were sent early with the best child.
         rest.transactions
             .retain(|told| !first.transactions.contains(told));
         assert_eq!(model.pool.portion(first.next, u64::MAX), rest);

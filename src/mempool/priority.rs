@@ -1,37 +1,39 @@
-//! Priorities: an operator lets a transaction count as if it paid more, or less (`prioritisetransaction`).
+//! Fee deltas set by `prioritisetransaction`.
 //!
-//! A priority decides what is mined, kept and taken here; nobody pays it, and peers do not learn of it. It may be given before its
-//! transaction comes, and is forgotten when a block takes that.
+//! A delta changes the fee that this node assumes for admission, eviction and mining. It is never
+//! paid or relayed. A delta can be set before its transaction arrives, and is removed when the
+//! transaction confirms.
 
 use super::pool::Pool;
 use crate::primitives::{Amount, Txid};
 
-/// The most priorities at a time: about a megabyte. They come from the operator alone, by RPC.
+/// Maximum number of fee deltas, about a megabyte. Only the operator can add them, by RPC.
 const MAX_PRIORITIES: usize = 10_000;
 
-/// There are too many priorities.
+/// The limit on the number of fee deltas has been reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{MAX_PRIORITIES} transactions have a priority already; take one of them back by its negative"
+    "{MAX_PRIORITIES} transactions already have a fee delta; clear one by applying the opposite delta"
 )]
 pub struct TooManyPriorities;
 
-/// The priority of a transaction.
+/// A transaction's fee delta.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Priority {
-    /// The transaction.
+    /// The txid.
     pub txid: Txid,
-    /// By how many base units its fee counts for more, or for less.
+    /// The delta in satoshis.
     pub delta: i64,
-    /// What it pays, if it waits here.
+    /// The base fee, if the transaction is in the mempool.
     pub fee: Option<Amount>,
 }
 
 impl Pool {
-    /// Adds to the priority of a transaction, here or not, in base units.
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
     ///
     /// # Errors
-    /// [`TooManyPriorities`].
+    /// Returns [`TooManyPriorities`] if the limit on fee deltas has been reached.
     pub fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
         let before = self.priority_of(&txid);
         let after = before.saturating_add(delta);

@@ -1,20 +1,20 @@
-//! Fee rates, compared exactly.
+//! Exact fee rates, and the sort key built on them.
 
 use std::cmp::{Ordering, Reverse};
 
 use crate::primitives::Txid;
 
-/// A fee divided by a size, kept as a fraction so that comparing two never rounds.
+/// A fee rate stored as a fraction, so that comparisons never round.
 #[derive(Debug, Clone, Copy)]
 pub struct FeeRate {
-    /// Base units. Wide enough for the fees of any number of transactions together; below 0 where a priority says so.
+    /// Satoshis. Wide enough for any sum of fees; negative if a fee delta makes it so.
     fee: i128,
-    /// Bytes, never 0.
+    /// Bytes; never 0.
     size: u64,
 }
 
 impl FeeRate {
-    /// `fee` base units for `size` bytes; a size of 0 counts as 1.
+    /// Creates the rate of `fee` satoshis per `size` bytes. A size of 0 is treated as 1.
     pub fn new(fee: i128, size: u64) -> Self {
         Self {
             fee,
@@ -22,24 +22,23 @@ impl FeeRate {
         }
     }
 
-    /// Base units for 1000 bytes, rounded down and at least 0: the form in which RPC answers and options give rates.
+    /// Returns the rate in sat/kvB, rounded down and clamped to at least 0.
     pub fn per_kilobyte(self) -> u64 {
         let rate = self.fee.max(0).saturating_mul(1000) / i128::from(self.size);
         u64::try_from(rate).unwrap_or(u64::MAX)
     }
 
-    /// The fee and the bytes.
+    /// Returns the fee and the size.
     pub(super) const fn parts(self) -> (i128, u64) {
         (self.fee, self.size)
     }
 
-    /// Whether the fee is below 0.
     pub(super) const fn is_negative(self) -> bool {
         self.fee < 0
     }
 }
 
-/// The fee of `size` bytes at `per_kilobyte` base units for 1000 bytes, rounded up.
+/// Returns the fee for `size` bytes at `per_kilobyte` sat/kvB, rounded up.
 pub(super) fn fee_at(per_kilobyte: u64, size: u64) -> u64 {
     let fee = (u128::from(per_kilobyte) * u128::from(size)).div_ceil(1000);
     u64::try_from(fee).unwrap_or(u64::MAX)
@@ -67,8 +66,8 @@ impl PartialEq for FeeRate {
 
 impl Eq for FeeRate {}
 
-/// A place in an order by fee rate: of equal rates the earlier arrival is the greater. With fees of 0, as on a new network, the
-/// order is that of arrival.
+/// A sort key by fee rate. On equal rates the earlier arrival ranks higher, so zero-fee
+/// transactions are mined in arrival order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     pub(super) rate: FeeRate,

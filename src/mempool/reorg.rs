@@ -19,25 +19,28 @@ use crate::chain::{MempoolEvent, RemovalReason};
 use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{Block, BlockHash, Encode, OutPoint, Transaction, Txid};
 
-/// The most bytes of disconnected blocks that are kept (Bitcoin Core, `MAX_DISCONNECTED_TX_POOL_BYTES`). Beyond it a very deep
-/// reorganisation loses the transactions of the highest blocks; their senders must send them again.
+/// Maximum bytes of disconnected blocks to keep (Bitcoin Core, `MAX_DISCONNECTED_TX_POOL_BYTES`). A
+/// deeper reorg loses the transactions of its highest blocks, and their senders must rebroadcast
+/// them.
 const MAX_RETURNED_BYTES: usize = 20_000_000;
-/// The most confirmed transactions that are remembered as made here: as many as can come back.
+/// Maximum number of confirmed txids remembered as local: about as many as a reorg can re-add.
 const MAX_OWN_CONFIRMED: usize = MAX_RETURNED_BYTES / 200;
 
-/// What asks to be let in after the chain has changed.
+/// Transactions awaiting revalidation after a reorg (Bitcoin Core's
+/// `DisconnectedBlockTransactions`).
 #[derive(Debug, Default)]
 pub(super) struct Returned {
-    /// Disconnected blocks, the lowest first, with their bytes.
+    /// Disconnected blocks with their sizes, lowest first.
     blocks: VecDeque<(Arc<Block>, usize)>,
     bytes: usize,
-    /// Whether anything was disconnected, kept or not.
+    /// Whether revalidation is due, even if no disconnected block was kept.
     any: bool,
-    /// Whether it is not known what the change has touched: a block was not kept, or events were missed.
+    /// Whether the whole mempool must be revalidated, because a disconnected block was dropped or
+    /// chain events were missed.
     lacks_some: bool,
-    /// What is to be judged by [`Pool::settle`], in order.
+    /// Transactions to revalidate, parents before children.
     queue: Vec<Comeback>,
-    /// What depends on too many to come back yet, in order.
+    /// Transactions held back by the ancestor limit, parents before children.
     later: Later,
 }
 
@@ -48,20 +51,21 @@ struct Later {
     bytes: usize,
 }
 
-/// A transaction that asks to be let in again.
+/// A transaction to be re-added to the mempool if it is still valid.
 #[derive(Debug)]
 struct Comeback {
     tx: Arc<Transaction>,
     txid: Txid,
     arrival: Arrival,
-    /// Its number in the order of arrival; after everything where there is none.
+    /// Its position in the arrival order; `None` places it last.
     number: Option<i64>,
-    /// The height of the tip when it came, if it has waited until now.
+    /// Its original entry height, if it was in the mempool when the reorg began.
     waits_since: Option<u32>,
 }
 
 impl Pool {
-    /// The block at `height` has become the tip. Its coinbase is passed over: nothing here can spend what it spends.
+    /// Removes the transactions that a newly connected block confirms or conflicts with. The
+    /// coinbase is skipped, because it spends no coins.
     pub fn block_connected(&mut self, hash: BlockHash, height: u32, block: &Block) {
         self.tip = hash;
         self.estimator.block(height);
@@ -80,7 +84,8 @@ impl Pool {
         }
     }
 
-    /// Takes out what a block confirms, and before it what must then have been confirmed too.
+    /// Removes a confirmed transaction, after any in-mempool ancestors, which must be confirmed
+    /// too.
     fn confirm(&mut self, txid: &Txid, height: u32) {
         let Some(entry) = self.entries.get(txid) else {
             return;
@@ -102,7 +107,8 @@ impl Pool {
         self.own_confirmed.drain(..surplus);
     }
 
-    /// The tip was taken off the chain; `parent` is the tip now. The pool is right again after [`Pool::settle`].
+    /// Records that the tip block was disconnected, leaving `parent` as the tip. The mempool's
+    /// invariants hold again only after [`Pool::revalidate`].
     pub fn block_disconnected(&mut self, parent: BlockHash, block: Arc<Block>) {
         self.tip = parent;
         let returned = &mut self.returned;
@@ -119,17 +125,18 @@ impl Pool {
         }
     }
 
-    /// Whether [`Pool::settle`] has something to do.
+    /// Returns whether a call to [`Pool::revalidate`] is due.
     pub const fn is_unsettled(&self) -> bool {
         self.returned.any
     }
 
-    /// Whether [`Pool::readmit`] may have something to do after a block.
+    /// Returns whether any transactions are deferred for [`Pool::readmit`].
     pub fn has_more_to_return(&self) -> bool {
         !self.returned.later.queue.is_empty()
     }
 
-    /// The coins of the chain that [`Pool::settle`], after [`Pool::doubt`], and [`Pool::readmit`] need.
+    /// Returns the outpoints to look up for [`Pool::readmit`], or for [`Pool::revalidate`] after
+    /// [`Pool::prepare_revalidation`].
     pub fn wanted_coins_to_return(&self) -> HashSet<OutPoint> {
         let returned = self.returned.queue.iter();
         returned
@@ -138,14 +145,15 @@ impl Pool {
             .collect()
     }
 
-    /// What waits and what a reorganisation may bring back, each after all that it depends on. `now` is in seconds since 1970.
+    /// Returns the transactions to persist, parents before children: the mempool's entries and
+    /// those a reorg may still re-add. `now` is in Unix seconds.
     pub fn to_save(&self, now: u64) -> Vec<Saved> {
         let own: HashSet<&Txid> = self.own_confirmed.iter().collect();
         let blocks = self.returned.blocks.iter();
         let disconnected = blocks
             .flat_map(|(block, _)| block.transactions.iter().skip(1))
             .map(|tx| (Arc::new(tx.clone()), now, own.contains(&tx.txid())));
-        // In the order of arrival, which decides among equals: no transaction arrives before what it depends on.
+        // Arrival order breaks fee rate ties, so the file must preserve it. It is also topological.
         let mut entries: Vec<_> = self.entries.values().collect();
         entries.sort_unstable_by_key(|entry| entry.arrival);
         let waiting = entries.into_iter();
@@ -164,7 +172,8 @@ impl Pool {
         .collect()
     }
 
-    /// Lets in what depended on too many before the latest block. The arguments are those of [`Pool::settle`].
+    /// Retries, after a new block, the transactions that the ancestor limit deferred. The arguments
+    /// are as for [`Pool::revalidate`].
     pub fn readmit(
         &mut self,
         view: &ChainView<'_>,
@@ -175,7 +184,8 @@ impl Pool {
         for comeback in later.queue {
             match self.judge_comeback(&comeback, view, now, verify) {
                 Ok(candidate) => {
-                    // Where it is the least worth keeping it was told so, and nobody waits for the answer.
+                    // If the mempool is full the transaction is dropped; there is no submitter to
+                    // notify.
                     let _ = self.insert(candidate, now);
                 }
                 Err(error) => self.returned.later.put_off(comeback, &error),
@@ -198,8 +208,9 @@ impl Pool {
         Ok(candidate)
     }
 
-    /// Takes out whatever may not be in the block after the new tip, for [`Pool::settle`] to judge anew, after the transactions of
-    /// the disconnected blocks. `tip_height` and `median_time_past` are those of the tip, `now` is in seconds since 1970.
+    /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the
+    /// entries that the reorg may have invalidated, which are removed until then. `tip_height` and
+    /// `median_time_past` describe the new tip. `now` is in Unix seconds.
     pub fn doubt(&mut self, spec: &ChainSpec, tip_height: u32, median_time_past: u32, now: u64) {
         let blocks = std::mem::take(&mut self.returned.blocks);
         let blocks = blocks.iter().flat_map(|(block, _)| &block.transactions);
@@ -218,9 +229,10 @@ impl Pool {
         };
         let mut returned = disconnected;
         returned.retain(|(_, tx)| !tx.is_coinbase());
-        // They came before everything that waits.
+        // Previously confirmed transactions precede all current entries in the arrival order.
         self.arrivals.start -= i64::try_from(returned.len()).expect("20 MB hold fewer");
-        // Few come back, of up to a hundred thousand that are remembered: those are compared, and not hashed.
+        // Up to 100,000 local txids are remembered and few are re-added, so an ordered lookup is
+        // cheaper than hashing each of them.
         let ids: BTreeSet<&Txid> = returned.iter().map(|(txid, _)| txid).collect();
         let own = self.own_confirmed.iter().filter(|txid| ids.contains(txid));
         let own: HashSet<Txid> = own.copied().collect();
@@ -238,12 +250,14 @@ impl Pool {
             number: Some(number),
             waits_since: None,
         });
-        // Last what waits since the chain changed before it could be judged: it may depend on these, and none of them on it.
+        // Transactions left over from an interrupted revalidation go last: they may spend from the
+        // newly queued ones, but not the reverse.
         let undecided = std::mem::take(&mut self.returned.queue);
         self.returned.queue = returned.chain(doubtful).chain(undecided).collect();
     }
 
-    /// What spends coins that disconnected transactions made or spent: those may be gone, be in the pool now or in another block.
+    /// Returns the entries that spend a coin created or spent by a disconnected transaction. Such a
+    /// coin may now be gone, in the mempool or in another block.
     fn touched(&self, disconnected: &[(Txid, &Transaction)]) -> HashSet<Txid> {
         let coins = disconnected
             .iter()
@@ -251,7 +265,7 @@ impl Pool {
         coins.filter_map(|coin| self.spender(&coin)).collect()
     }
 
-    /// Takes transactions out with all that depends on them, to be judged in the order of the result.
+    /// Removes transactions and their descendants, and returns them parents before children.
     fn take_out(&mut self, mut txids: HashSet<Txid>) -> Vec<Comeback> {
         let roots: Vec<Txid> = txids.iter().copied().collect();
         txids.extend(roots.iter().flat_map(|txid| self.descendants_of(txid)));
@@ -263,8 +277,9 @@ impl Pool {
         taken
     }
 
-    /// Judges what [`Pool::doubt`] took out and the transactions of disconnected blocks, and lets in what passes. `verify` checks
-    /// the scripts of one, or knows that they were checked. `now` is in seconds since 1970.
+    /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
+    /// ones. `verify` checks a candidate's scripts, possibly from a cache. `now` is in Unix
+    /// seconds.
     pub fn settle(
         &mut self,
         view: &ChainView<'_>,
@@ -273,7 +288,7 @@ impl Pool {
     ) {
         let mut returned = std::mem::take(&mut self.returned);
         if returned.lacks_some {
-            // Everything was taken out, so that nothing here was judged against another.
+            // The mempool was emptied, so no entry was validated against a different tip.
             self.tip = view.tip;
         }
         let before = returned.queue.iter();
@@ -303,10 +318,11 @@ impl Pool {
         let evicted = self.make_room(now).into_iter();
         let evicted = evicted.filter(|txid| !newcomers.contains(txid));
         gone.extend(evicted.map(|txid| (txid, RemovalReason::Evicted)));
-        // What has waited may also have come back with its block.
+        // A transaction can be queued twice, as an entry and from a disconnected block. It is not
+        // removed if either copy was accepted.
         gone.retain(|(txid, _)| !self.entries.contains_key(txid));
         for (txid, reason) in gone {
-            // In which block is not known, so how long it waited is not either.
+            // The confirming block is unknown, so no confirmation time can be recorded.
             if reason == RemovalReason::Confirmed {
                 self.estimator.forget(&txid);
             }
@@ -328,7 +344,7 @@ impl Pool {
         self.usage = 0;
     }
 
-    /// Asks for everything to be judged anew: events of the chain were missed.
+    /// Marks the whole mempool for revalidation, after chain events were missed.
     pub fn unsettle(&mut self) {
         self.returned.any = true;
         self.returned.lacks_some = true;
@@ -354,7 +370,8 @@ impl Comeback {
 }
 
 impl Later {
-    /// Keeps what `error` keeps out for now only: it, or one that it spends from, depends on too many.
+    /// Defers a rejected transaction if it exceeded the ancestor limit or spends from a deferred
+    /// transaction. Otherwise drops it.
     fn put_off(&mut self, mut comeback: Comeback, error: &RejectError) {
         let misses_later = |outpoint: &OutPoint| self.txids.contains(&outpoint.txid);
         let is_later = matches!(error, RejectError::TooLongChain { .. })
@@ -369,10 +386,10 @@ impl Later {
     }
 }
 
-/// Why something that waited is not let in again.
+/// Maps a failed revalidation to the reason reported for the entry's removal.
 const fn removal_reason(error: &RejectError) -> RemovalReason {
     match error.class() {
-        // Connected again on the other branch, or while events were missed.
+        // Confirmed on the new branch, or in a block whose event was missed.
         RejectClass::InChain => RemovalReason::Confirmed,
         RejectClass::Conflict => RemovalReason::Conflict,
         RejectClass::Invalid

@@ -1,9 +1,10 @@
-//! Replacement by fee: when transactions may push out those that spend the same coins.
+//! Replace-by-fee (RBF) checks.
 //!
-//! The conditions are those of BIP125, without its opt-in: every waiting transaction can be replaced, as in Bitcoin Core since 28
-//! (`policy/rbf.cpp`). They make a replacement cost at least what relaying it costs, so that nobody can fill the network with
-//! versions of one payment, and never leave a miner worse off by rate or by sum. One transaction meets them alone, or a parent and
-//! its child meet them together (Bitcoin Core, `PackageRBFChecks`).
+//! The rules are BIP125's without the opt-in signal: full RBF, as in Bitcoin Core since version 28
+//! (`policy/rbf.cpp`). A replacement must pay for its own relay, so that an attacker cannot flood
+//! the network with versions of one transaction, and must not lower a miner's fee rate or total
+//! fees. The rules apply to a single transaction, or to a parent and child together (Bitcoin Core,
+//! `PackageRBFChecks`).
 
 use std::collections::BTreeSet;
 
@@ -14,21 +15,21 @@ use super::rate::fee_at;
 use crate::chain::RemovalReason;
 use crate::primitives::{Amount, Transaction, Txid};
 
-/// The most transactions that one may push out, with all that depend on them (BIP125 rule 5; Bitcoin Core,
-/// `MAX_REPLACEMENT_CANDIDATES`). Bounds the work of judging it.
+/// Maximum transactions that one replacement may evict, including descendants (BIP125 rule 5;
+/// Bitcoin Core, `MAX_REPLACEMENT_CANDIDATES`). Bounds the cost of validating it.
 pub(super) const MAX_REPLACED: u64 = 100;
 
-/// A parent and its child that come together, and what goes for them.
+/// A parent and child that passed the package RBF checks, and the transactions they replace.
 #[derive(Debug)]
 pub(super) struct Pair {
     pub(super) parent: Candidate,
     pub(super) child: Candidate,
-    /// Both together.
+    /// Totals for parent and child.
     pub(super) sums: Package,
     pub(super) replaced: Replaced,
 }
 
-/// Which of the two is refused, and why.
+/// A package RBF failure, attributed to the parent or the child.
 #[derive(Debug)]
 pub(super) enum PairError {
     Parent(RejectError),
@@ -36,10 +37,10 @@ pub(super) enum PairError {
 }
 
 impl Pool {
-    /// What a transaction would push out, if it may.
+    /// Checks the RBF rules for one transaction, and returns the transactions it would evict.
     ///
     /// # Errors
-    /// The first condition that it does not meet.
+    /// Returns the first rule that fails.
     pub(super) fn check_replacement(&self, candidate: &Candidate) -> Result<Replaced, RejectError> {
         let replaced = self.replaced_by(&[&candidate.tx])?;
         if !replaced.direct.is_empty() {
@@ -50,10 +51,11 @@ impl Pool {
         Ok(replaced)
     }
 
-    /// A parent and its child, which was examined with the parent's outputs, if they may push out what they would.
+    /// Checks the package RBF rules for a parent and a child, both of which have passed
+    /// [`Validator::pre_checks`].
     ///
     /// # Errors
-    /// The first condition that they do not meet.
+    /// Returns the first rule that fails.
     pub(super) fn check_pair_replacement(
         &self,
         parent: Candidate,
@@ -80,7 +82,7 @@ impl Pool {
         })
     }
 
-    /// Puts a pair in the place of what it replaces, without making room.
+    /// Removes the transactions that a pair replaces and links the pair, without trimming.
     pub(super) fn insert_pair(&mut self, pair: Pair) {
         let Pair {
             parent,
@@ -89,7 +91,7 @@ impl Pool {
             ..
         } = pair;
         self.remove_replaced(&replaced);
-        // It was judged before its parent was here.
+        // The child was validated while its parent was not yet in the mempool.
         let mut inputs = child.tx.inputs.iter();
         if inputs.any(|input| input.previous_output.txid == parent.txid) {
             child.parents.insert(parent.txid);
@@ -104,7 +106,7 @@ impl Pool {
         }
     }
 
-    /// What spends the same coins as some transactions, with all that depends on it, if that is not too much.
+    /// Finds the direct conflicts of `transactions` and their descendants, enforcing rule 5.
     fn replaced_by(&self, transactions: &[&Transaction]) -> Result<Replaced, RejectError> {
         let inputs = transactions.iter().flat_map(|tx| &tx.inputs);
         let spenders = inputs.filter_map(|input| self.spends.get(&input.previous_output));
@@ -117,7 +119,8 @@ impl Pool {
         Ok(Replaced { direct, all })
     }
 
-    /// Counted from the sums that every entry carries, so those that two of them share count twice, as in Bitcoin Core.
+    /// Rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
+    /// twice.
     fn check_replaced_count(&self, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
         let families = direct.iter().filter_map(|txid| self.entries.get(txid));
         let found = families.map(|entry| entry.descendants.count).sum();
@@ -128,8 +131,9 @@ impl Pool {
         Ok(())
     }
 
-    /// It does not depend on what it pushes out, nor (rule 2) on anything unconfirmed that those did not depend on: what it needs
-    /// could pay so little that the new one is never mined.
+    /// Checks that the replacement spends from no transaction it evicts, and adds no new
+    /// unconfirmed parent (rule 2). A new low-fee parent could keep the replacement from being
+    /// mined.
     fn check_independent(
         &self,
         parents: &BTreeSet<Txid>,
@@ -152,8 +156,9 @@ impl Pool {
         Ok(())
     }
 
-    /// The rate is higher than that of each whose coin is taken, and the fees more than those of all that go (rule 3) by at least
-    /// the price of relaying what comes (rule 4). `fee` is what is told; what counts is that of the sums.
+    /// Checks that the fee rate exceeds that of each direct conflict, and that the fee covers all
+    /// evicted fees (rule 3) plus the replacement's own relay (rule 4). The comparison uses the
+    /// modified fee in `sums`; `fee` is used only in the error.
     fn check_replacement_fee(
         &self,
         fee: Amount,
@@ -183,9 +188,12 @@ impl Pool {
         Ok(())
     }
 
-    /// The rate is also higher than that at which anything that goes along would be mined: a child that pays for a poor parent is
-    /// worth more to a miner than many bytes that pay little more in sum. Whatever breaks this fails Bitcoin Core's
-    /// `ImprovesFeerateDiagram`, or just reaches what was there, but not the other way round.
+    /// Checks that the fee rate also exceeds the rate at which each evicted descendant would be
+    /// mined. Otherwise a large transaction with slightly higher total fees could evict a CPFP
+    /// package that is more profitable to mine.
+    ///
+    /// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
+    /// fails or at best ties that check, but not vice versa.
     fn check_better_to_mine(&self, sums: &Package, replaced: &Replaced) -> Result<(), RejectError> {
         let rate = sums.rate();
         for txid in replaced.all.difference(&replaced.direct) {
@@ -194,7 +202,8 @@ impl Pool {
             };
             let mut whole = entry.own;
             for needed in self.ancestors_of(&entry.parents) {
-                // What stays and pays as much or more would be mined before.
+                // Skip a surviving ancestor that pays at least the replacement's rate: it would be
+                // mined first anyway.
                 if let Some(needed) = self.entries.get(&needed)
                     && (replaced.all.contains(&needed.txid) || needed.own.rate() < rate)
                 {
@@ -207,7 +216,8 @@ impl Pool {
     }
 }
 
-/// The rate of `sums` is higher than that of `other`, which is what would be mined for `txid`.
+/// Checks that the fee rate of `sums` exceeds that of `other`, the package in which `txid` would be
+/// mined.
 fn check_rate(sums: &Package, txid: &Txid, other: &Package) -> Result<(), RejectError> {
     let (found, rate) = (sums.rate(), other.rate());
     if found > rate {
@@ -220,7 +230,8 @@ fn check_rate(sums: &Package, txid: &Txid, other: &Package) -> Result<(), Reject
     })
 }
 
-/// One of a pair depends on nothing else that waits: that could pay too little to be mined with them.
+/// Checks that a member of a pair has no in-mempool parent, which might pay too little to be mined
+/// with it.
 fn check_needs_nothing(candidate: &Candidate) -> Result<(), RejectError> {
     match candidate.parents.first() {
         Some(parent) => Err(RejectError::NewUnconfirmed { parent: *parent }),
@@ -228,7 +239,8 @@ fn check_needs_nothing(candidate: &Candidate) -> Result<(), RejectError> {
     }
 }
 
-/// The child makes both worth more by rate than the parent is alone: it pays for being mined, not only for pushing others out.
+/// Checks that the child raises the package's fee rate above the parent's, so that it improves the
+/// chance of being mined rather than only funding the replacement.
 fn check_child_pays(parent: &Package, both: &Package) -> Result<(), RejectError> {
     let (found, parent) = (both.rate(), parent.rate());
     if found > parent {

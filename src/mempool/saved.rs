@@ -1,10 +1,15 @@
-//! The waiting transactions in a file, from one run of the node to the next.
+//! The format of `mempool.dat`, which preserves the mempool across restarts.
 //!
-//! The file begins with [`HEAD`]; each record is the transaction's length (u32), the time of its arrival (u64, seconds since 1970),
-//! its priority (i64, base units), whether it was made on this node (u8), its consensus bytes, and the first 4 bytes of SHA-256d of
-//! all that. Numbers are
-//! little-endian. Nothing rests on the file: every transaction is judged as if it came from a peer, and what cannot be read is left
-//! out.
+//! The file starts with [`MAGIC`]. Each record then holds, little-endian:
+//! 1. The transaction's length (u32).
+//! 2. Its arrival time (u64, Unix seconds).
+//! 3. Its fee delta (i64, satoshis).
+//! 4. Whether it was submitted locally (u8).
+//! 5. The serialized transaction.
+//! 6. The first 4 bytes of the SHA-256d of the preceding fields.
+//!
+//! The file is not trusted: every transaction is revalidated on load, and reading stops at the
+//! first corrupt record.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
@@ -14,41 +19,41 @@ use std::sync::Arc;
 use crate::os::files::{NewFile, Readers};
 use crate::primitives::{Decode, Encode, Transaction, sha256d};
 
-/// What the file is, and the version of its form.
+/// File type and format version.
 const HEAD: &[u8; 16] = b"quarry mempool 2";
-/// Bytes of a record before the transaction.
+/// Length of the record fields that precede the transaction.
 const RECORD_HEAD: usize = 4 + 8 + 8 + 1;
 const CHECKSUM: usize = 4;
-/// No transaction is larger; a length beyond is damage.
+/// No valid transaction is larger, so a greater length indicates corruption.
 const MAX_TX_BYTES: u32 = 4_000_000;
 
-/// A waiting transaction with what cannot be told from it.
+/// A mempool transaction with the metadata that is persisted with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Saved {
     /// The transaction.
     pub tx: Arc<Transaction>,
-    /// When it arrived, in seconds since 1970.
+    /// Arrival time in Unix seconds.
     pub time: u64,
-    /// By how much an operator changed its fee, in base units.
+    /// Fee delta from `prioritisetransaction`, in satoshis.
     pub priority: i64,
-    /// Whether it was made on this node.
+    /// Whether it was submitted locally (wallet or RPC).
     pub local: bool,
 }
 
-/// Writes the file whole or not at all.
+/// Writes the mempool file atomically.
 ///
 /// # Errors
-/// A failure of the disk.
+/// Returns any I/O error.
 pub(super) fn save<'a>(path: &Path, saved: impl Iterator<Item = &'a Saved>) -> io::Result<()> {
     let mut out = BufWriter::new(NewFile::create(path, Readers::AsUsual)?);
     write_saved(&mut out, saved)?;
     out.into_inner()?.finish()
 }
 
-/// Writes the content of the file.
+/// Serializes transactions in the `mempool.dat` format.
 ///
 /// # Errors
-/// Those of `out`.
+/// Returns any error from `out`.
 pub fn write_saved<'a>(
     out: &mut impl Write,
     saved: impl Iterator<Item = &'a Saved>,
@@ -76,10 +81,10 @@ pub fn write_saved<'a>(
     Ok(())
 }
 
-/// What the file holds, as far as it can be read; and what is wrong with the rest.
+/// Reads the mempool file with [`read_saved`]. A missing file is treated as empty.
 ///
 /// # Errors
-/// A failure of the disk. A file that is not there is empty.
+/// Returns any other I/O error.
 pub(super) fn load(path: &Path) -> io::Result<(Vec<Saved>, Option<&'static str>)> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -89,10 +94,11 @@ pub(super) fn load(path: &Path) -> io::Result<(Vec<Saved>, Option<&'static str>)
     read_saved(&mut BufReader::new(file))
 }
 
-/// Reads the content of the file, as far as it can be read; and says what is wrong with the rest.
+/// Parses the `mempool.dat` format. Returns the records before the first corruption, and a
+/// description of the corruption if there is any.
 ///
 /// # Errors
-/// Those of `input`, except its end.
+/// Returns any error from `input` except an unexpected end of file, which counts as corruption.
 pub fn read_saved(input: &mut impl Read) -> io::Result<(Vec<Saved>, Option<&'static str>)> {
     let mut saved = Vec::new();
     let damage = loop {
@@ -101,7 +107,7 @@ pub fn read_saved(input: &mut impl Read) -> io::Result<(Vec<Saved>, Option<&'sta
             Ok(None) => break None,
             Err(Unreadable::Damaged(what)) => break Some(what),
             Err(Unreadable::Disk(error)) if error.kind() == ErrorKind::UnexpectedEof => {
-                break Some("it is cut off");
+                break Some("unexpected end of file");
             }
             Err(Unreadable::Disk(error)) => return Err(error),
         }
@@ -120,13 +126,13 @@ impl From<io::Error> for Unreadable {
     }
 }
 
-/// The next record; `None` at the end.
+/// Reads the next record, or returns `None` at the end of the file.
 fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadable> {
     if is_first {
         let mut head = [0; HEAD.len()];
         input.read_exact(&mut head)?;
         if head != *HEAD {
-            return Err(Unreadable::Damaged("it does not begin as such a file does"));
+            return Err(Unreadable::Damaged("invalid file header"));
         }
     }
     let mut record = vec![0; RECORD_HEAD];
@@ -136,7 +142,7 @@ fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadab
     input.read_exact(&mut record[1..])?;
     let (length, rest) = record
         .split_first_chunk()
-        .expect("the head is longer than 4");
+        .expect("the record header has 21 bytes");
     let length = u32::from_le_bytes(*length);
     let (time, rest) = rest.split_first_chunk().expect("17 bytes are left");
     let (priority, local) = rest.split_first_chunk().expect("8 bytes and 1 are left");
@@ -144,19 +150,19 @@ fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadab
     let local = match local {
         [0] => false,
         [1] => true,
-        _ => return Err(Unreadable::Damaged("a mark is neither 0 nor 1")),
+        _ => return Err(Unreadable::Damaged("invalid local flag")),
     };
     if length > MAX_TX_BYTES {
-        return Err(Unreadable::Damaged("a length is impossible"));
+        return Err(Unreadable::Damaged("transaction length out of range"));
     }
-    let end = RECORD_HEAD + usize::try_from(length).expect("4,000,000 fits");
+    let end = RECORD_HEAD + usize::try_from(length).expect("MAX_TX_BYTES fits in usize");
     record.resize(end + CHECKSUM, 0);
     input.read_exact(&mut record[RECORD_HEAD..])?;
     if sha256d(&record[..end])[..CHECKSUM] != record[end..] {
-        return Err(Unreadable::Damaged("a checksum is wrong"));
+        return Err(Unreadable::Damaged("checksum mismatch"));
     }
     let tx = Transaction::from_bytes(&record[RECORD_HEAD..end])
-        .map_err(|_| Unreadable::Damaged("a transaction does not decode"))?;
+        .map_err(|_| Unreadable::Damaged("malformed transaction"))?;
     Ok(Some(Saved {
         tx: Arc::new(tx),
         time,

@@ -1,4 +1,4 @@
-//! Finding the transactions of an announced block by their short ids.
+//! Lookup of mempool transactions by BIP152 short ID, for compact block reconstruction.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
@@ -8,8 +8,8 @@ use super::pool::Pool;
 use crate::primitives::{ShortId, ShortIdKey, Transaction};
 
 impl Pool {
-    /// The waiting transaction behind each of `ids` under `key`: none where nothing has that id, or two have. One pass over the
-    /// pool, whatever is asked.
+    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
+    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
     pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
         let waiting = self.entries.iter();
         unambiguous(
@@ -23,7 +23,7 @@ fn unambiguous<'a>(
     ids: &[ShortId],
     waiting: impl Iterator<Item = (ShortId, &'a Arc<Transaction>)>,
 ) -> Vec<Option<Arc<Transaction>>> {
-    /// What a wanted id stands for.
+    /// The transactions that match a requested short ID.
     enum Found<'a> {
         Nothing,
         One(&'a Arc<Transaction>),

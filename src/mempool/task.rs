@@ -39,18 +39,20 @@ use restart::Restoring;
 
 pub use restart::damaged_files;
 
-/// Batches whose scripts are verified at a time. Beyond, commands wait: memory stays bounded, and the cores have enough to do.
+/// Maximum batches in script verification at once. Further commands wait, which bounds memory while
+/// keeping the cores busy.
 const MAX_BUSY: usize = 8;
-/// Commands that may wait. Beyond, senders wait in turn: memory stays bounded when transactions come faster than they are checked.
+/// Capacity of the command channel. Senders wait when it is full, which bounds memory if
+/// transactions arrive faster than they are validated.
 const COMMAND_QUEUE: usize = 64;
-/// How often, and how long each time, the thread waits for the events of a tip that the chain's reader shows already.
+/// Number and length of the waits for chain events when the chain's tip is ahead of the mempool's.
 const CATCH_UP_TRIES: u32 = 100;
 const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
 
-/// [`Pool::settle`] or [`Pool::readmit`].
+/// [`Pool::revalidate`] or [`Pool::readmit`].
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
 
-/// The thread, to be joined.
+/// The join handle of the mempool thread.
 #[derive(Debug)]
 pub struct MempoolTask {
     thread: JoinHandle<Result<(), MempoolError>>,
@@ -58,19 +60,20 @@ pub struct MempoolTask {
 }
 
 impl MempoolTask {
-    /// Waits until the thread ends, by command, error or panic; [`MempoolTask::join`] then tells which.
+    /// Waits until the thread exits, whether by request, error or panic. [`MempoolTask::join`] then
+    /// reports which.
     pub async fn ended(&mut self) {
-        // Nothing is ever sent: the sender goes when the thread does.
+        // Nothing is ever sent: the thread drops the sender when it exits.
         let _ = (&mut self.ended).await;
     }
 
-    /// Waits for the end of the thread, blocking.
+    /// Blocks until the thread exits.
     ///
     /// # Errors
-    /// Why it ended by itself; the node must then stop.
+    /// Returns the fatal error that stopped the thread. The node must then shut down.
     ///
     /// # Panics
-    /// With the thread's panic, if it panicked.
+    /// Resumes the thread's panic, if it panicked.
     pub fn join(self) -> Result<(), MempoolError> {
         match self.thread.join() {
             Ok(result) => result,
@@ -79,10 +82,10 @@ impl MempoolTask {
     }
 }
 
-/// Starts the mempool of `chain`, empty.
+/// Starts the mempool thread for `chain`, with an empty mempool.
 ///
 /// # Errors
-/// Where the system gives no thread or timer.
+/// Fails if the thread or its runtime cannot be created.
 pub fn spawn(
     chain: ChainHandle,
     policy: Policy,
@@ -91,11 +94,11 @@ pub fn spawn(
     start(chain, policy, clock, None)
 }
 
-/// Starts the mempool of `chain` with the transactions in `file`, and writes it when the mempool stops. A file that cannot be read
-/// is logged and left out: nothing rests on it.
+/// Starts the mempool thread for `chain`. The mempool is loaded from `file`, and saved to it on
+/// shutdown. An unreadable file is logged and ignored.
 ///
 /// # Errors
-/// Where the system gives no thread or timer.
+/// Fails if the thread or its runtime cannot be created.
 pub fn spawn_with_file(
     chain: ChainHandle,
     policy: Policy,
@@ -121,7 +124,8 @@ fn start(
         .thread_name("mempool-scripts")
         .on_thread_start(|| yield_to_others(BUSY))
         .build()?;
-    // Subscribed before the tip is read: what happens in between is seen twice and not missed.
+    // Subscribe before reading the tip, so that a block in between is seen twice rather than
+    // missed.
     let events = chain.events().subscribe();
     let waiting = Waiting::default();
     let task = Task {
@@ -194,18 +198,19 @@ impl Task {
             }
             self.publish();
         }
-        // What was sent before is still answered.
+        // Finish the batches in flight, so that every submitter gets a reply.
         while let Some(batch) = self.verifying.join_next().await {
             self.on_verified(batch).await?;
         }
-        // So that the file has what a reorganisation returned at last.
+        // Apply the remaining chain events, so that the file includes transactions from a
+        // last-moment reorg.
         self.catch_up().await?;
         self.publish();
         self.save_at_the_end();
         Ok(())
     }
 
-    /// Whether there is something to do that nobody asks for.
+    /// Returns whether orphans or loaded transactions are ready for validation.
     fn may_go_on(&self) -> bool {
         (!self.adopting && self.orphans.has_ready()) || self.may_restore()
     }
@@ -221,18 +226,19 @@ impl Task {
     }
 
     async fn on_command(&mut self, command: Command) -> Result<(), MempoolError> {
-        // Whoever asked may have gone: then nobody misses the answer.
+        // Send errors are ignored, because the caller may have dropped the receiver.
         match command {
             Command::Submit(submission) => self.on_submission(submission).await?,
             Command::Ask(question) => {
                 self.catch_up().await?;
-                // Before the answer: whoever has it, and looks at the events then, finds all that led to it.
+                // Publish first, so that a caller that has the reply also finds every event that
+                // led to it.
                 self.publish();
                 question(&self.pool);
             }
             Command::Prioritise(txid, delta, reply) => {
                 let result = self.pool.prioritise(txid, delta);
-                // What a block takes may be other now.
+                // A fee delta can change the block template.
                 self.tell_of_change();
                 let _ = reply.send(result);
             }
@@ -248,8 +254,9 @@ impl Task {
         Ok(())
     }
 
-    /// Takes in everything that is published, and waits a moment for the events of a tip that the reader shows already: judged
-    /// against one tip and labelled with another, a transaction could spoil a block template.
+    /// Applies all published chain events. If the chain's tip is still ahead, waits briefly for its
+    /// events: a transaction validated against one tip but attributed to another could invalidate a
+    /// block template.
     async fn catch_up(&mut self) -> Result<(), MempoolError> {
         for _ in 0..CATCH_UP_TRIES {
             self.drain()?;
@@ -260,8 +267,9 @@ impl Task {
                 self.on_event(event)?;
             }
         }
-        // Blocks come faster than they can be followed, as while catching up with the network, or the tip is on a long way to
-        // another branch. What is judged on it now, the events correct: they tell of every block that was in the chain.
+        // Blocks are arriving faster than the mempool can follow, as in IBD, or a long reorg is in
+        // progress. Anything validated now is corrected by later events, which cover every block
+        // that was ever on the active chain.
         Ok(())
     }
 
@@ -278,7 +286,7 @@ impl Task {
             Err(lagged) => {
                 tracing::debug!(
                     missed = lagged.missed,
-                    "the mempool missed events and judges everything anew"
+                    "mempool missed chain events; revalidating all transactions"
                 );
                 self.orphans.clear();
                 self.revision += 1;
@@ -309,8 +317,9 @@ impl Task {
                     .block_disconnected(block.header.prev_block, Arc::clone(block));
             }
             ChainEvent::TipChanged { hash, .. } => {
-                // Else the chain has gone on, perhaps half the way to another branch. What misses a coin there would be dropped,
-                // though the events to come, which end in another of these, may bring the coin back.
+                // Revalidate only at the latest tip. Otherwise the chain may be midway through
+                // another reorg, and a transaction would be dropped for lacking a coin that later
+                // blocks restore. Another `TipChanged` will follow.
                 let is_latest = *hash == self.reader.tip().hash;
                 if is_latest && self.pool.is_unsettled() {
                     self.settle()?;
@@ -341,12 +350,14 @@ impl Task {
         self.let_back(moves, &tip, Pool::readmit)
     }
 
-    /// Judges on a tip what asks to be let in; `moves` were counted before that was looked up. If the coins are of another tip, it
-    /// goes on waiting: the events of that one are still to come, and end in a change of the tip.
+    /// Runs `step` against `tip`. `moves` is the chain's tip change counter, read before `tip`. If
+    /// the tip changes while the coins are read, the transactions stay queued until that change's
+    /// `TipChanged` event.
     fn let_back(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
         let wanted = self.pool.wanted_coins_to_return();
         let coins = self.coins(wanted).map_err(MempoolError::Storage)?;
-        // The disk first: it changes before the tree of headers, which counts.
+        // Check the database's tip first: it is updated before the block index, which holds the
+        // counter.
         let stats = self.reader.coin_stats();
         let read = stats.map_err(|error| MempoolError::Storage(error.to_string()))?;
         if read.tip != tip.hash || self.reader.moves() != moves {
@@ -377,7 +388,7 @@ impl Task {
             .collect())
     }
 
-    /// Asks something of the chain as it is now, with some of its coins.
+    /// Calls `f` with a view of the current tip and the given coins.
     fn with_view<T>(
         &self,
         coins: &HashMap<OutPoint, Coin>,
@@ -421,7 +432,8 @@ fn view<'a>(
     }
 }
 
-/// Verifies scripts unless mempool or chain did so before, and remembers it.
+/// Verifies a transaction's scripts unless the signature cache, shared with block validation,
+/// already has it. Caches a success.
 fn verify_once(
     cache: &SignatureCache,
     txid: Txid,

@@ -1,4 +1,4 @@
-//! A mempool that runs, for the tests of every module.
+//! Test fixture: a running mempool, for use by any module's tests.
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
@@ -8,34 +8,34 @@ use super::handle::Command;
 use super::{MempoolHandle, MempoolTask, Policy, spawn};
 use crate::chain::testing::TestChain;
 
-/// How long its thread may take to end; only a broken build needs that long.
+/// Time allowed for the mempool thread to exit. Only a hang takes this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A mempool whose thread ends when this is dropped, which is to be before its chain is.
+/// A running mempool that stops on drop. Drop it before its chain.
 pub(crate) struct Running {
     handle: MempoolHandle,
     task: Option<MempoolTask>,
 }
 
 impl Running {
-    /// That of a chain, under the chain's clock.
+    /// Starts a mempool with the default policy, using the test chain's clock.
     pub(crate) fn over(chain: &TestChain) -> Self {
         Self::with_policy(chain, Policy::default())
     }
 
-    /// The same with another policy.
+    /// Starts a mempool with the given policy.
     pub(crate) fn with_policy(chain: &TestChain, policy: Policy) -> Self {
         let started = spawn(chain.handle().clone(), policy, chain.as_clock());
-        started.expect("a thread can be had").into()
+        started.expect("the mempool thread starts").into()
     }
 
     pub(crate) const fn handle(&self) -> &MempoolHandle {
         &self.handle
     }
 
-    /// The thread is the caller's to join.
+    /// Releases the handle and the task. The caller must then join the thread.
     pub(crate) fn into_parts(mut self) -> (MempoolHandle, MempoolTask) {
-        let task = self.task.take().expect("only this and the drop take it");
+        let task = self.task.take().expect("the task is present until drop");
         (self.handle.clone(), task)
     }
 }
@@ -50,18 +50,21 @@ impl From<(MempoolHandle, MempoolTask)> for Running {
 }
 
 impl MempoolHandle {
-    /// Keeps the mempool from answering until the sender is dropped, for tests of those who ask.
+    /// Blocks the mempool thread until the returned sender is dropped.
     pub(crate) fn hold_blocking(&self) -> Sender<()> {
         let (release, held) = channel::<()>();
         let question = Command::Ask(Box::new(move |_| {
-            // Either way it is held no longer.
+            // Both a message and a dropped sender release the thread.
             let _ = held.recv();
         }));
-        assert!(self.commands.blocking_send(question).is_ok(), "it runs");
+        assert!(
+            self.commands.blocking_send(question).is_ok(),
+            "the mempool is running"
+        );
         release
     }
 
-    /// Makes the thread panic, for tests of what happens then.
+    /// Makes the mempool thread panic, to test panic handling.
     pub(crate) async fn panic_on_its_thread(&self) {
         let question = Command::Ask(Box::new(|_| panic!("boo in the mempool")));
         let _ = self.commands.send(question).await;
@@ -75,7 +78,7 @@ impl Drop for Running {
         };
         let handle = self.handle.clone();
         let (tell, told) = channel();
-        // A thread that does not end fails the test, and does not keep it for ever.
+        // Join on a helper thread, so that a hang fails the test instead of blocking it.
         thread::spawn(move || {
             handle.stop_blocking();
             drop(tell.send(task.join()));
@@ -83,7 +86,7 @@ impl Drop for Running {
         let ended = told.recv_timeout(PATIENCE);
         assert!(
             matches!(ended, Ok(Ok(()))) || thread::panicking(),
-            "the mempool does not end well: {ended:?}"
+            "the mempool did not shut down cleanly: {ended:?}"
         );
     }
 }

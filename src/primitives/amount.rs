@@ -1,4 +1,4 @@
-//! Amounts of money in base units (1 coin = 10^8 units).
+//! Amounts in satoshis (1 coin = 10^8 satoshis).
 
 use std::fmt;
 use std::iter;
@@ -6,55 +6,55 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Base units in one coin.
+/// Satoshis per coin.
 pub const COIN: u64 = 100_000_000;
 
-/// The largest amount that can exist: 21 million coins (Bitcoin Core, `consensus/amount.h`).
+/// The maximum valid amount: 21 million coins (Bitcoin Core, `consensus/amount.h`).
 pub const MAX_MONEY: u64 = 21_000_000 * COIN;
 
-/// Decimals of a coin.
+/// Decimal places in an amount of coins.
 const DECIMALS: usize = 8;
 
-/// An amount between 0 and [`MAX_MONEY`], in base units.
+/// An amount in satoshis, between 0 and [`MAX_MONEY`].
 ///
 /// # Invariants
-/// The value never exceeds [`MAX_MONEY`]; arithmetic is checked and says so by returning `None`.
+/// The value never exceeds [`MAX_MONEY`]. Arithmetic returns `None` if the result is out of range.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Amount(u64);
 
-/// Why a number or a text is not an amount.
+/// The reason a number or string is not a valid amount.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AmountError {
-    /// More base units than can exist.
-    #[error("{units} base units are more than can exist (at most {MAX_MONEY})")]
+    /// The number exceeds [`MAX_MONEY`].
+    #[error("{units} satoshis exceeds the maximum supply of {MAX_MONEY}")]
     TooLarge {
-        /// What was found, in base units.
+        /// The number of satoshis.
         units: u64,
     },
-    /// A text above the supply.
-    #[error("'{0}' is more than can exist (at most 21000000 coins)")]
+    /// The string's value exceeds [`MAX_MONEY`].
+    #[error("'{0}' exceeds the maximum supply of 21000000 coins")]
     TextTooLarge(String),
-    /// A negative text.
+    /// The string starts with a minus sign.
     #[error("'{0}' is negative: expected an amount of coins such as 0.5")]
     Negative(String),
-    /// More than eight decimals.
+    /// The string has more than eight decimal places.
     #[error("'{0}' has more than 8 decimals: the smallest amount is 0.00000001")]
     TooManyDecimals(String),
-    /// Anything else.
+    /// The string is not a decimal number.
     #[error("'{0}' is not an amount: expected coins as a decimal number such as 12 or 0.5")]
     NotANumber(String),
 }
 
 impl Amount {
-    /// Nothing.
+    /// Zero satoshis.
     pub const ZERO: Self = Self(0);
-    /// All the money that can exist.
+    /// The maximum valid amount, [`MAX_MONEY`].
     pub const MAX: Self = Self(MAX_MONEY);
 
-    /// An amount of `units` base units.
+    /// Creates an amount of `units` satoshis.
     ///
     /// # Errors
-    /// [`AmountError::TooLarge`] above [`MAX_MONEY`].
+    /// Returns [`AmountError::TooLarge`] above [`MAX_MONEY`].
     pub const fn from_units(units: u64) -> Result<Self, AmountError> {
         if units > MAX_MONEY {
             return Err(AmountError::TooLarge { units });
@@ -62,29 +62,29 @@ impl Amount {
         Ok(Self(units))
     }
 
-    /// The amount in base units.
+    /// Returns the amount in satoshis.
     pub const fn units(self) -> u64 {
         self.0
     }
 
-    /// The sum, unless it exceeds [`MAX_MONEY`].
+    /// Returns the sum, or `None` if it exceeds [`MAX_MONEY`].
     pub fn checked_add(self, other: Self) -> Option<Self> {
         Self::from_units(self.0.checked_add(other.0)?).ok()
     }
 
-    /// The difference, unless it would be negative.
+    /// Returns the difference, or `None` if it is negative.
     pub fn checked_sub(self, other: Self) -> Option<Self> {
         self.0.checked_sub(other.0).map(Self)
     }
 
-    /// The sum of many amounts, unless it exceeds [`MAX_MONEY`].
+    /// Returns the sum of `amounts`, or `None` if it exceeds [`MAX_MONEY`].
     pub fn checked_sum(amounts: impl IntoIterator<Item = Self>) -> Option<Self> {
         amounts
             .into_iter()
             .try_fold(Self::ZERO, |sum, amount| sum.checked_add(amount))
     }
 
-    /// Coins with all eight decimals (`50.00000000`), the form of JSON answers.
+    /// Formats the amount in coins with eight decimal places (`50.00000000`), as in JSON results.
     pub fn to_decimal_string8(self) -> String {
         format!("{}.{:08}", self.0 / COIN, self.0 % COIN)
     }
@@ -139,15 +139,15 @@ impl<'de> Deserialize<'de> for Amount {
     }
 }
 
-/// The value of an output as it was received: any 64-bit number.
+/// An output value as deserialized: any 64-bit number, not yet range-checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct UncheckedAmount(pub u64);
 
 impl UncheckedAmount {
-    /// The amount, if there can be so much money.
+    /// Converts the value to a range-checked [`Amount`].
     ///
     /// # Errors
-    /// [`AmountError::TooLarge`] above [`MAX_MONEY`].
+    /// Returns [`AmountError::TooLarge`] above [`MAX_MONEY`].
     pub const fn check(self) -> Result<Amount, AmountError> {
         Amount::from_units(self.0)
     }

@@ -6,28 +6,28 @@ use super::merkle::merkle_root;
 use super::target::CompactTarget;
 use super::transaction::Transaction;
 
-/// The length of an encoded header in bytes.
+/// Length of a serialized block header in bytes.
 pub const HEADER_LEN: usize = 80;
 
-/// The 80 bytes that carry the proof of work.
+/// An 80-byte block header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct BlockHeader {
-    /// Format version.
+    /// The block version.
     pub version: i32,
-    /// The block that this one builds on.
+    /// Hash of the previous block.
     pub prev_block: BlockHash,
-    /// Commitment to the transactions.
+    /// Merkle root of the block's transactions.
     pub merkle_root: MerkleRoot,
-    /// Seconds since 1970-01-01 00:00 UTC.
+    /// Timestamp in Unix seconds.
     pub time: u32,
-    /// The target that the hash must not exceed, in compact form.
+    /// The proof-of-work target in compact form (`nBits`).
     pub bits: CompactTarget,
-    /// What the search varies.
+    /// The value that miners vary to meet the target.
     pub nonce: u32,
 }
 
 impl BlockHeader {
-    /// The encoding: 80 bytes.
+    /// Returns the 80-byte serialization.
     pub fn to_array(&self) -> [u8; HEADER_LEN] {
         let mut bytes = [0; HEADER_LEN];
         bytes[0..4].copy_from_slice(&self.version.to_le_bytes());
@@ -39,7 +39,7 @@ impl BlockHeader {
         bytes
     }
 
-    /// The double SHA-256 of the encoding. Computed at every call: callers keep it.
+    /// Computes the block hash, the double SHA-256 of the header. The result is not cached.
     pub fn hash(&self) -> BlockHash {
         BlockHash::from_bytes(sha256d(&self.to_array()))
     }
@@ -70,7 +70,7 @@ impl Decode for BlockHeader {
     }
 }
 
-/// A header and the transactions it commits to, as received: nothing about it has been checked.
+/// A block as deserialized, not yet validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
     /// The header.
@@ -80,13 +80,13 @@ pub struct Block {
 }
 
 impl Block {
-    /// The hash of the header.
+    /// Computes the block hash.
     pub fn hash(&self) -> BlockHash {
         self.header.hash()
     }
 
-    /// Reads a block that takes all of `bytes`, and the ids of its transactions, without encoding them again: the encoding of a
-    /// value is unique, so the bytes that a transaction was read from are the bytes that its id is the hash of.
+    /// Deserializes a block from all of `bytes`, and computes its txids directly from the input. No
+    /// re-serialization is needed, because each transaction has exactly one encoding.
     ///
     /// # Errors
     /// As [`Decode::from_bytes`].
@@ -111,11 +111,13 @@ impl Block {
         Ok((block, txids))
     }
 
-    /// Reads one transaction of an encoded block, by its place; those before it are stepped over, which takes a hundredth of the
-    /// time of reading them. `None` if there are not so many.
+    /// Deserializes only the transaction at `index` in a serialized block, or returns `None` if
+    /// `index` is out of range. Earlier transactions are skipped, which is about a hundred times
+    /// faster than decoding them.
     ///
     /// # Errors
-    /// As [`Decode::from_bytes`] for the bytes up to its end. What follows is not looked at.
+    /// As [`Decode::from_bytes`], for the bytes up to the end of that transaction. Later bytes are
+    /// not checked.
     pub fn transaction_at(bytes: &[u8], place: usize) -> Result<Option<Transaction>, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.take(HEADER_LEN)?;
@@ -129,7 +131,8 @@ impl Block {
         Transaction::decode(&mut reader).map(Some)
     }
 
-    /// The merkle root over the transactions, and whether the tree has the form of a duplicated tail (CVE-2012-2459).
+    /// Computes the merkle root, and whether the tree is mutated by duplicate transactions
+    /// (CVE-2012-2459).
     pub fn compute_merkle_root(&self) -> (MerkleRoot, bool) {
         let txids: Vec<Txid> = self.transactions.iter().map(Transaction::txid).collect();
         merkle_root(&txids)
@@ -183,7 +186,8 @@ mod tests {
     }
 
     proptest! {
-        /// Read alone or with all others, a transaction is the same; and cut short, the bytes are refused and nothing else happens.
+        /// `transaction_at` returns the block's transaction, and truncated input never yields a
+        /// wrong one or a panic.
         #[test]
         fn one_transaction_is_read_as_with_all(
             sizes in prop::collection::vec((1..4_usize, 0..4_usize, 0..600_usize), 0..6),

@@ -1,8 +1,8 @@
-//! The computer's clock, read here and nowhere else. What judges takes the time as an argument.
+//! The system clock. Validation code takes the time as an argument instead of reading it.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Seconds since 1970; 0 on a machine whose clock is before that.
+/// Returns the current Unix time in seconds, or 0 if the system clock is before 1970.
 #[must_use]
 pub fn unix_now() -> u64 {
     SystemTime::now()

@@ -1,48 +1,52 @@
-//! The byte encoding of consensus types: little-endian integers and Bitcoin's CompactSize lengths.
+//! Consensus serialization: little-endian integers and Bitcoin's CompactSize lengths.
 //!
 //! # Security
-//! Decoding never allocates more than the input could fill: a claimed length is compared with the bytes that are left before
-//! any memory is reserved for it.
+//! Allocation is bounded by the input size: every length prefix is checked against the remaining
+//! bytes before memory is reserved.
 
 use super::hash::{BlockHash, MerkleRoot, Txid};
 
-/// Why bytes are not the encoding of a value.
+/// A consensus deserialization error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The input ends inside a value.
-    #[error("the data ends {missing} bytes too early")]
+    /// The input ends in the middle of a value.
+    #[error("unexpected end of data: {missing} bytes missing")]
     UnexpectedEnd {
-        /// How many bytes were missing.
+        /// Number of missing bytes.
         missing: usize,
     },
-    /// A length is written in more bytes than it needs.
-    #[error("the length {0} is not written in its shortest form")]
+    /// A CompactSize is not minimally encoded.
+    #[error("non-canonical CompactSize encoding of {0}")]
     NonCanonicalSize(u64),
-    /// A list claims more items than the rest of the input could hold.
-    #[error("a list claims {claimed} items, the data has room for {possible}")]
+    /// A length prefix exceeds what the remaining input could hold.
+    #[error(
+        "list length {claimed} exceeds the {possible} items that the remaining data could hold"
+    )]
     ListTooLong {
-        /// The claimed number.
+        /// The length prefix.
         claimed: u64,
-        /// The most that the rest of the input could hold.
+        /// The most items that the remaining input could hold.
         possible: usize,
     },
-    /// Bytes follow the value.
-    #[error("{0} bytes follow the end")]
+    /// Input remains after the value.
+    #[error("{0} unexpected trailing bytes")]
     TrailingBytes(usize),
-    /// A transaction without inputs, which Bitcoin's format reads as the witness marker.
-    #[error("a transaction has no inputs (the witness format is not part of this chain)")]
+    /// A transaction has an input count of zero, which BIP144 defines as the segwit marker.
+    #[error(
+        "the transaction has no inputs or uses the segwit format, which this chain does not support"
+    )]
     WitnessMarker,
 }
 
-/// A value with a consensus encoding.
+/// A type with a consensus serialization.
 pub trait Encode {
-    /// Appends the encoding to `out`.
+    /// Appends the serialization to `out`.
     fn encode(&self, out: &mut Vec<u8>);
 
-    /// The length of the encoding in bytes.
+    /// Returns the serialized length in bytes.
     fn encoded_len(&self) -> usize;
 
-    /// The encoding as new bytes.
+    /// Returns the serialization as a new vector.
     fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.encoded_len());
         self.encode(&mut out);
@@ -50,18 +54,18 @@ pub trait Encode {
     }
 }
 
-/// A value that can be read from its consensus encoding.
+/// A type that can be read from its consensus serialization.
 pub trait Decode: Sized {
-    /// The fewest bytes an encoded value takes; bounds what a list may claim.
+    /// Minimum serialized length in bytes, used to bound the length prefix of a list.
     const MIN_LEN: usize;
 
     /// Reads one value.
     ///
     /// # Errors
-    /// [`DecodeError`] where the bytes are not the encoding of a value.
+    /// Returns a [`DecodeError`] if the input is malformed.
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 
-    /// Reads a value that takes all of `bytes`.
+    /// Reads a value that must occupy all of `bytes`.
     ///
     /// # Errors
     /// As [`Decode::decode`], and [`DecodeError::TrailingBytes`].
@@ -75,27 +79,27 @@ pub trait Decode: Sized {
     }
 }
 
-/// A position in a byte slice that is being decoded.
+/// A cursor over the bytes being deserialized.
 #[derive(Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the first byte.
+    /// Creates a reader at the start of `bytes`.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// How many bytes are left.
+    /// Returns the number of unread bytes.
     pub const fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// Takes the next `count` bytes.
+    /// Reads the next `count` bytes.
     ///
     /// # Errors
-    /// [`DecodeError::UnexpectedEnd`] where fewer are left.
+    /// Returns [`DecodeError::UnexpectedEnd`] if fewer remain.
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
         let Some((head, rest)) = self.rest.split_at_checked(count) else {
             return Err(DecodeError::UnexpectedEnd {
@@ -106,7 +110,7 @@ impl<'a> Reader<'a> {
         Ok(head)
     }
 
-    /// Takes the next `N` bytes as an array.
+    /// Reads the next `N` bytes as an array.
     ///
     /// # Errors
     /// As [`Reader::take`].
@@ -116,7 +120,7 @@ impl<'a> Reader<'a> {
         Ok(array)
     }
 
-    /// Reads a CompactSize: 1, 3, 5 or 9 bytes, in the shortest form only.
+    /// Reads a minimally encoded CompactSize of 1, 3, 5 or 9 bytes.
     ///
     /// # Errors
     /// [`DecodeError::NonCanonicalSize`], or as [`Reader::take`].
@@ -134,7 +138,8 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// Reads how many items a list has, no more than the rest of the input could hold.
+    /// Reads the length prefix of a list of `T`, checking that the remaining input could hold that
+    /// many items.
     ///
     /// # Errors
     /// [`DecodeError::ListTooLong`], or as [`Reader::compact_size`].
@@ -147,15 +152,15 @@ impl<'a> Reader<'a> {
             .ok_or(DecodeError::ListTooLong { claimed, possible })
     }
 
-    /// Reads a list: its CompactSize, then the items.
+    /// Reads a CompactSize-prefixed list.
     ///
     /// # Errors
-    /// [`DecodeError::ListTooLong`] before anything is allocated, or the error of an item.
+    /// Returns [`DecodeError::ListTooLong`] before allocating, or an item's error.
     pub fn list<T: Decode>(&mut self) -> Result<Vec<T>, DecodeError> {
         self.list_at(&mut |_| {})
     }
 
-    /// The same; `at` is told before each item how many bytes are left.
+    /// Like [`Reader::list`], but calls `at` before each item with the number of unread bytes.
     ///
     /// # Errors
     /// As [`Reader::list`].
@@ -169,10 +174,10 @@ impl<'a> Reader<'a> {
         Ok(items)
     }
 
-    /// Reads a CompactSize and that many bytes.
+    /// Reads a CompactSize-prefixed byte string.
     ///
     /// # Errors
-    /// [`DecodeError::ListTooLong`] where fewer bytes are left.
+    /// Returns [`DecodeError::ListTooLong`] if too few bytes remain.
     pub fn var_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let claimed = self.compact_size()?;
         let possible = self.remaining();
@@ -184,7 +189,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The bytes that the CompactSize of `value` takes.
+/// Returns the length of `value` encoded as a CompactSize.
 pub const fn compact_size_len(value: usize) -> usize {
     match value {
         0..=0xfc => 1,
@@ -196,7 +201,7 @@ pub const fn compact_size_len(value: usize) -> usize {
 
 /// Appends `value` as a CompactSize.
 pub fn write_compact_size(value: usize, out: &mut Vec<u8>) {
-    // A usize fits in 64 bits on every supported target, so the widest arm takes what the others leave.
+    // A usize fits in 64 bits on every supported target, so the last arm covers all larger values.
     match (
         u8::try_from(value),
         u16::try_from(value),
@@ -218,7 +223,7 @@ pub fn write_compact_size(value: usize, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a list: its CompactSize, then the items.
+/// Appends a CompactSize-prefixed list.
 pub(super) fn write_list<T: Encode>(items: &[T], out: &mut Vec<u8>) {
     write_compact_size(items.len(), out);
     for item in items {
@@ -226,7 +231,7 @@ pub(super) fn write_list<T: Encode>(items: &[T], out: &mut Vec<u8>) {
     }
 }
 
-/// The length of an encoded list.
+/// Returns the serialized length of a list, including its prefix.
 pub(super) fn list_len<T: Encode>(items: &[T]) -> usize {
     compact_size_len(items.len()) + items.iter().map(Encode::encoded_len).sum::<usize>()
 }

@@ -1,4 +1,4 @@
-//! Coins: unspent outputs, ways to look them up, and reversible changes of the set of them.
+//! Coins (UTXOs), UTXO lookup, UTXO set diffs and undo data.
 
 use std::collections::HashMap;
 
@@ -8,23 +8,23 @@ use super::amount::Amount;
 use super::hash::{PubkeyHash, Txid};
 use super::transaction::{OutPoint, Transaction};
 
-/// An unspent output and what the rules need to know of its origin.
+/// An unspent output, with the metadata that validation needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coin {
-    /// The amount.
+    /// The output's value.
     pub value: Amount,
-    /// Whose key may spend it.
+    /// The public key hash that the output pays.
     #[serde(with = "key_hash_bytes")]
     pub pubkey_hash: PubkeyHash,
-    /// The height of the block that made it.
+    /// Height of the block that created the output.
     pub height: u32,
-    /// Whether a coinbase made it, so that it must mature.
+    /// Whether the output belongs to a coinbase, and so must mature before it is spent.
     pub is_coinbase: bool,
 }
 
-/// The coins that the outputs of `tx`, of id `txid`, become in a block at `height`, in the order of the outputs.
+/// Returns the coins that `tx` creates when confirmed at `height`, in output order.
 ///
-/// An output that is not P2PKH never becomes a coin; only the first block of regtest has one.
+/// Outputs that are not P2PKH are skipped. Only the regtest genesis block has one.
 pub fn coins_of(
     tx: &Transaction,
     txid: Txid,
@@ -42,7 +42,7 @@ pub fn coins_of(
     })
 }
 
-/// Key hashes as 20 raw bytes in records on disk.
+/// Serializes a key hash as 20 raw bytes in on-disk records.
 mod key_hash_bytes {
     use super::PubkeyHash;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -56,9 +56,9 @@ mod key_hash_bytes {
     }
 }
 
-/// A set of coins that can be looked up without failing: callers fetch what they will ask for beforehand.
+/// An infallible view of UTXOs. Callers prefetch the coins that will be looked up.
 pub trait UtxoView {
-    /// The coin, if it is unspent.
+    /// Returns the coin at `outpoint` if it is unspent.
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin>;
 }
 
@@ -68,11 +68,12 @@ impl UtxoView for HashMap<OutPoint, Coin> {
     }
 }
 
-/// A change of the set of coins: what is spent and what is created.
+/// A change to the UTXO set: the coins spent and the coins created.
 ///
 /// # Invariants
-/// No coin is in both halves: one that is created and spent within the change is in neither. An outpoint may be in both with
-/// different coins (a transaction that a reorg moves to another height), so the spent half is applied first.
+/// No coin is both spent and created; a coin created and then spent within the diff appears in
+/// neither map. The same outpoint can appear in both with different coins, when a reorg moves a
+/// transaction to another height, so spends must be applied first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UtxoDiff {
     spent: HashMap<OutPoint, Coin>,
@@ -80,9 +81,10 @@ pub struct UtxoDiff {
 }
 
 impl UtxoDiff {
-    /// Records that a coin is made.
+    /// Records the creation of a coin.
     pub fn create(&mut self, outpoint: OutPoint, coin: Coin) {
-        // A coin that this change spends and makes again (a disconnected block connected anew) is unchanged.
+        // Recreating an identical coin, as when a block is disconnected and reconnected, cancels
+        // the spend.
         if self.spent.get(&outpoint) == Some(&coin) {
             self.spent.remove(&outpoint);
         } else {
@@ -90,14 +92,14 @@ impl UtxoDiff {
         }
     }
 
-    /// Records that a coin is spent.
+    /// Records the spending of a coin.
     pub fn spend(&mut self, outpoint: OutPoint, coin: Coin) {
         if self.created.remove(&outpoint).is_none() {
             self.spent.insert(outpoint, coin);
         }
     }
 
-    /// Records all of a later change.
+    /// Applies a later diff on top of this one.
     pub fn merge(&mut self, later: &Self) {
         for (outpoint, coin) in &later.spent {
             self.spend(*outpoint, *coin);
@@ -107,7 +109,7 @@ impl UtxoDiff {
         }
     }
 
-    /// The coin after this change, where `below` is the set it applies to.
+    /// Looks up a coin in the UTXO set that results from applying this diff to `below`.
     pub fn coin_over(&self, outpoint: &OutPoint, below: &impl UtxoView) -> Option<Coin> {
         match self.created.get(outpoint) {
             Some(coin) => Some(*coin),
@@ -116,7 +118,8 @@ impl UtxoDiff {
         }
     }
 
-    /// What this change says of a coin: created, spent, or nothing.
+    /// Returns `Some(Some(coin))` if the diff creates the outpoint, `Some(None)` if it spends it,
+    /// and `None` if it does neither.
     pub fn get(&self, outpoint: &OutPoint) -> Option<Option<Coin>> {
         match self.created.get(outpoint) {
             Some(coin) => Some(Some(*coin)),
@@ -124,20 +127,20 @@ impl UtxoDiff {
         }
     }
 
-    /// The coins that are gone after the change.
+    /// Iterates over the coins that the diff removes.
     pub fn spent(&self) -> impl Iterator<Item = (&OutPoint, &Coin)> {
         self.spent.iter()
     }
 
-    /// The coins that are new after the change.
+    /// Iterates over the coins that the diff adds.
     pub fn created(&self) -> impl Iterator<Item = (&OutPoint, &Coin)> {
         self.created.iter()
     }
 }
 
-/// What a block spent, so that it can be disconnected: the coins of all inputs but the coinbase's, in block order.
+/// The undo data needed to disconnect a block.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockUndo {
-    /// The spent coins.
+    /// The coins spent by all non-coinbase inputs, in block order.
     pub spent: Vec<Coin>,
 }

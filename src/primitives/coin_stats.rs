@@ -1,4 +1,4 @@
-//! A digest of the set of coins that is kept up to date with every change.
+//! Incrementally maintained statistics and checksum of the UTXO set.
 
 use ruint::aliases::U256;
 use serde::{Deserialize, Serialize};
@@ -8,26 +8,26 @@ use super::coin::{Coin, UtxoDiff};
 use super::hash::{BlockHash, sha256};
 use super::transaction::OutPoint;
 
-/// What the set of coins is at one block.
+/// Statistics of the UTXO set at one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoinStats {
-    /// The block whose coins these are.
+    /// Hash of the block.
     pub tip: BlockHash,
-    /// Its height.
+    /// Height of the block.
     pub height: u32,
-    /// How many coins there are.
+    /// Number of UTXOs.
     pub coins: u64,
-    /// Their sum, in base units.
+    /// Total value in satoshis.
     pub total: u64,
-    /// The digest of the set.
+    /// Checksum of the UTXO set.
     pub accumulator: CoinAccumulator,
 }
 
-/// The sum, modulo 2^256, of the SHA-256 of every coin: equal sets have equal sums in whatever order they came to be.
+/// An order-independent checksum of the UTXO set: the sum of each coin's SHA-256, modulo 2^256.
 ///
 /// # Security
-/// It finds damage. It is no commitment against somebody who may choose the coins (sums of hashes can be forged with enough
-/// freedom), so it is never sent to a peer.
+/// It detects accidental corruption only. An attacker who chooses enough coins can forge a sum of
+/// hashes, so it is never sent to peers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoinAccumulator([u8; 32]);
 
@@ -54,14 +54,14 @@ impl CoinAccumulator {
         self.0 = rest.to_be_bytes();
     }
 
-    /// The digest in hexadecimal.
+    /// Returns the checksum in hexadecimal.
     pub fn to_hex(self) -> String {
         hex::encode(self.0)
     }
 }
 
 impl CoinStats {
-    /// The empty set, before the first block.
+    /// The empty UTXO set, before the genesis block.
     pub const EMPTY: Self = Self {
         tip: BlockHash::ZERO,
         height: 0,
@@ -77,7 +77,7 @@ impl CoinStats {
         self.total += coin.value.units();
     }
 
-    /// Removes a coin from the set; `None` where the counts show that it cannot have been in it.
+    /// Removes a coin from the set. Returns `None` if the count or total would underflow.
     #[must_use]
     pub fn remove(&mut self, outpoint: &OutPoint, coin: &Coin) -> Option<()> {
         self.accumulator.remove(outpoint, coin);
@@ -86,7 +86,8 @@ impl CoinStats {
         Some(())
     }
 
-    /// The stats after `diff`, at the block `tip` of `height`; `None` as in [`CoinStats::remove`].
+    /// Returns the statistics after applying `diff`, at block `tip` and `height`. Returns `None` on
+    /// underflow, as [`CoinStats::remove`] does.
     #[must_use]
     pub fn after(mut self, diff: &UtxoDiff, tip: BlockHash, height: u32) -> Option<Self> {
         for (outpoint, coin) in diff.created() {

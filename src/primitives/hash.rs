@@ -1,7 +1,7 @@
-//! Hash newtypes and the hash functions behind them.
+//! Hash functions and hash newtypes.
 //!
-//! Block hashes, transaction ids and merkle roots are double SHA-256 and are shown byte-reversed, as Bitcoin shows them.
-//! Key hashes and chain ids are shown in the order of their bytes.
+//! Block hashes, txids and merkle roots are double SHA-256 and are displayed byte-reversed, as in
+//! Bitcoin. Key hashes and chain IDs are displayed in natural byte order.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,28 +10,28 @@ use ripemd::Ripemd160;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 
-/// SHA-256 of `data`.
+/// Computes the SHA-256 of `data`.
 pub fn sha256(data: &[u8]) -> [u8; 32] {
     Sha256::digest(data).into()
 }
 
-/// SHA-256 applied twice: the hash of headers, transactions and address checksums.
+/// Computes the double SHA-256 used for headers, transactions and address checksums.
 pub fn sha256d(data: &[u8]) -> [u8; 32] {
     sha256(&sha256(data))
 }
 
-/// RIPEMD-160 of SHA-256: the hash of a public key that an output pays to.
+/// Computes HASH160, the RIPEMD-160 of SHA-256, which P2PKH uses for public keys.
 pub fn hash160(data: &[u8]) -> PubkeyHash {
     PubkeyHash(Ripemd160::digest(sha256(data)).into())
 }
 
-/// A text that is not the hexadecimal form of a hash.
+/// A string is not a hexadecimal hash of the expected length.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{text}' is not a hash: expected {expected} hexadecimal digits")]
 pub struct HashParseError {
-    /// What was given.
+    /// The input string.
     pub text: String,
-    /// How many hexadecimal digits the hash has.
+    /// The expected number of hexadecimal digits.
     pub expected: usize,
 }
 
@@ -46,7 +46,7 @@ fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HashParseError> {
     }
 }
 
-/// Defines a hash newtype; `reversed` says whether its text form is byte-reversed.
+/// Defines a hash newtype. `reversed` selects byte-reversed display and parsing.
 macro_rules! hash_type {
     ($(#[$doc:meta])* $name:ident, $len:literal, reversed: $reversed:literal) => {
         $(#[$doc])*
@@ -54,20 +54,20 @@ macro_rules! hash_type {
         pub struct $name([u8; $len]);
 
         impl $name {
-            /// The value whose bytes are all zero.
+            /// The all-zero hash.
             pub const ZERO: Self = Self([0; $len]);
 
-            /// Wraps bytes in their internal order.
+            /// Creates a hash from bytes in internal order.
             pub const fn from_bytes(bytes: [u8; $len]) -> Self {
                 Self(bytes)
             }
 
-            /// The bytes in their internal order.
+            /// Returns the bytes in internal order.
             pub const fn to_bytes(self) -> [u8; $len] {
                 self.0
             }
 
-            /// The bytes in their internal order.
+            /// Borrows the bytes in internal order.
             pub const fn as_bytes(&self) -> &[u8; $len] {
                 &self.0
             }
@@ -131,16 +131,17 @@ hash_type! {
     MerkleRoot, 32, reversed: true
 }
 hash_type! {
-    /// RIPEMD-160 of SHA-256 of a compressed public key: what an address and a P2PKH output hold.
+    /// HASH160 of a compressed public key, as held by an address or a P2PKH output.
     PubkeyHash, 20, reversed: false
 }
 hash_type! {
-    /// SHA-256 of a chain spec's canonical form: the identity of a network.
+    /// SHA-256 of a chain spec's canonical form, which identifies a network.
     ChainId, 32, reversed: false
 }
 
 impl ChainId {
-    /// The first 8 bytes in hexadecimal: the `<net>` of protocol names and gossip topics.
+    /// Returns the first 8 bytes in hexadecimal: the `<net>` part of protocol names and gossip
+    /// topics.
     pub fn short(&self) -> String {
         hex::encode(&self.0[..8])
     }

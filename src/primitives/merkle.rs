@@ -2,12 +2,12 @@
 
 use super::hash::{MerkleRoot, Txid, sha256d};
 
-/// The root of the tree over `txids`, and whether the list is mutated.
+/// Computes the merkle root of `txids`, and whether the list is mutated.
 ///
-/// A level with an odd number of nodes repeats its last one. So a list whose tail repeats has the same root as the list without
-/// the repetition: a peer could send a block so altered, and a node that remembers its hash as invalid would refuse the honest
-/// block for ever. Two equal nodes side by side at an even position show it (CVE-2012-2459; Bitcoin Core,
-/// `consensus/merkle.cpp`).
+/// A level with an odd number of nodes duplicates its last node, so repeating a list's tail can
+/// leave the root unchanged. An attacker could send a block mutated in this way, and a node that
+/// marked its hash invalid would reject the real block forever. Two identical siblings reveal the
+/// mutation (CVE-2012-2459; Bitcoin Core, `consensus/merkle.cpp`).
 pub fn merkle_root(txids: &[Txid]) -> (MerkleRoot, bool) {
     let mut level: Vec<[u8; 32]> = txids.iter().map(|txid| txid.to_bytes()).collect();
     let mut mutated = false;

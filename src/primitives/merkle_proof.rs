@@ -1,32 +1,33 @@
-//! Proofs that transactions are in a block: the part of its merkle tree that leads to them (BIP37's `merkleblock`).
+//! Merkle inclusion proofs in the format of BIP37's `merkleblock` (a partial merkle tree).
 //!
-//! The tree is walked from the root, left before right. For each node on the way a bit says whether a wanted transaction is
-//! below it: then its children follow, or at the bottom its id; else its hash alone.
+//! The tree is traversed depth-first, left before right. One flag bit per visited node says whether
+//! its subtree contains a matched transaction. The traversal descends into flagged inner nodes, and
+//! stores the hash of every other visited node.
 
 use super::block::BlockHeader;
 use super::codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 use super::hash::{MerkleRoot, Txid, sha256d};
 
-/// The most transactions that a block could have: those of the largest block of any network, each as short as one can be. Bounds the
-/// height of the tree that a proof may claim.
+/// Upper bound on transactions per block: the largest block of any network divided by the smallest
+/// transaction. Limits the tree height that a proof can claim.
 const MAX_TRANSACTIONS: u32 = 4_000_000 / 60;
 
-/// A proof.
+/// A proof that some transactions are included in a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MerkleProof {
-    /// The header of the block.
+    /// The block's header.
     pub header: BlockHeader,
-    /// How many transactions it claims the block to have.
+    /// The number of transactions in the block, as claimed by the proof.
     pub count: u32,
     hashes: Vec<[u8; 32]>,
     bits: Vec<bool>,
 }
 
 impl MerkleProof {
-    /// The proof for the wanted ones of a block's transactions.
+    /// Builds a proof for those of a block's `txids` that match `wanted`.
     ///
     /// # Panics
-    /// With more transactions than 32 bits count; a block of 32-bit size has fewer.
+    /// Panics if there are more than `u32::MAX` txids, which no block can hold.
     pub fn new(header: BlockHeader, txids: &[Txid], wanted: impl Fn(&Txid) -> bool) -> Self {
         let mut level: Vec<([u8; 32], bool)> = txids
             .iter()
@@ -68,10 +69,11 @@ impl MerkleProof {
         }
     }
 
-    /// The transactions that the proof shows to be in the block of its header, in block order; `None` where it shows nothing.
+    /// Verifies the proof and returns the matched txids in block order, or `None` if it is invalid.
     ///
     /// # Security
-    /// The caller compares [`count`](Self::count) with the block's: an inner node could pass for a transaction otherwise.
+    /// The caller must compare [`count`](Self::count) with the block's real transaction count.
+    /// Otherwise an inner node could pass as a transaction.
     pub fn txids(&self) -> Option<Vec<Txid>> {
         let fits = (1..=MAX_TRANSACTIONS).contains(&self.count)
             && u32::try_from(self.hashes.len()).is_ok_and(|hashes| hashes <= self.count)
@@ -87,7 +89,7 @@ impl MerkleProof {
             found: Vec::new(),
         };
         let root = walk.node(height, 0)?;
-        // Everything is used but the bits that fill the last byte.
+        // All hashes and bits must be consumed, except the last byte's padding.
         let all_used = walk.hashes.next().is_none() && walk.bits.len() < 8;
         (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root).then_some(walk.found)
     }
@@ -97,7 +99,7 @@ fn parent(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
     sha256d(&[&left[..], right].concat())
 }
 
-/// A walk over the tree of a proof.
+/// State of the depth-first traversal that verifies a proof.
 struct Walk<'a> {
     count: u32,
     bits: std::slice::Iter<'a, bool>,
@@ -106,7 +108,8 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// The hash of the node at a height above the bottom; `None` where the proof is no tree.
+    /// Computes the hash of the node at `height` above the leaves, or returns `None` if the proof
+    /// is malformed.
     fn node(&mut self, height: u32, at: u32) -> Option<[u8; 32]> {
         let leads = *self.bits.next()?;
         let Some(below) = height.checked_sub(1).filter(|_| leads) else {
@@ -122,7 +125,7 @@ impl Walk<'_> {
             return Some(parent(&left, &left));
         }
         let right = self.node(below, 2 * at + 1)?;
-        // Two equal subtrees could hide how many transactions there are (CVE-2012-2459).
+        // Identical siblings could misrepresent the transaction count (CVE-2012-2459).
         (left != right).then(|| parent(&left, &right))
     }
 }
@@ -162,7 +165,7 @@ impl Decode for MerkleProof {
         let count = u32::decode(reader)?;
         let hashes = reader.list::<Txid>()?;
         let bytes = reader.var_bytes()?;
-        // Reserved at once: while a vector grows, it takes its memory one and a half times.
+        // Preallocate, because a growing vector briefly needs 1.5 times its final memory.
         let mut bits = Vec::with_capacity(8 * bytes.len());
         for byte in bytes {
             bits.extend((0..8).map(|at| byte >> at & 1 == 1));
@@ -207,7 +210,7 @@ mod tests {
             let proof = MerkleProof::new(header(&all), &all, is_wanted);
             let bytes = proof.to_bytes();
             prop_assert_eq!(bytes.len(), proof.encoded_len());
-            let read = MerkleProof::from_bytes(&bytes).expect("it was just written");
+            let read = MerkleProof::from_bytes(&bytes).expect("an encoded proof decodes");
             prop_assert_eq!(read.to_bytes(), bytes);
             prop_assert_eq!(read.txids(), Some(wanted.clone()));
             prop_assert_eq!(proof.txids(), Some(wanted));
@@ -222,7 +225,8 @@ mod tests {
             let at = at.index(bytes.len());
             bytes[at] ^= 1 << bit;
             if let Ok(Some(found)) = MerkleProof::from_bytes(&bytes).map(|read| read.txids()) {
-                // Another bit may point at another transaction; the header's other fields are the caller's to compare.
+                // A flipped flag bit may match another of the block's transactions. Checking the
+                // other header fields is the caller's job.
                 prop_assert!(found.iter().all(|txid| all.contains(txid)), "{at}");
             }
         }
@@ -239,11 +243,11 @@ mod tests {
         }
     }
 
-    // B25: the 64 bytes of a transaction, or the two hashes of a node, can be shown as another level of the tree (CVE-2017-12842).
-    // Such a proof fits its root, and its count alone gives it away: whoever checks it compares that with the block's.
+    // B25 (CVE-2017-12842): a 64-byte transaction can pose as an inner node, and an inner node as a
+    // transaction. Such a proof matches the root, and only its transaction count exposes it.
     #[test]
     fn b25_a_proof_of_another_depth_has_another_count() {
-        // The block's one transaction is 64 bytes, and is shown as a node over two transactions.
+        // The block's only transaction has 64 bytes and poses as the parent of two txids.
         let halves = txids(2);
         let whole = [halves[0].as_bytes().as_slice(), halves[1].as_bytes()].concat();
         let all = [Txid::from_bytes(sha256d(&whole))];
@@ -254,11 +258,11 @@ mod tests {
             bits: vec![true, true, false],
         };
         assert_eq!(deeper.txids(), Some(vec![halves[0]]));
-        // Read at the block's own count it is no tree.
+        // With the block's real count, the proof is invalid.
         let honest = MerkleProof { count: 1, ..deeper };
         assert_eq!(honest.txids(), None);
 
-        // A node over two of four transactions is shown as a transaction.
+        // In a block of four transactions, an inner node poses as a txid.
         let all = txids(4);
         let level: Vec<[u8; 32]> = all
             .chunks(2)

@@ -1,7 +1,7 @@
-//! The vocabulary of the chain: hashes, amounts, transactions, blocks, targets and coins.
+//! Core data types: hashes, amounts, transactions, blocks, targets and coins.
 //!
-//! Everything here is plain data with its byte encoding, identical to Bitcoin's without witnesses. Nothing here judges:
-//! a value of these types is well formed, and the rules of [`crate::consensus`] decide whether it is valid.
+//! These are plain data, serialized as in Bitcoin without witnesses. A value of these types is well
+//! formed but not necessarily valid; validation is the job of [`crate::consensus`].
 
 mod amount;
 mod block;

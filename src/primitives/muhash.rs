@@ -1,8 +1,9 @@
-//! MuHash3072, Bitcoin Core's digest of a set that does not depend on the order in which the elements came (`crypto/muhash.h`).
+//! MuHash3072, Bitcoin Core's order-independent set hash (`crypto/muhash.h`).
 //!
-//! An element is hashed with SHA-256, the hash is stretched by ChaCha20 to a number of 3072 bits, and these numbers are multiplied
-//! modulo 2^3072 − 1103717. Other than the sum in [`CoinAccumulator`](super::CoinAccumulator) it is a commitment: nobody finds two
-//! sets of one digest, and it is compared with what other nodes tell. It costs some microseconds an element.
+//! Each element is hashed with SHA-256 and expanded by ChaCha20 to a 3072-bit number. The numbers
+//! are multiplied modulo 2^3072 − 1103717. Unlike [`CoinAccumulator`](super::CoinAccumulator), it
+//! is collision resistant, so it can be compared between nodes. It costs a few microseconds per
+//! element.
 
 use chacha20::ChaCha20;
 use chacha20::cipher::{KeyIvInit, StreamCipher};
@@ -10,19 +11,19 @@ use crypto_bigint::{Limb, U3072};
 
 use super::hash::sha256;
 
-/// By how much the modulus is below 2^3072: it is the largest safe prime there.
+/// The modulus is 2^3072 minus this value: the largest 3072-bit safe prime.
 const BELOW: Limb = Limb(1_103_717);
 
-/// Bytes of a number.
+/// Length of a 3072-bit number in bytes.
 const LEN: usize = 3072 / 8;
 
-/// What ChaCha20 begins with, beside the key.
+/// The ChaCha20 nonce.
 const NONCE: [u8; 12] = [0; 12];
 
-/// A set of byte strings, as the product of their numbers. Its default is the empty set.
+/// The hash state of a multiset of byte strings. The default is the empty set.
 ///
 /// # Invariants
-/// The product is below the modulus, and so has one form.
+/// The product is always fully reduced, so equal sets have equal representations.
 #[derive(Debug, Clone)]
 pub struct MuHash(U3072);
 
@@ -33,19 +34,19 @@ impl Default for MuHash {
 }
 
 impl MuHash {
-    /// Adds an element. One that is added twice counts twice.
+    /// Adds an element. Duplicates count separately.
     pub fn insert(&mut self, element: &[u8]) {
         self.0 = self.0.mul_mod_special(&number(element), BELOW);
     }
 
-    /// The digest: SHA-256 of the product.
+    /// Returns the digest: the SHA-256 of the product.
     #[must_use]
     pub fn finish(&self) -> [u8; 32] {
         sha256(self.0.to_le_bytes().as_ref())
     }
 }
 
-/// The number that stands for an element.
+/// Maps an element to its 3072-bit number.
 fn number(element: &[u8]) -> U3072 {
     let key = sha256(element);
     let mut bytes = [0; LEN];
@@ -73,13 +74,13 @@ mod tests {
         digest
     }
 
-    /// As Bitcoin Core shows it.
+    /// Formats a digest byte-reversed, as Bitcoin Core displays it.
     fn shown(mut digest: [u8; 32]) -> String {
         digest.reverse();
         hex::encode(digest)
     }
 
-    /// The number whose product with `number` is 1: `number` to the power of the modulus less 2, by Fermat's little theorem.
+    /// Computes the modular inverse as `number`^(p − 2), by Fermat's little theorem.
     fn inverse(number: &U3072) -> U3072 {
         let exponent = U3072::MAX.wrapping_sub(&U3072::from_u32(1_103_718));
         let mut power = U3072::ONE;
@@ -92,8 +93,8 @@ mod tests {
         power
     }
 
-    /// Those of `muhash_tests` in Bitcoin Core's `src/test/crypto_tests.cpp`; the first is also in its
-    /// `test/functional/test_framework/crypto/muhash.py`.
+    /// Vectors from `muhash_tests` in Bitcoin Core's `src/test/crypto_tests.cpp`. The first is also
+    /// in its `test/functional/test_framework/crypto/muhash.py`.
     #[test]
     fn bitcoin_cores_vectors() {
         let mut quotient = of(&[element(0), element(1)]);
@@ -115,7 +116,7 @@ mod tests {
             )
         );
 
-        // A number that is not below the modulus.
+        // A value above the modulus must be reduced.
         let reduced = MuHash(U3072::MAX.mul_mod_special(&U3072::ONE, BELOW));
         assert_eq!(
             hex::encode(reduced.finish()),

@@ -1,4 +1,4 @@
-//! Scripts as opaque bytes, and the one output form that the chain knows: pay to public key hash.
+//! Scripts as opaque bytes, and P2PKH, the only output type this chain supports.
 
 use std::fmt;
 
@@ -10,17 +10,17 @@ const P2PKH_PREFIX: [u8; 3] = [0x76, 0xa9, 0x14];
 /// `OP_EQUALVERIFY OP_CHECKSIG`.
 const P2PKH_SUFFIX: [u8; 2] = [0x88, 0xac];
 
-/// The bytes of an input or output script.
+/// A scriptSig or scriptPubKey.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Script(Vec<u8>);
 
 impl Script {
-    /// The script that pays to the holder of a key: `76a914<20>88ac`.
+    /// Builds the P2PKH script `76a914<20-byte hash>88ac`.
     pub fn p2pkh(hash: &PubkeyHash) -> Self {
         Self([&P2PKH_PREFIX[..], hash.as_bytes(), &P2PKH_SUFFIX].concat())
     }
 
-    /// The key hash, if the script is exactly the form of [`Script::p2pkh`].
+    /// Returns the key hash if the script exactly matches the [`Script::p2pkh`] template.
     pub fn as_p2pkh(&self) -> Option<PubkeyHash> {
         let hash = self
             .0
@@ -29,17 +29,17 @@ impl Script {
         Some(PubkeyHash::from_bytes(hash.try_into().ok()?))
     }
 
-    /// The bytes.
+    /// Returns the script's bytes, without a length prefix.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The length in bytes.
+    /// Returns the length in bytes.
     pub const fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are no bytes.
+    /// Returns whether the script is empty.
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

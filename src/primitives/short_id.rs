@@ -1,9 +1,10 @@
-//! Short transaction ids: six bytes that stand for a transaction in the announcement of a block (BIP152).
+//! The six-byte short transaction IDs used in compact blocks (BIP152).
 //!
 //! # Security
-//! The key follows from the block's header and a nonce of the announcement, so two transactions that share a short id cannot be
-//! made before the block is found. By chance two do once in some 2^48 pairs; whoever fills a block by short ids therefore checks
-//! its merkle root, and blames nobody when it differs.
+//! The key is derived from the block header and the announcement's nonce, so collisions cannot be
+//! prepared before the block is mined. About one pair in 2^48 collides accidentally. A node that
+//! reconstructs a block must therefore check its merkle root, and must not penalize the peer for a
+//! mismatch.
 
 use std::fmt;
 
@@ -12,20 +13,20 @@ use siphasher::sip::SipHasher24;
 use super::block::BlockHeader;
 use super::hash::{Txid, sha256};
 
-/// The length of a short id in bytes.
+/// Length of a short ID in bytes.
 pub const SHORT_ID_LEN: usize = 6;
 
-/// The short id of a transaction under one [`ShortIdKey`].
+/// A transaction's short ID under one [`ShortIdKey`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShortId([u8; SHORT_ID_LEN]);
 
 impl ShortId {
-    /// Wraps bytes as they travel.
+    /// Creates a short ID from its wire bytes.
     pub const fn from_bytes(bytes: [u8; SHORT_ID_LEN]) -> Self {
         Self(bytes)
     }
 
-    /// The bytes as they travel: little-endian.
+    /// Returns the wire bytes, which are little-endian.
     pub const fn to_bytes(self) -> [u8; SHORT_ID_LEN] {
         self.0
     }
@@ -37,13 +38,14 @@ impl fmt::Debug for ShortId {
     }
 }
 
-/// What short ids are computed with.
+/// The SipHash key for the short IDs of one compact block.
 #[derive(Clone, Copy)]
 pub struct ShortIdKey(SipHasher24);
 
 impl ShortIdKey {
-    /// BIP152: "Single-SHA256 hashing the block header with the nonce appended (in little-endian)", then "the keys (k0/k1) set to
-    /// the first two little-endian 64-bit integers from the above hash, respectively".
+    /// Derives the key as in BIP152: "Single-SHA256 hashing the block header with the nonce
+    /// appended (in little-endian)", then "the keys (k0/k1) set to the first two little-endian
+    /// 64-bit integers from the above hash, respectively".
     pub fn new(header: &BlockHeader, nonce: u64) -> Self {
         let bytes = [&header.to_array()[..], &nonce.to_le_bytes()].concat();
         let hash = sha256(&bytes);
@@ -52,7 +54,8 @@ impl ShortIdKey {
         Self(SipHasher24::new_with_key(&key))
     }
 
-    /// BIP152: SipHash-2-4 over the transaction id, "dropping the 2 most significant bytes" to make it six.
+    /// Computes a short ID as in BIP152: SipHash-2-4 of the txid, "dropping the 2 most significant
+    /// bytes".
     pub fn short_id(&self, txid: &Txid) -> ShortId {
         let [a, b, c, d, e, f, _, _] = self.0.hash(txid.as_bytes()).to_le_bytes();
         ShortId([a, b, c, d, e, f])
@@ -70,7 +73,7 @@ mod tests {
     use super::*;
     use crate::primitives::{BlockHash, CompactTarget, MerkleRoot};
 
-    /// rust-bitcoin computes the same ids.
+    /// Compares the short IDs with rust-bitcoin's.
     #[test]
     fn short_ids_are_those_of_bip152() {
         use bitcoin::hashes::Hash as _;

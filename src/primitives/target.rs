@@ -1,4 +1,4 @@
-//! Targets, their compact form, and the work that meeting them proves.
+//! Proof-of-work targets, their compact form, and chain work.
 
 use std::fmt;
 
@@ -8,19 +8,20 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::hash::BlockHash;
 
-/// A target in the compact form of the header: one byte of exponent, three bytes of mantissa.
+/// A target in the header's `nBits` form: a one-byte exponent and a three-byte mantissa.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct CompactTarget(pub u32);
 
-/// The largest hash that proves the work, as a 256-bit number.
+/// A 256-bit proof-of-work target: the highest valid block hash.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Target(U256);
 
-/// Expected hashes to meet a target, or the sum of them over a chain.
+/// The expected number of hashes needed to meet a target, or their sum over a chain.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Work(U256);
 
-/// Why a compact form is not a target (Bitcoin Core, `arith_uint256::SetCompact` and `CheckProofOfWork`).
+/// The reason a compact target is invalid (Bitcoin Core, `arith_uint256::SetCompact` and
+/// `CheckProofOfWork`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
     /// The sign bit is set.
@@ -29,16 +30,16 @@ pub enum TargetError {
     /// The mantissa is shifted beyond 256 bits.
     #[error("the target does not fit in 256 bits")]
     Overflow,
-    /// No hash could meet it.
+    /// The value is zero.
     #[error("the target is zero")]
     Zero,
 }
 
 impl CompactTarget {
-    /// The 256-bit target.
+    /// Expands the compact form to a 256-bit target.
     ///
     /// # Errors
-    /// [`TargetError`] for a negative, overflowing or zero target.
+    /// Returns a [`TargetError`] if the target is negative, overflows or is zero.
     pub fn to_target(self) -> Result<Target, TargetError> {
         let exponent = self.0 >> 24;
         let mantissa = self.0 & 0x007f_ffff;
@@ -49,7 +50,8 @@ impl CompactTarget {
             if mantissa != 0 && used_bits > 256 {
                 return Err(TargetError::Overflow);
             }
-            // The shift is at most 8 × 252 bits; ruint shifts out to zero beyond 256, which the check above excludes.
+            // The shift can reach 8 × 252 bits. ruint would discard bits beyond 256, but the check
+            // above rules that out.
             U256::from(mantissa) << (8 * (exponent - 3))
         };
         if value.is_zero() {
@@ -75,22 +77,23 @@ impl fmt::Debug for CompactTarget {
 }
 
 impl Target {
-    /// The target of a 256-bit big-endian number.
+    /// Creates a target from a 256-bit big-endian number.
     pub const fn from_be_bytes(bytes: [u8; 32]) -> Self {
         Self(U256::from_be_bytes(bytes))
     }
 
-    /// The number, big-endian.
+    /// Returns the target as big-endian bytes.
     pub fn to_be_bytes(self) -> [u8; 32] {
         self.0.to_be_bytes()
     }
 
-    /// Whether `hash`, read as a little-endian number, does not exceed the target.
+    /// Returns whether `hash`, read as a little-endian number, is at most the target.
     pub fn is_met_by(&self, hash: &BlockHash) -> bool {
         U256::from_le_bytes(hash.to_bytes()) <= self.0
     }
 
-    /// The compact form, rounded down to three bytes of mantissa (Bitcoin Core, `arith_uint256::GetCompact`).
+    /// Returns the compact form, rounding down to a three-byte mantissa (Bitcoin Core,
+    /// `arith_uint256::GetCompact`).
     pub fn to_compact(self) -> CompactTarget {
         let mut bytes = self.0.bit_len().div_ceil(8);
         let mut mantissa: u64 = if bytes <= 3 {
@@ -98,7 +101,8 @@ impl Target {
         } else {
             (self.0 >> (8 * (bytes - 3))).to()
         };
-        // The top bit of the mantissa is the sign: a number that would set it takes one more byte of exponent.
+        // The mantissa's top bit is the sign, so a value that would set it uses the next higher
+        // exponent.
         if mantissa & 0x0080_0000 != 0 {
             mantissa >>= 8;
             bytes += 1;
@@ -108,7 +112,8 @@ impl Target {
         CompactTarget(exponent << 24 | mantissa)
     }
 
-    /// Expected hashes until one meets the target: 2^256 / (target + 1) (Bitcoin Core, `GetBlockProof`).
+    /// Returns the expected number of hashes to meet the target: 2^256 / (target + 1) (Bitcoin
+    /// Core, `GetBlockProof`).
     pub fn work(&self) -> Work {
         match self.0.checked_add(U256::ONE) {
             // 2^256 / (t + 1) = (2^256 − t − 1) / (t + 1) + 1, and !t = 2^256 − t − 1.
@@ -117,9 +122,9 @@ impl Target {
         }
     }
 
-    /// The target multiplied by `factor` / 2^`shift`, at most `limit` and at least 1.
+    /// Multiplies the target by `factor` / 2^`shift`, clamping the result between 1 and `limit`.
     pub fn scale(self, factor: u64, shift: u32, limit: Self) -> Self {
-        // 256 bits times 64 bits fit in 320, so nothing is lost before the shift.
+        // A 256-bit by 64-bit product fits in 320 bits, so it cannot overflow.
         let product: Uint<320, 5> = Uint::from(self.0) * Uint::from(factor);
         let scaled = product >> shift;
         if scaled >= Uint::from(limit.0) {
@@ -128,7 +133,7 @@ impl Target {
         Self(U256::from(scaled).max(U256::ONE))
     }
 
-    /// The target multiplied by 2^`bits`, at most `limit`.
+    /// Multiplies the target by 2^`bits`, capping the result at `limit`.
     pub fn double(self, bits: u32, limit: Self) -> Self {
         let room = usize::try_from(bits).ok();
         match room {
@@ -137,7 +142,8 @@ impl Target {
         }
     }
 
-    /// How many times harder than the target of difficulty 1 (`1d00ffff`), as RPC answers show it.
+    /// Returns the difficulty as reported by RPC: the difficulty-1 target (`1d00ffff`) divided by
+    /// this target.
     pub fn difficulty(&self) -> f64 {
         let one = U256::from(0xffff_u32) << 208_usize;
         f64::from(one) / f64::from(self.0)
@@ -157,30 +163,30 @@ impl fmt::Display for Target {
 }
 
 impl Work {
-    /// No work.
+    /// Zero work.
     pub const ZERO: Self = Self(U256::ZERO);
 
-    /// The number, big-endian: byte order is number order.
+    /// Returns the work as big-endian bytes, which sort in numeric order.
     pub fn to_be_bytes(self) -> [u8; 32] {
         self.0.to_be_bytes()
     }
 
-    /// The work of a 256-bit big-endian number.
+    /// Creates a value from a 256-bit big-endian number.
     pub const fn from_be_bytes(bytes: [u8; 32]) -> Self {
         Self(U256::from_be_bytes(bytes))
     }
 
-    /// The sum, unless it exceeds 256 bits.
+    /// Returns the sum, or `None` if it overflows 256 bits.
     pub fn checked_add(self, other: Self) -> Option<Self> {
         self.0.checked_add(other.0).map(Self)
     }
 
-    /// The difference, zero at the least.
+    /// Returns the difference, or zero if it would be negative.
     pub fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// The nearest floating-point number, for rates and progress.
+    /// Converts to the nearest `f64`, for hash rates and progress estimates.
     pub fn to_f64(self) -> f64 {
         f64::from(self.0)
     }
@@ -211,9 +217,9 @@ impl<'de> Deserialize<'de> for Work {
     }
 }
 
-/// A text that is no amount of work.
+/// A string is not a valid hexadecimal chain work value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected 1 to 64 hexadecimal digits, such as the chainwork that getblockchaininfo tells")]
+#[error("expected 1 to 64 hexadecimal digits, such as the chainwork reported by getblockchaininfo")]
 pub struct ParseWorkError;
 
 impl std::str::FromStr for Work {
@@ -235,7 +241,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    // The cases of Bitcoin Core's `test/arith_uint256_tests.cpp`, `bignum_SetCompact`.
+    // Test cases from `bignum_SetCompact` in Bitcoin Core's `test/arith_uint256_tests.cpp`.
     #[test]
     fn compact_edge_cases() {
         use TargetError::{Negative, Overflow, Zero};

@@ -7,20 +7,20 @@ use super::codec::{Decode, DecodeError, Encode, Reader, list_len, write_list};
 use super::hash::{Txid, sha256d};
 use super::script::Script;
 
-/// The sequence number that switches an input's locks off.
+/// The sequence number that disables an input's absolute and relative timelocks.
 pub const SEQUENCE_FINAL: u32 = u32::MAX;
 
-/// A reference to one output of one transaction.
+/// A reference to a transaction output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OutPoint {
-    /// The transaction that made the output.
+    /// The transaction that created the output.
     pub txid: Txid,
-    /// The index of the output in it.
+    /// The output's index in that transaction.
     pub vout: u32,
 }
 
 impl OutPoint {
-    /// What a coinbase's only input refers to.
+    /// The null outpoint used by a coinbase's only input.
     pub const NULL: Self = Self {
         txid: Txid::ZERO,
         vout: u32::MAX,
@@ -33,46 +33,46 @@ impl fmt::Display for OutPoint {
     }
 }
 
-/// One input: which output it spends and the script that proves the right to.
+/// A transaction input.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct TxIn {
-    /// The output that is spent.
+    /// The output being spent.
     pub previous_output: OutPoint,
-    /// Signature and public key, or free bytes in a coinbase.
+    /// The signature and public key, or arbitrary data in a coinbase.
     pub script_sig: Script,
-    /// Relative lock (BIP68), or [`SEQUENCE_FINAL`].
+    /// A relative timelock (BIP68), or [`SEQUENCE_FINAL`].
     pub sequence: u32,
 }
 
-/// One output: an amount and the script that guards it.
+/// A transaction output.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct TxOut {
-    /// The value as received; the rules check its range.
+    /// The value in satoshis. Consensus validation checks its range.
     pub value: UncheckedAmount,
-    /// Who may spend it.
+    /// The locking script.
     pub script_pubkey: Script,
 }
 
 /// A transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Transaction {
-    /// Format version; 2 switches relative locks on (BIP68).
+    /// The transaction version. Version 2 enables relative timelocks (BIP68).
     pub version: i32,
-    /// What is spent.
+    /// The inputs.
     pub inputs: Vec<TxIn>,
-    /// What is made.
+    /// The outputs.
     pub outputs: Vec<TxOut>,
     /// The height or time before which the transaction is not final.
     pub lock_time: u32,
 }
 
 impl Transaction {
-    /// The double SHA-256 of the encoding. Computed at every call: callers keep it.
+    /// Computes the txid, the double SHA-256 of the serialization. The result is not cached.
     pub fn txid(&self) -> Txid {
         Txid::from_bytes(sha256d(&self.to_bytes()))
     }
 
-    /// Goes to the end of a transaction without keeping anything of it.
+    /// Advances `reader` past a transaction without allocating.
     pub(super) fn step_over(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         reader.take(4)?;
         for _ in 0..reader.count::<TxIn>()? {
@@ -87,13 +87,13 @@ impl Transaction {
         reader.take(4).map(|_| ())
     }
 
-    /// Whether this has the form of a coinbase: one input that refers to [`OutPoint::NULL`].
+    /// Returns whether this is a coinbase: its only input refers to [`OutPoint::NULL`].
     pub fn is_coinbase(&self) -> bool {
         matches!(&self.inputs[..], [input] if input.previous_output == OutPoint::NULL)
     }
 }
 
-/// The length of an encoded outpoint in bytes.
+/// Length of a serialized outpoint in bytes.
 const OUTPOINT_LEN: usize = 36;
 
 impl Encode for OutPoint {
@@ -183,7 +183,7 @@ impl Decode for Transaction {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let version = i32::decode(reader)?;
         let inputs = reader.list()?;
-        // BIP144: where a legacy reader sees an empty input list, every other implementation sees the witness marker.
+        // Under BIP144, other implementations read an empty input list as the segwit marker.
         if inputs.is_empty() {
             return Err(DecodeError::WitnessMarker);
         }

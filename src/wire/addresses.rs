@@ -1,4 +1,5 @@
-//! Addresses of peers, as bytes: what they mean is for the network to say.
+//! Messages of the peer address exchange protocol. IDs and addresses stay raw bytes here; the
+//! `network` module parses them.
 
 use prost::Message;
 
@@ -9,14 +10,14 @@ use super::{
     proto,
 };
 
-/// A peer and where it was seen.
+/// An advertised peer address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAddress {
-    /// Its id: a multihash.
+    /// The peer ID, as a multihash.
     pub peer: Vec<u8>,
-    /// A multiaddress in its binary form, without the id.
+    /// A binary multiaddr without the `/p2p` component.
     pub address: Vec<u8>,
-    /// When it was last seen, Unix seconds, as claimed.
+    /// When the sender claims to have last seen the peer, in Unix seconds.
     pub last_seen: u64,
 }
 
@@ -41,7 +42,7 @@ pub(super) fn encode_answer(list: &[PeerAddress]) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// `None`: the peer refuses for now.
+/// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<Vec<PeerAddress>>, WireError> {
     check_count(bytes, 1, "addresses", MAX_ADDRESSES)?;
     let message = proto::AddressesResponse::decode(bytes)?;

@@ -1,4 +1,5 @@
-//! Asking for transactions of one block by their places in it, and the answer.
+//! Messages for fetching a compact block's missing transactions (like BIP152's `getblocktxn` and
+//! `blocktxn`).
 
 use prost::Message;
 
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::primitives::{BlockHash, Encode, Transaction};
 
-/// Asks for transactions of a block that was announced by short ids.
+/// A request for transactions of a block that was announced as a compact block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockTransactionsRequest {
     block: BlockHash,
@@ -18,8 +19,8 @@ pub struct BlockTransactionsRequest {
 }
 
 impl BlockTransactionsRequest {
-    /// Asks for the transactions of `block` at `places`, 0 being the coinbase's. `None` where they are not ascending, or too many
-    /// or too few for one request.
+    /// Creates a request for the transactions of `block` at `indexes`, where 0 is the coinbase.
+    /// Returns `None` if `indexes` is empty, not strictly ascending, or too long for one request.
     pub fn new(block: BlockHash, places: Vec<u32>) -> Option<Self> {
         let request = Self { block, places };
         let is_ascending = request.places.is_sorted_by(|a, b| a < b);
@@ -28,17 +29,17 @@ impl BlockTransactionsRequest {
         (is_ascending && (1..=MAX_BLOCK_TRANSACTIONS).contains(&count) && fits).then_some(request)
     }
 
-    /// The block.
+    /// Returns the block's hash.
     pub const fn block(&self) -> BlockHash {
         self.block
     }
 
-    /// The places, ascending; at least one.
+    /// Returns the transaction indexes, which are ascending and non-empty.
     pub fn places(&self) -> &[u32] {
         &self.places
     }
 
-    /// Each place is told as the number of places left out before it.
+    /// Encodes the indexes differentially, each as the number of indexes skipped before it.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut next = 0;
         let gap = |place: &u32| {
@@ -68,7 +69,7 @@ impl BlockTransactionsRequest {
         };
         let places: Option<Vec<u32>> = message.gaps.iter().map(place).collect();
         let places = places.ok_or(WireError::TooLarge {
-            field: "place",
+            field: "transaction index",
             limit: u32::MAX as usize - 1,
             found: usize::MAX,
         })?;
@@ -84,7 +85,7 @@ pub(super) fn encode_answer(transactions: &[Transaction]) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// `None`: asked too often.
+/// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<Vec<Transaction>>, WireError> {
     check_count(bytes, 1, "transactions", MAX_BLOCK_TRANSACTIONS)?;
     let message = proto::BlockTransactionsResponse::decode(bytes)?;

@@ -1,47 +1,47 @@
-//! Why a message was refused.
+//! Errors from decoding P2P messages.
 
 use thiserror::Error;
 
 use crate::primitives::DecodeError;
 
-/// A message that breaks the schema or a limit. Always the sender's fault.
+/// A message violates the schema or a limit. This is always misbehavior by the sender.
 #[derive(Debug, Error)]
 pub enum WireError {
-    /// Not protobuf, or not of this schema.
+    /// The bytes are not valid protobuf for the schema.
     #[error("malformed protobuf: {0}")]
     Protobuf(#[from] prost::DecodeError),
-    /// Not the one encoding that a gossiped content has.
-    #[error("the message is not encoded in the one allowed way")]
+    /// A gossip message is not in its canonical encoding.
+    #[error("non-canonical message encoding")]
     NotCanonical,
-    /// A field of fixed length has another length.
+    /// A fixed-length field has the wrong length.
     #[error("{field} has {found} bytes instead of {expected}")]
     Length {
         /// Name of the field.
         field: &'static str,
-        /// Bytes it must have.
+        /// The required length in bytes.
         expected: usize,
-        /// Bytes it has.
+        /// The actual length in bytes.
         found: usize,
     },
-    /// A field or list is larger than agreed.
+    /// A field or list exceeds its protocol limit.
     #[error("{field}: {found} is over the limit of {limit}")]
     TooLarge {
         /// Name of the field.
         field: &'static str,
         /// The limit, in entries or bytes.
         limit: usize,
-        /// What was sent.
+        /// The actual size, in the same unit.
         found: usize,
     },
-    /// A list or choice that may not be empty is.
+    /// A required list is empty, or a required field is absent.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A block, header or transaction that does not decode.
+    /// An embedded block, header or transaction is malformed.
     #[error("{what}: {source}")]
     Consensus {
-        /// What it should have been.
+        /// The kind of item being decoded.
         what: &'static str,
-        /// Why it is not.
+        /// The deserialization error.
         source: DecodeError,
     },
 }

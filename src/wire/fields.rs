@@ -1,14 +1,14 @@
-//! Checks on raw fields: counting before decoding, fixed lengths, consensus bytes.
+//! Helpers that check list counts, fixed lengths and consensus-serialized fields.
 
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::error::WireError;
 use crate::primitives::Decode;
 
-/// Refuses a message in which the repeated field `tag` occurs more than `limit` times.
+/// Rejects a message in which the repeated field `tag` occurs more than `limit` times.
 ///
-/// prost would first build the whole list: a list of empty entries costs two bytes each on the
-/// wire and 24 in memory, so an 8 MiB answer could take 100 MB. This pass allocates nothing.
+/// prost would build the whole list first. An empty entry takes two bytes on the wire but 24 in
+/// memory, so an 8 MiB response could use 100 MB. This check allocates nothing.
 pub(super) fn check_count(
     mut bytes: &[u8],
     tag: u32,
@@ -27,7 +27,7 @@ pub(super) fn check_count(
     Ok(())
 }
 
-/// `found` may be `limit` at most.
+/// Checks that `found` does not exceed `limit`.
 pub(super) fn at_most(field: &'static str, found: usize, limit: usize) -> Result<(), WireError> {
     if found > limit {
         return Err(WireError::TooLarge {
@@ -39,7 +39,7 @@ pub(super) fn at_most(field: &'static str, found: usize, limit: usize) -> Result
     Ok(())
 }
 
-/// The 32 bytes of a hash-like field.
+/// Checks that a field, such as a hash, has exactly 32 bytes.
 pub(super) fn array32(field: &'static str, bytes: &[u8]) -> Result<[u8; 32], WireError> {
     bytes.try_into().map_err(|_| WireError::Length {
         field,
@@ -48,7 +48,7 @@ pub(super) fn array32(field: &'static str, bytes: &[u8]) -> Result<[u8; 32], Wir
     })
 }
 
-/// Decodes consensus bytes, all of them.
+/// Deserializes a consensus type that must occupy all of `bytes`.
 pub(super) fn consensus<T: Decode>(what: &'static str, bytes: &[u8]) -> Result<T, WireError> {
     T::from_bytes(bytes).map_err(|source| WireError::Consensus { what, source })
 }

@@ -1,4 +1,4 @@
-//! What is published on the two topics.
+//! Messages of the gossipsub topics `blocks` and `txs`.
 
 use prost::Message;
 
@@ -12,40 +12,41 @@ use crate::primitives::{
     Block, BlockHeader, Encode, SHORT_ID_LEN, ShortId, ShortIdKey, Transaction,
 };
 
-/// A message on the topic `blocks`.
+/// A block announcement on the `blocks` topic.
 #[derive(Debug, Clone, PartialEq)]
 pub enum BlockGossip {
-    /// A block of at most [`MAX_GOSSIP_BLOCK`] bytes.
+    /// A full block of at most [`MAX_GOSSIP_BLOCK`] bytes.
     Whole(Block),
-    /// A larger block by the ids of its transactions.
+    /// A larger block, announced with short transaction IDs.
     Compact(CompactBlock),
-    /// The header of a block, to be fetched by hash.
+    /// A header only. The receiver fetches the block by hash.
     Header(BlockHeader),
 }
 
-/// A block without the transactions that its receivers probably have.
+/// A BIP152-style compact block, which the receiver reconstructs from its mempool.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CompactBlock {
-    /// Its header.
+    /// The block header.
     pub header: BlockHeader,
-    /// Its first transaction, which nobody else can have.
+    /// The coinbase, sent in full because it is never in a mempool.
     pub coinbase: Transaction,
-    /// Chosen by the announcer; with the header it keys the short ids.
+    /// The announcer's nonce. It and the header determine the short ID key.
     pub nonce: u64,
-    /// The other transactions, in their order.
+    /// Short IDs of the remaining transactions, in block order.
     pub short_ids: Vec<ShortId>,
 }
 
 impl CompactBlock {
-    /// What short ids are computed with.
+    /// Returns the key for this block's short IDs.
     pub fn key(&self) -> ShortIdKey {
         ShortIdKey::new(&self.header, self.nonce)
     }
 }
 
 impl BlockGossip {
-    /// Announces `block`: whole if it is small, else by the ids that `nonce` gives, else, where these take too much room or there
-    /// is no nonce, by its header. Hashes every transaction of a large block.
+    /// Builds the announcement for `block`. A small block is sent in full, and a larger one as a
+    /// compact block, which hashes every transaction. Only the header is sent if the compact block
+    /// would be too large or `nonce` is `None`.
     pub fn announce(block: &Block, nonce: Option<u64>) -> Self {
         if block.encoded_len() <= MAX_GOSSIP_BLOCK {
             return Self::Whole(block.clone());
@@ -66,7 +67,7 @@ impl BlockGossip {
         })
     }
 
-    /// The header that is judged before the message is relayed.
+    /// Returns the header, which is validated before the message is relayed.
     pub fn header(&self) -> &BlockHeader {
         match self {
             Self::Whole(block) => &block.header,
@@ -75,7 +76,7 @@ impl BlockGossip {
         }
     }
 
-    /// Protobuf bytes.
+    /// Encodes the message as protobuf.
     pub fn encode(&self) -> Vec<u8> {
         let mut message = proto::BlockGossip::default();
         match self {
@@ -92,13 +93,14 @@ impl BlockGossip {
         message.encode_to_vec()
     }
 
-    /// Decodes a message of the topic `blocks`.
+    /// Decodes a message from the `blocks` topic.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes break the schema or a limit.
+    /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let message = proto::BlockGossip::decode(bytes)?;
-        // Fields that we do not know, and fields that come twice, would make many messages of one.
+        // Unknown or duplicate fields would let an attacker create many distinct messages with the
+        // same content.
         only_encoding(&message, bytes)?;
         let forms = (
             &message.block[..],
@@ -127,7 +129,7 @@ impl BlockGossip {
                     short_ids: short_ids.iter().copied().map(ShortId::from_bytes).collect(),
                 }))
             }
-            _ => Err(WireError::Missing("one of the three forms")),
+            _ => Err(WireError::Missing("a block, compact block or header")),
         }
     }
 }
@@ -148,7 +150,7 @@ fn length(field: &'static str, found: usize, expected: usize) -> Result<(), Wire
     })
 }
 
-/// Refuses bytes that are not the one encoding of `message`.
+/// Rejects `bytes` unless they are the canonical encoding of `message`.
 fn only_encoding(message: &impl Message, bytes: &[u8]) -> Result<(), WireError> {
     if message.encoded_len() == bytes.len() && message.encode_to_vec() == bytes {
         Ok(())
@@ -157,8 +159,9 @@ fn only_encoding(message: &impl Message, bytes: &[u8]) -> Result<(), WireError> 
     }
 }
 
-/// Protobuf bytes of one batch. The caller keeps to [`MAX_BATCH_TRANSACTIONS`]. `round` tells a
-/// repetition from the message before.
+/// Encodes a batch for the `txs` topic. The caller must respect [`MAX_BATCH_TRANSACTIONS`]. `round`
+/// makes a rebroadcast differ from the earlier message, so that gossipsub does not drop it as a
+/// duplicate.
 pub fn encode_transaction_batch<'a>(
     transactions: impl IntoIterator<Item = &'a Transaction>,
     round: u32,
@@ -170,10 +173,10 @@ pub fn encode_transaction_batch<'a>(
     .encode_to_vec()
 }
 
-/// Decodes a message of the topic `txs`.
+/// Decodes a message from the `txs` topic.
 ///
 /// # Errors
-/// [`WireError`] when the bytes break the schema or a limit.
+/// Returns a [`WireError`] if the message violates the schema or a limit.
 pub fn decode_transaction_batch(bytes: &[u8]) -> Result<Vec<Transaction>, WireError> {
     check_count(bytes, 1, "transactions", MAX_BATCH_TRANSACTIONS)?;
     let message = proto::TransactionBatch::decode(bytes)?;
@@ -225,7 +228,7 @@ mod tests {
         }
     }
 
-    /// One announcement of each form.
+    /// Returns one announcement of each form: full, compact and header.
     fn announcements() -> [BlockGossip; 3] {
         [
             BlockGossip::announce(&block(&[100]), Some(7)),
@@ -234,7 +237,7 @@ mod tests {
         ]
     }
 
-    /// Trap 11: gossip copies a message for each of its receivers.
+    /// Gossipsub copies a message for each recipient, so large messages multiply memory use.
     #[test]
     fn trap11_a_large_block_is_never_gossiped_whole() {
         let [small, large, huge] = announcements();
@@ -306,11 +309,13 @@ mod tests {
         assert!(matches!(large, WireError::TooLarge { .. }), "{large}");
     }
 
-    /// Padding made any number of messages of one, up to the size limit of the topic, and every node relayed each of them.
+    /// Otherwise an attacker could pad one message into any number of distinct ones, and every node
+    /// would relay each of them.
     #[test]
     fn one_content_has_one_encoding() {
         let batch = encode_transaction_batch(&[transaction(9)], 3);
-        // An unknown field, a second copy of a known one, a default value spelt out, a length of more bytes than it needs.
+        // Cases: an unknown field, a duplicate field, an explicit default value and an overlong
+        // varint.
         let unknown = [0x7a, 0x02, 0x00, 0x00].as_slice();
         for good in announcements().map(|gossip| gossip.encode()) {
             assert!(BlockGossip::decode(&good).is_ok());

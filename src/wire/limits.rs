@@ -1,41 +1,41 @@
-//! The largest messages that are sent or accepted. Receivers enforce them, so they are part of
-//! the protocol: lowering one cuts off nodes that still send more.
+//! Size limits of P2P messages. Receivers enforce them, so they are part of the protocol: lowering
+//! one breaks compatibility with nodes that still send more.
 
-/// Hashes in a headers request. Locators double their steps, so 64 reach below any height.
+/// Maximum hashes in a block locator. The step size doubles, so 64 suffice for any height.
 pub const MAX_LOCATOR: usize = 64;
-/// Headers in one answer (160 kB). A full answer means that there may be more.
+/// Maximum headers per response (160 kB). A full response means that more may follow.
 pub const MAX_HEADERS: usize = 2_000;
-/// Hashes in a blocks request. What is answered is bounded by [`BLOCKS_SOFT_LIMIT`]; far fewer would let the time there and back
-/// decide how long a chain of small blocks takes.
+/// Maximum hashes in a blocks request. [`BLOCKS_SOFT_LIMIT`] bounds the response. With a much lower
+/// limit, round-trip time would dominate the sync of a chain of small blocks.
 pub const MAX_BLOCKS: usize = 256;
-/// A server stops adding blocks to an answer past this many bytes (it always adds the first).
+/// A server stops adding blocks to a response beyond this many bytes, but always sends the first.
 pub const BLOCKS_SOFT_LIMIT: usize = 4 << 20;
-/// The largest block on any network, whatever its chain spec says.
+/// Maximum block size on any network, regardless of its chain spec.
 pub const MAX_BLOCK_BYTES: usize = 4_000_000;
-/// A block of up to this many bytes is gossiped whole; a larger one is announced by short ids.
+/// Maximum size of a block gossiped in full. Larger ones are announced as compact blocks.
 pub const MAX_GOSSIP_BLOCK: usize = 64 << 10;
-/// The largest announcement by short ids: some 70,000 transactions, more than a block can hold. A block whose coinbase makes it
-/// larger is announced by its header.
+/// Maximum size of a compact block: about 70,000 short IDs, more than a block can need. If a large
+/// coinbase exceeds it, only the header is announced.
 pub const MAX_COMPACT_BLOCK: usize = 448 << 10;
-/// Transactions of one block that are asked for at once, and answered.
+/// Maximum transactions in a block transactions request or response.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1 << 16;
-/// Transactions in one portion of a mempool.
+/// Maximum transactions in one page of a mempool sync.
 pub const MAX_WAITING: usize = 1 << 14;
-/// Bytes of these: with what protobuf adds they fit into an answer.
+/// Maximum transaction bytes in one mempool page, leaving space for protobuf framing within the
+/// response limit.
 pub const MAX_WAITING_BYTES: usize = 960 << 10;
-/// Transactions in one gossiped batch.
+/// Maximum transactions in one gossip batch.
 pub const MAX_BATCH_TRANSACTIONS: usize = 256;
-/// Bytes of transactions that an honest sender puts into one batch (a single larger transaction
-/// travels alone).
+/// Target size of a gossip batch, in transaction bytes. A larger transaction is sent on its own.
 pub const BATCH_TARGET_BYTES: usize = 64 << 10;
-/// Addresses in one answer.
+/// Maximum peer addresses per response.
 pub const MAX_ADDRESSES: usize = 64;
-/// Bytes of a peer's id: those in use have 34 to 38.
+/// Maximum length of a peer ID in bytes. Real ones have 34 to 38.
 pub const MAX_PEER_ID_BYTES: usize = 64;
-/// Bytes of an address in binary form: those in use have 8 to 30.
+/// Maximum length of a binary multiaddr in bytes. Real ones have 8 to 30.
 pub const MAX_ADDRESS_BYTES: usize = 128;
-/// The longest user agent.
+/// Maximum length of a user agent in bytes.
 pub const MAX_AGENT: usize = 64;
 
-/// Bytes of a serialized header.
+/// Length of a serialized block header in bytes.
 pub(super) const HEADER_BYTES: usize = 80;

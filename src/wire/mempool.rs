@@ -1,4 +1,4 @@
-//! Asking what waits in a peer's mempool, portion by portion.
+//! Messages of the paginated mempool sync protocol.
 
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ use super::{
 };
 use crate::primitives::{Encode, Transaction};
 
-/// A place in the mempool of whoever told it: means something to him alone.
+/// An opaque pagination cursor, meaningful only to the peer that issued it.
 pub type Bookmark = [u8; 32];
 
-/// Some of what waits, parents before children.
+/// One page of a peer's mempool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WaitingTransactions {
-    /// The transactions; perhaps none, although there are more.
+    /// The transactions, parents before children. A page can be empty even if more follow.
     pub transactions: Vec<Arc<Transaction>>,
-    /// Where the next portion begins; `None` after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<Bookmark>,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn encode_answer(answer: &WaitingTransactions) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// `None`: asked too often.
+/// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<WaitingTransactions>, WireError> {
     check_count(bytes, 1, "transactions", MAX_WAITING)?;
     let message = proto::MempoolResponse::decode(bytes)?;
@@ -94,14 +94,16 @@ mod tests {
             let bytes = request.encode();
             assert!(bytes.len() <= Protocol::Mempool.max_request());
             let again = Request::decode(Protocol::Mempool, &bytes);
-            assert_eq!(again.expect("it is ours"), request);
+            assert_eq!(again.expect("an encoded request decodes"), request);
             for count in [0, 1, 300] {
                 let answer = WaitingTransactions {
                     transactions: vec![Arc::clone(&transaction); count],
                     next,
                 };
                 let bytes = Response::Mempool(answer.clone()).encode(Protocol::Mempool);
-                match Response::decode(Protocol::Mempool, &bytes).expect("it is ours") {
+                match Response::decode(Protocol::Mempool, &bytes)
+                    .expect("an encoded response decodes")
+                {
                     Response::Mempool(again) => assert_eq!(again, answer),
                     other => panic!("decoded as {other:?}"),
                 }

@@ -1,4 +1,4 @@
-//! Requests and answers of the request-response protocols.
+//! The request-response protocols and their messages.
 
 use std::sync::Arc;
 
@@ -18,28 +18,28 @@ use super::{
 };
 use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction, Work};
 
-/// The number of the field `blocks` of an answer.
+/// Protobuf field number of `BlocksResponse.blocks`.
 const BLOCKS_FIELD: u32 = 1;
 
-/// A request-response protocol: its name and the sizes of its messages.
+/// A request-response protocol, which determines the protocol name and message size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Protocol {
-    /// Who are you, and what is your best chain?
+    /// Handshake that exchanges the chain ID and best block.
     Status,
-    /// Headers after a common ancestor.
+    /// Fetches the headers after a common ancestor.
     Headers,
-    /// Bodies by hash.
+    /// Fetches blocks by hash.
     Blocks,
-    /// Transactions of one block by their places.
+    /// Fetches transactions of one block by index.
     BlockTransactions,
-    /// What waits for a block.
+    /// Fetches a page of the mempool.
     Mempool,
-    /// Where other peers are.
+    /// Fetches addresses of other peers.
     Addresses,
 }
 
 impl Protocol {
-    /// All of them.
+    /// All protocols.
     pub const ALL: [Self; 6] = [
         Self::Status,
         Self::Headers,
@@ -49,7 +49,7 @@ impl Protocol {
         Self::Addresses,
     ];
 
-    /// The name inside the protocol id `/quarry/<net>/<name>/1`.
+    /// Returns the `<name>` in the protocol ID `/quarry/<net>/<name>/1`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Status => "status",
@@ -61,7 +61,7 @@ impl Protocol {
         }
     }
 
-    /// The most bytes a request may have.
+    /// Returns the maximum request size in bytes.
     pub fn max_request(self) -> usize {
         match self {
             Self::Status => 512,
@@ -72,7 +72,7 @@ impl Protocol {
         }
     }
 
-    /// The most bytes an answer may have.
+    /// Returns the maximum response size in bytes.
     pub fn max_response(self) -> usize {
         match self {
             Self::Status => 1 << 10,
@@ -85,72 +85,72 @@ impl Protocol {
     }
 }
 
-/// A peer's view of itself and its best chain, as claimed.
+/// A peer's handshake data. All of it is claimed by the peer, not verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The network it is on.
+    /// The ID of the peer's network.
     pub chain_id: ChainId,
-    /// The first block of that network.
+    /// Hash of that network's genesis block.
     pub genesis: BlockHash,
-    /// Its active tip.
+    /// Hash of the peer's tip.
     pub best_hash: BlockHash,
-    /// Height of that tip.
+    /// Height of the peer's tip.
     pub best_height: u32,
-    /// Work of the chain up to that tip.
+    /// Chain work at the peer's tip.
     pub total_work: Work,
-    /// Name and version of its software; control characters are removed on arrival.
+    /// The user agent. Characters other than printable ASCII are removed on receipt.
     pub agent: String,
 }
 
-/// Asks for the headers that follow the newest known entry of a locator.
+/// A request for the headers after the newest locator entry that the server knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeadersRequest {
-    /// Hashes of the asker's chain, newest first.
+    /// Block locator of the requester's chain, newest first.
     pub locator: Vec<BlockHash>,
-    /// Last header wanted; zero for as many as allowed.
+    /// Hash of the last header wanted, or zero for as many as allowed.
     pub stop: BlockHash,
 }
 
-/// A request of one of the protocols.
+/// A request in any of the protocols.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// Asks for a [`Status`] and tells our own.
+    /// Sends the local [`Status`] and requests the peer's.
     Status(Status),
-    /// Asks for headers.
+    /// Requests headers.
     Headers(HeadersRequest),
-    /// Asks for blocks by hash.
+    /// Requests blocks by hash.
     Blocks(Vec<BlockHash>),
-    /// Asks for transactions of a block.
+    /// Requests transactions of a block.
     BlockTransactions(BlockTransactionsRequest),
-    /// Asks what waits in the mempool, from the beginning or where the last answer ended.
+    /// Requests the mempool page after a cursor, or the first page.
     Mempool(Option<Bookmark>),
-    /// Asks for addresses of other peers: at most so many.
+    /// Requests up to this many peer addresses.
     Addresses(u32),
 }
 
-/// An answer of one of the protocols.
+/// A response in any of the protocols.
 #[derive(Debug, Clone)]
 pub enum Response {
-    /// The answer to a status request.
+    /// The responder's status.
     Status(Status),
     /// Up to [`MAX_HEADERS`] headers.
     Headers(Vec<BlockHeader>),
-    /// Blocks as received.
+    /// Decoded blocks, as a requester receives them.
     Blocks(Vec<Arc<Block>>),
-    /// Blocks as sent: consensus bytes straight from the database.
+    /// Serialized blocks straight from the database, as a server sends them.
     RawBlocks(Vec<Vec<u8>>),
-    /// The transactions asked for, in that order; none if the peer lacks one of them.
+    /// The requested transactions in order, or none if the peer lacks any of them.
     BlockTransactions(Vec<Transaction>),
-    /// A portion of what waits.
+    /// One page of the mempool.
     Mempool(WaitingTransactions),
     /// Addresses of other peers.
     Addresses(Vec<PeerAddress>),
-    /// The server refuses for now; it is no fault of either side.
+    /// The server declined the request for now. This is not misbehavior by either side.
     RateLimited,
 }
 
 impl Request {
-    /// The protocol that carries this request.
+    /// Returns the protocol that carries this request.
     pub fn protocol(&self) -> Protocol {
         match self {
             Self::Status(_) => Protocol::Status,
@@ -162,7 +162,7 @@ impl Request {
         }
     }
 
-    /// Protobuf bytes.
+    /// Encodes the request as protobuf.
     pub fn encode(&self) -> Vec<u8> {
         match self {
             Self::Status(status) => encode_status(status).encode_to_vec(),
@@ -184,7 +184,7 @@ impl Request {
     /// Decodes a request of `protocol`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes break the schema or a limit.
+    /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
         at_most("request", bytes.len(), protocol.max_request())?;
         match protocol {
@@ -219,7 +219,8 @@ impl Request {
 }
 
 impl Response {
-    /// Protobuf bytes. `protocol` matters for [`Response::RateLimited`], which all have.
+    /// Encodes the response as protobuf. `protocol` selects the message type for
+    /// [`Response::RateLimited`].
     pub fn encode(&self, protocol: Protocol) -> Vec<u8> {
         match self {
             Self::Status(status) => encode_status(status).encode_to_vec(),
@@ -276,8 +277,9 @@ impl Response {
         }
     }
 
-    /// The bytes of [`Self::encode`] in pieces that belong together in this order. Blocks are pieces of their own, and not
-    /// copied: an answer of several megabytes is in memory once, and less and less of it while it is sent.
+    /// Returns buffers whose concatenation equals [`Self::encode`]. Raw blocks are moved into their
+    /// own buffers without copying, so a multi-megabyte response is in memory only once and can be
+    /// freed as it is sent.
     pub fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
         match self {
             Self::RawBlocks(blocks) => {
@@ -294,10 +296,10 @@ impl Response {
         }
     }
 
-    /// Decodes an answer of `protocol`.
+    /// Decodes a response of `protocol`.
     ///
     /// # Errors
-    /// [`WireError`] when the bytes break the schema or a limit.
+    /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
         at_most("response", bytes.len(), protocol.max_response())?;
         match protocol {
@@ -392,7 +394,8 @@ fn decode_status(message: proto::Status) -> Result<Status, WireError> {
     })
 }
 
-/// Agents end up in logs and on pages: printable ASCII only, cut to the limit.
+/// Restricts a user agent to printable ASCII and truncates it, because it appears in logs and web
+/// pages.
 fn clean_agent(agent: &str) -> String {
     agent
         .chars()

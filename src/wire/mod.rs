@@ -1,11 +1,13 @@
-//! Protobuf messages <-> our own types, with hard limits. The only place that uses `prost`.
+//! Conversion between P2P protobuf messages and Quarry's types, with hard size limits. This is the
+//! only module that uses `prost`.
 //!
-//! Guarantees: a decoder looks at lengths and counts before it allocates, never keeps more than
-//! a small multiple of what it was given, and never panics. What comes out is well formed, not
-//! valid: blocks and transactions still have to pass the consensus rules.
+//! Decoders check lengths and counts before allocating, use at most a small multiple of the input
+//! size in memory, and never panic. Decoded blocks and transactions are well formed but still need
+//! consensus validation.
 //!
-//! Where to find: the schema is `proto/quarry.proto`; the sizes are in [`limits`]; requests and
-//! answers in `messages`, `block_transactions`, `mempool` and `addresses`; gossip in `gossip`.
+//! The schema is `proto/quarry.proto`, and the size limits are in [`limits`]. Request-response
+//! messages are in `messages`, `block_transactions`, `mempool` and `addresses`; gossipsub messages
+//! are in `gossip`.
 
 pub mod limits;
 

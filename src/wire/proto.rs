@@ -3,7 +3,7 @@
     missing_docs,
     clippy::all,
     clippy::pedantic,
-    reason = "the generator writes neither documentation nor this crate's style"
+    reason = "generated code is undocumented and does not follow this crate's lints"
 )]
 
 include!(concat!(env!("OUT_DIR"), "/quarry.wire.v1.rs"));

@@ -1,8 +1,13 @@
-//! The statistics of fees in a file, from one run of the node to the next.
+//! Persistence of the fee estimator's statistics in `fees.dat`.
 //!
-//! The file begins with [`HEAD`]. The height and the number of blocks seen (u32 each) follow, then for each bucket what left the
-//! pool, the sum of its rates, and what was confirmed within 1, 2, … blocks (f64 each), and the first 4 bytes of SHA-256d of all
-//! that. Numbers are little-endian. What waits is not in it: it arrives anew from the file of the mempool.
+//! The format, little-endian throughout:
+//! 1. [`MAGIC`].
+//! 2. The height and the number of blocks seen (u32 each).
+//! 3. For each bucket: the number of transactions that left the mempool, the sum of their fee
+//!    rates, and the numbers confirmed within 1, 2, … blocks (f64 each).
+//! 4. The first 4 bytes of the SHA-256d of all preceding bytes.
+//!
+//! Unconfirmed transactions are not stored: tracking restarts when `mempool.dat` is loaded.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -12,28 +17,29 @@ use super::{BUCKETS, Estimator, MAX_TARGET};
 use crate::os::files::{Readers, write_whole};
 use crate::primitives::sha256d;
 
-/// What the file is, and the version of its form. Other buckets or another decay make another version.
+/// File type and format version. Changing the buckets or the decay requires a new version.
 const HEAD: &[u8; 16] = b"quarry fees    1";
 const CHECKSUM: usize = 4;
-/// Every length is known.
+/// The exact file size.
 const BYTES: usize = HEAD.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM;
 
 impl Estimator {
-    /// Writes the file whole or not at all.
+    /// Writes the statistics to `path` atomically.
     ///
     /// # Errors
-    /// A failure of the disk.
+    /// Returns any I/O error.
     pub(in crate::mempool) fn save(&self, path: &Path) -> std::io::Result<()> {
         write_whole(path, &self.to_bytes(), Readers::AsUsual)
     }
 
-    /// The statistics in the file; none where there is no file.
+    /// Reads the statistics from `path`. A missing file yields empty statistics.
     ///
     /// # Errors
-    /// Why the file cannot be used.
+    /// Returns a message if the file is unreadable or corrupt.
     pub(in crate::mempool) fn load(path: &Path) -> Result<Self, String> {
         match fs::read(path) {
-            Ok(bytes) => Self::from_bytes(&bytes).ok_or_else(|| "it is damaged".to_owned()),
+            Ok(bytes) => Self::from_bytes(&bytes)
+                .ok_or_else(|| "invalid length, checksum or header".to_owned()),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(error.to_string()),
         }

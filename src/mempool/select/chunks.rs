@@ -1,4 +1,5 @@
-//! Clusters of related transactions, cut into chunks of falling fee rate, and chunks that are taken as long as they fit.
+//! Cluster linearization: splits clusters of related transactions into chunks of decreasing fee
+//! rate, and fills a block with chunks.
 
 use std::cmp::Reverse;
 
@@ -6,12 +7,13 @@ use super::closure;
 use super::items::{Item, Room};
 use crate::mempool::rate::FeeRate;
 
-/// Steps of [`closure`] for one template: some milliseconds. Clusters that come after them keep the order of the window.
+/// Work budget of [`closure`] per template, a few milliseconds. Once it is spent, the remaining
+/// clusters keep their window order.
 const WORK: u32 = 20_000;
 
-/// Transactions that are taken together: no part of them that could be taken alone has a higher rate.
+/// Transactions selected as a unit: no subset that could be mined alone has a higher fee rate.
 pub(super) struct Chunk {
-    /// Places in the window, in an order that a block may have.
+    /// Window indexes, parents before children.
     pub(super) items: Vec<usize>,
     pub(super) fee: i128,
     pub(super) cost: u64,
@@ -52,7 +54,7 @@ impl Chunk {
     }
 }
 
-/// All items in chunks, those of the highest rate first and no child before its parents.
+/// Groups all items into chunks, highest fee rate first and parents before children.
 pub(super) fn by_rate(items: &[Item<'_>]) -> Vec<Chunk> {
     let mut work = WORK;
     let clusters = clusters(items);
@@ -60,12 +62,13 @@ pub(super) fn by_rate(items: &[Item<'_>]) -> Vec<Chunk> {
     for cluster in clusters {
         chunks.extend(linearise(cluster, items, &mut work));
     }
-    // Stable: of equal rates, a chunk stays behind the ones of its cluster that it may need.
+    // The sort is stable, so on equal rates a chunk stays after the chunks that hold its ancestors.
     chunks.sort_by_key(|chunk| Reverse(chunk.rate()));
     chunks
 }
 
-/// The items that are related by parents and children, each cluster in the order of the window, and they in that of their first.
+/// Finds the connected components by union-find. Each is in window order, and they are ordered by
+/// their first item.
 fn clusters(items: &[Item<'_>]) -> Vec<Vec<usize>> {
     let mut heads: Vec<usize> = (0..items.len()).collect();
     for (place, item) in items.iter().enumerate() {
@@ -82,7 +85,7 @@ fn clusters(items: &[Item<'_>]) -> Vec<Vec<usize>> {
     clusters
 }
 
-/// The first of an item's cluster, as far as it is known.
+/// Returns the union-find root of an item: the lowest index known to be in its cluster.
 fn head(heads: &mut [usize], place: usize) -> usize {
     let mut at = place;
     while heads[at] != at {
@@ -92,8 +95,8 @@ fn head(heads: &mut [usize], place: usize) -> usize {
     at
 }
 
-/// The chunks of a cluster, whose rates never rise from one to the next: chunks are sorted by rate afterwards, and what is needed
-/// must stay before what needs it.
+/// Splits a cluster into chunks of non-increasing fee rate. The order matters because chunks are
+/// then sorted by fee rate, and ancestors must stay before their descendants.
 fn linearise(cluster: Vec<usize>, items: &[Item<'_>], work: &mut u32) -> Vec<Chunk> {
     let has_best_order = cluster.len() > 1
         && cluster.len() <= closure::MAX_ITEMS
@@ -104,8 +107,8 @@ fn linearise(cluster: Vec<usize>, items: &[Item<'_>], work: &mut u32) -> Vec<Chu
     } else {
         cluster.into_iter().map(|item| vec![item]).collect()
     };
-    // In a given order the best chunks are found by joining each that pays more than the one before it. The best sets are chunks
-    // already, but not where the work has ended among them.
+    // Merge each set into its predecessor while it has the higher fee rate, which chunks a given
+    // order optimally. The sets from `closure` need this only if the work budget ran out.
     let mut chunks: Vec<Chunk> = Vec::new();
     for set in sets {
         let mut next = Chunk::new(set, items);
@@ -122,7 +125,7 @@ fn linearise(cluster: Vec<usize>, items: &[Item<'_>], work: &mut u32) -> Vec<Chu
     chunks
 }
 
-/// Whether each spends from the one before it and from no other: then there is only one order.
+/// Returns whether the cluster is a simple chain, which has only one valid order.
 fn is_chain(cluster: &[usize], items: &[Item<'_>]) -> bool {
     cluster
         .windows(2)
@@ -136,7 +139,7 @@ pub(super) fn take(chunk: &Chunk, taken: &mut [bool], used: &mut Room) {
     *used = used.with(chunk.bytes, chunk.sigops);
 }
 
-/// Takes of `chunks`, best first, those that still fit and whose parents are taken.
+/// Adds each of `chunks`, in order, that still fits and whose parents are already selected.
 pub(super) fn fill(
     chunks: &[Chunk],
     items: &[Item<'_>],
@@ -163,8 +166,8 @@ mod tests {
     use crate::mempool::select::items::{self, Measure};
     use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, output, payment};
 
-    /// Where the work ended within a cluster, what was left of it could pay more than what it needed, and went before that: the
-    /// block was invalid. Some thousand related payments were enough for it.
+    /// If the work budget runs out within a cluster, the remainder can have a higher fee rate than
+    /// its ancestors. Sorting it ahead of them would make the block invalid.
     ///
     /// ```text
     /// parent (0) ─┬─ child (300)

@@ -1,26 +1,27 @@
-//! The set of transactions, with all that they need, of the highest fee rate in a small cluster: exactly.
+//! Optimal linearization of a small cluster, by repeatedly finding its ancestor-closed subset with
+//! the highest fee rate.
 //!
-//! For a rate r, the set that earns most beyond r is a closure of maximum weight, where a transaction weighs its fee less r times
-//! its cost; a minimum cut finds it (Picard 1976). Beginning with the rate of any set and going on with that of the set found, one
-//! comes to the highest rate in a few steps (Dinkelbach 1967). Taking these sets one after the other gives the best order of a
-//! cluster.
+//! For a fee rate r, give each transaction the weight fee − r × cost. The subset that beats r by
+//! the most is then a maximum-weight closure, which a minimum cut finds (Picard 1976). Repeating
+//! with the fee rate of that subset converges on the highest rate in a few steps (Dinkelbach 1967).
 
 use super::items::Item;
 use crate::mempool::rate::FeeRate;
 
-/// The largest cluster that is ordered exactly: its sets are the bits of a word.
+/// Maximum cluster size for optimal linearization. Subsets are stored as `u64` bitsets.
 pub(super) const MAX_ITEMS: usize = 64;
 
-/// A cluster by places of its own.
+/// A cluster whose items are indexed from 0.
 struct Cluster {
     fees: Vec<i128>,
     costs: Vec<i128>,
-    /// Each item with all that it needs.
+    /// For each item, the bitset of itself and its ancestors.
     ancestors: Vec<u64>,
 }
 
-/// The chunks of `cluster`, whose items come parents first, by falling rate; each in the order of the window. `work` is what the
-/// search may cost; beyond it the sets found so far are as good as it gets, and a later one may have a higher rate.
+/// Splits `cluster`, which must be topologically sorted, into chunks of decreasing fee rate, each
+/// in window order. If the `work` budget runs out, the best sets found so far are used, and a later
+/// set may then have a higher fee rate than an earlier one.
 pub(super) fn best_chunks(
     cluster: &[usize],
     items: &[Item<'_>],
@@ -30,7 +31,7 @@ pub(super) fn best_chunks(
     for (place, item) in cluster.iter().enumerate() {
         let mut needed = 1_u64 << place;
         for parent in &items[*item].parents {
-            // Items come in the order of the window, and a parent is in the cluster of its child.
+            // The cluster is sorted by window index and contains every parent.
             if let Ok(parent) = cluster.binary_search(parent) {
                 needed |= ancestors[parent];
             }
@@ -62,7 +63,7 @@ impl Cluster {
         })
     }
 
-    /// The set of `left` of the highest rate that needs nothing else of `left`; never empty.
+    /// Returns the non-empty, ancestor-closed subset of `left` with the highest fee rate.
     fn highest_rate(&self, left: u64, work: &mut u32) -> u64 {
         let packages = bits(left).map(|place| self.ancestors[place] & left);
         let by_rate = |set: &u64| {
@@ -82,10 +83,11 @@ impl Cluster {
         }
     }
 
-    /// The set of `left` with all it needs there whose weight is the greatest, if that is above 0.
+    /// Returns the maximum-weight ancestor-closed subset of `left`, if its weight is positive.
     ///
-    /// Items of positive weight send it to items of negative weight that they need, as much as these can take. What then still
-    /// has some to give, with all that it could reach by giving otherwise, is the set.
+    /// Computes a maximum flow from positive-weight items to their negative-weight ancestors. The
+    /// result is the positive-weight items still reachable in the residual graph, with their
+    /// ancestors.
     fn heaviest(&self, weights: &[i128], left: u64, work: &mut u32) -> Option<u64> {
         let mut flow = Flow::new(weights, left, &self.ancestors);
         while let Some(path) = flow.next_path() {
@@ -98,19 +100,20 @@ impl Cluster {
     }
 }
 
-/// Weight on its way from items that have some to items that they need.
+/// A bipartite flow from positive-weight items (sources) to their negative-weight ancestors
+/// (sinks).
 struct Flow {
-    /// Items of positive weight.
+    /// Bitset of the items with positive weight.
     givers: u64,
-    /// What each giver has left, or each taker can still take.
+    /// Remaining supply of each source, or remaining capacity of each sink.
     rest: Vec<i128>,
-    /// The takers of each giver.
+    /// For each source, the bitset of its sinks.
     takers: Vec<u64>,
-    /// What each giver sends to each taker.
+    /// Flow from each source to each sink.
     sent: Vec<Vec<i128>>,
-    /// The givers that send something to a taker.
+    /// For each sink, the bitset of sources that send flow to it.
     senders: Vec<u64>,
-    /// What the last search for a path came to.
+    /// Bitset of the items visited by the last search for an augmenting path.
     reached: u64,
 }
 
@@ -133,7 +136,8 @@ impl Flow {
         }
     }
 
-    /// A way, giver and taker in turn, along which more can be sent: from a giver that has some left to a taker that can take more.
+    /// Finds an augmenting path by breadth-first search. It alternates between sources and sinks,
+    /// from a source with supply left to a sink with capacity left.
     fn next_path(&mut self) -> Option<Vec<usize>> {
         let sources = bits(self.givers).filter(|place| self.rest[*place] > 0);
         let mut queue: Vec<usize> = sources.collect();
@@ -167,11 +171,11 @@ impl Flow {
         None
     }
 
-    /// Sends as much as the way can take.
+    /// Augments the flow along `path` by its bottleneck capacity.
     fn send(&mut self, path: &[usize]) {
         let (first, last) = (path[0], path[path.len() - 1]);
         let steps = path.windows(2);
-        // A step from a taker to a giver takes back what that giver sends to it.
+        // A step from a sink to a source cancels flow on that edge.
         let most = steps
             .clone()
             .filter(|step| self.givers >> step[0] & 1 == 0)
@@ -194,7 +198,7 @@ impl Flow {
     }
 }
 
-/// The places of the bits that are set, the lowest first.
+/// Iterates over the indexes of the set bits, lowest first.
 pub(super) fn bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let place = set.trailing_zeros();

@@ -1,11 +1,11 @@
-//! The transactions of the window, and how dear each is to the room in a block.
+//! Knapsack items: the window's transactions, each with its cost in block capacity.
 
 use std::collections::HashMap;
 
 use crate::mempool::entry::Entry;
 use crate::primitives::Txid;
 
-/// Room in a block, or what is used of it.
+/// An amount of block capacity, available or used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Room {
     pub(super) bytes: u64,
@@ -25,19 +25,19 @@ impl Room {
     }
 }
 
-/// How dear a transaction is to a block: in what is scarce.
+/// Combines size and sigops into a single cost, according to which limits are binding.
 pub(super) struct Measure {
-    /// What a byte costs.
+    /// Cost per byte.
     byte: u64,
-    /// What a signature operation costs.
+    /// Cost per signature operation.
     sigop: u64,
-    /// What a block can pay. Nothing that fits in a block costs more.
+    /// Upper bound on the total cost of any set that fits in the block.
     pub(super) limit: u64,
 }
 
 impl Measure {
-    /// For transactions of the size `whole`, which do not all fit in `room`. Where both limits are met, each counts by the part of
-    /// it that is used up.
+    /// Creates the cost model for transactions totalling `whole`, which exceeds `capacity`. If both
+    /// limits are exceeded, size and sigops each count as a fraction of their limit.
     pub(super) fn new(whole: Room, room: Room) -> Self {
         let (bytes, sigops) = (
             whole.bytes.min(room.bytes).max(1),
@@ -63,21 +63,21 @@ impl Measure {
     }
 
     fn cost(&self, entry: &Entry) -> u64 {
-        // Every transaction has an output, so nothing is for nothing.
+        // Every transaction has an output, and so a sigop: the cost is never zero.
         entry.own.size * self.byte + entry.own.sigops * self.sigop
     }
 }
 
-/// A transaction of the window.
+/// A transaction in the window, with its modified fee and cost.
 pub(super) struct Item<'a> {
     pub(super) entry: &'a Entry,
     pub(super) fee: i128,
     pub(super) cost: u64,
-    /// Places in the window of the transactions it spends from: all before its own.
+    /// Window indexes of its parents, all lower than its own.
     pub(super) parents: Vec<usize>,
 }
 
-/// The window with the places of the parents.
+/// Converts the window's entries into items.
 pub(super) fn of<'a>(window: &[&'a Entry], measure: &Measure) -> Vec<Item<'a>> {
     let with_children = window.iter().enumerate();
     let places: HashMap<&Txid, usize> = with_children

@@ -1,16 +1,17 @@
-//! What the next block takes.
+//! Transaction selection for block templates.
 //!
-//! Where everything that waits fits, it is all taken. Else the choice is a knapsack whose items depend on each other, and it is
-//! made in four steps, each exact where the pool is small and bounded where it is not:
-//! 1. `window`: the best of the pool by the sums that every entry carries (Bitcoin Core, `addPackageTxs`), twice what fits; of a
-//!    small
-//!    pool all.
-//! 2. `chunks`: each cluster of related transactions is cut into chunks of falling fee rate (`items`: what a transaction costs,
-//!    in what the block is short of). For clusters of up to 64 these are the best there are (`closure`), so that siblings pay for
-//!    a parent together.
-//! 3. Chunks by rate, as long as they fit; then smaller ones into the rest.
-//! 4. `search`: where the rest that is left empty could be worth something, the transactions around the edge are chosen anew, by
-//!    branch and bound.
+//! If the whole mempool fits, all of it is selected. Otherwise selection is a knapsack problem with
+//! dependencies. It is solved in four steps, each exact for a small mempool and bounded in time for
+//! a large one:
+//! 1. `window`: preselect twice the block size by ancestor score (Bitcoin Core, `addPackageTxs`),
+//!    or all of a small mempool.
+//! 2. `chunks`: split each cluster of related transactions into chunks of decreasing fee rate,
+//!    using the costs from `items`. Clusters of up to 64 transactions are linearized optimally
+//!    (`closure`), so that siblings can jointly pay for a parent.
+//! 3. Add chunks by fee rate until one does not fit, then fill the remaining space with smaller
+//!    ones.
+//! 4. `search`: if the unused space could earn significant fees, reselect the transactions near the
+//!    cutoff by branch and bound.
 
 mod chunks;
 mod closure;
@@ -26,33 +27,33 @@ use crate::primitives::{Amount, BlockHash, Transaction, Txid};
 use chunks::{fill, take};
 use items::{Measure, Room};
 
-/// A transaction for a block.
+/// A transaction selected for a block template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TemplateTx {
     /// The transaction.
     pub tx: Arc<Transaction>,
-    /// Its id.
+    /// The txid.
     pub txid: Txid,
-    /// Its fee.
+    /// The base fee.
     pub fee: Amount,
-    /// Its signature operations.
+    /// Number of signature operations.
     pub sigops: u64,
-    /// Its encoded size in bytes.
+    /// Serialized size in bytes.
     pub size: u64,
 }
 
-/// Transactions that are valid, in this order, in a block on `tip`.
+/// Transactions that are valid, in this order, in a block built on `tip`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TemplateTransactions {
-    /// The parent of the block.
+    /// Hash of the block to build on.
     pub tip: BlockHash,
-    /// The transactions, without a coinbase.
+    /// The transactions, excluding the coinbase.
     pub transactions: Vec<TemplateTx>,
 }
 
 impl Pool {
-    /// The transactions for a block with room for `max_bytes` and `max_sigops`, parents before children. A package whose priority
-    /// makes its fees negative is left out.
+    /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
+    /// children. Packages with a negative modified fee are excluded.
     pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
         let room = Room {
             bytes: max_bytes,
@@ -74,7 +75,7 @@ impl Pool {
     }
 }
 
-/// The best of `window` for a block, in an order that a block may have.
+/// Selects the most profitable transactions of `window` that fit, parents before children.
 fn choose(window: Vec<&Entry>, room: Room) -> Vec<&Entry> {
     let whole = window.iter().fold(Room::default(), |used, entry| {
         used.with(entry.own.size, entry.own.sigops)

@@ -1,37 +1,37 @@
-//! The transactions around the edge of a full block, chosen anew by branch and bound.
+//! Branch-and-bound search that reselects the transactions near the cutoff of a full block.
 
 use super::chunks::{Chunk, fill};
 use super::closure::{MAX_ITEMS, bits};
 use super::items::{Item, Measure, Room};
 
-/// Sets that are looked at: some milliseconds.
+/// Maximum search nodes to visit, a few milliseconds of work.
 const WORK: u32 = 100_000;
-/// A block that cannot be better by more than one part in so many is good enough.
+/// The search is skipped if it could raise the fees by at most one part in this many.
 const GOOD_ENOUGH: i128 = 2_000;
 
-/// A block that is full, and what it was filled from.
+/// The greedy selection for a full block, and the inputs it was made from.
 pub(super) struct Edge<'a> {
     pub(super) items: &'a [Item<'a>],
     pub(super) chunks: &'a [Chunk],
-    /// The first chunk that did not fit.
+    /// Index of the first chunk that did not fit.
     pub(super) edge: usize,
     pub(super) room: Room,
     pub(super) measure: &'a Measure,
-    /// The choice to be bettered.
+    /// The greedy selection to improve on.
     pub(super) filled: &'a [bool],
-    /// What was taken before the edge, and how much room that needs.
+    /// The items selected before the cutoff, and the capacity they use.
     pub(super) prefix: (Vec<bool>, Room),
 }
 
-/// A transaction near the edge.
+/// A transaction near the cutoff.
 struct Candidate {
     item: usize,
     fee: i128,
     cost: u64,
     used: Room,
-    /// What it needs of the candidates before it.
+    /// Bitset of its parents among the earlier candidates.
     parents: u64,
-    /// Its chunk.
+    /// Index of its chunk.
     chunk: usize,
 }
 
@@ -40,24 +40,25 @@ struct Search {
     /// Fee and cost of each chunk.
     chunks: Vec<(i128, i128)>,
     room: Room,
-    /// What the room can cost at most.
+    /// Upper bound on the cost that the remaining capacity can hold.
     cost: i128,
     work: u32,
     best: (i128, u64),
 }
 
-/// A part of the candidates, all of them decided up to some place.
+/// A partial selection, in which the candidates up to some index are decided.
 #[derive(Clone, Copy, Default)]
 struct Part {
     set: u64,
     used: Room,
     cost: i128,
     fee: i128,
-    /// Of the chunk under decision: the fee and cost of what is taken.
+    /// Fee and cost selected so far from the chunk being decided.
     open: (i128, i128),
 }
 
-/// A better choice than `edge.filled`, if there is one and it is worth looking for.
+/// Returns a selection with higher fees than `edge.filled`, if the possible gain justifies a search
+/// and the search finds one.
 pub(super) fn improve(edge: &Edge<'_>) -> Option<Vec<bool>> {
     let filled = fees(edge.filled, edge.items);
     if edge.highest_fees() - filled <= filled / GOOD_ENOUGH {
@@ -81,7 +82,7 @@ pub(super) fn improve(edge: &Edge<'_>) -> Option<Vec<bool>> {
         taken[*item] = true;
         used = used.with(own.bytes, own.sigops);
     }
-    // What is behind the candidates may still fill a gap.
+    // Chunks after the searched range may still fit in the remaining space.
     fill(
         &edge.chunks[last..],
         edge.items,
@@ -98,7 +99,7 @@ fn fees(taken: &[bool], items: &[Item<'_>]) -> i128 {
 }
 
 impl Edge<'_> {
-    /// No choice pays more: as if the first chunk beyond the edge could be cut.
+    /// Returns an upper bound on the fees of any selection, from the fractional knapsack.
     fn highest_fees(&self) -> i128 {
         let before = &self.chunks[..self.edge];
         let fees: i128 = before.iter().map(|chunk| chunk.fee).sum();
@@ -112,7 +113,8 @@ impl Edge<'_> {
         )
     }
 
-    /// Whole chunks on both sides of the edge, as many as a search can hold, about half of them before it.
+    /// Returns the range of chunks to search: up to [`MAX_ITEMS`] transactions, about half of them
+    /// before the cutoff.
     fn around(&self) -> (usize, usize) {
         let mut count = 0;
         let mut first = self.edge;
@@ -125,7 +127,7 @@ impl Edge<'_> {
             count += self.chunks[last].items.len();
             last += 1;
         }
-        // A small window is searched whole.
+        // Extend backwards with any slots left, so that a small window is searched completely.
         while first > 0 && count + self.chunks[first - 1].items.len() <= MAX_ITEMS {
             first -= 1;
             count += self.chunks[first].items.len();
@@ -135,7 +137,7 @@ impl Edge<'_> {
 }
 
 impl Search {
-    /// Among the items of `chunks`, on top of what is `taken`.
+    /// Sets up a search over the items of `chunks`, given that the items in `taken` are selected.
     fn new(edge: &Edge<'_>, chunks: &[Chunk], used: Room, taken: &[bool]) -> Self {
         let mut candidates: Vec<Candidate> = Vec::new();
         for (number, chunk) in chunks.iter().enumerate() {
@@ -144,7 +146,8 @@ impl Search {
                 let mut parents = 0;
                 for parent in item.parents.iter().filter(|parent| !taken[**parent]) {
                     let found = candidates.iter().position(|other| other.item == *parent);
-                    // A parent is taken or comes before: chunks fall in rate, and each has what it needs.
+                    // Chunks are in topological order, so an unselected parent is an earlier
+                    // candidate.
                     parents |= found.map_or(0, |found| 1_u64 << found);
                 }
                 candidates.push(Candidate {
@@ -179,7 +182,7 @@ impl Search {
         }
     }
 
-    /// Decides the candidates from `place` on, taking each first and leaving it out second.
+    /// Branches on each candidate from `index` on, trying inclusion before exclusion.
     fn decide(&mut self, place: usize, part: Part) {
         if part.fee > self.best.0 {
             self.best = (part.fee, part.set);
@@ -210,10 +213,12 @@ impl Search {
         self.decide(place + 1, Part { open, ..part });
     }
 
-    /// No choice that begins with `part`, decided up to `place`, pays more.
+    /// Returns an upper bound on the fees of any selection that extends `part`, which is decided up
+    /// to `index`.
     ///
-    /// A chunk has the highest rate of all that could be taken of it alone, so no part of it pays more than its rate allows. That
-    /// holds for what is taken of an open chunk with the rest of it together, so what is taken counts by the rate here too.
+    /// No minable subset of a chunk exceeds the chunk's fee rate. That bound covers the selected
+    /// and the undecided items of the current chunk together, so the selected items are also valued
+    /// at the chunk's rate.
     fn bound(&self, place: usize, part: &Part) -> i128 {
         let number = self.candidates[place].chunk;
         let (fee, cost) = self.chunks[number];
@@ -239,13 +244,14 @@ impl Search {
     }
 }
 
-/// `fee` · `part` / `whole`, rounded up.
+/// Returns `fee` × `part` / `whole`, rounded up.
 const fn share(fee: i128, part: i128, whole: i128) -> i128 {
     let product = fee * part;
     product.div_euclid(whole) + (product.rem_euclid(whole) != 0) as i128
 }
 
-/// `fees` and what `room` could hold of `chunks` (fee and cost, best first) if the last of them could be cut.
+/// Returns `fees` plus the fractional knapsack value of `chunks` (fee and cost, best first) within
+/// `capacity`.
 fn bound(fees: i128, room: i128, chunks: impl Iterator<Item = (i128, i128)>) -> i128 {
     let (mut fees, mut room) = (fees, room);
     for (fee, cost) in chunks {

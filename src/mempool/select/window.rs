@@ -1,5 +1,6 @@
-//! The part of the pool that a block may be chosen from: always the package (a transaction with what it still needs) of the
-//! highest fee rate next, parents before children (Bitcoin Core, `addPackageTxs`).
+//! Preselection of the transactions to consider for a block. It repeatedly takes the package (a
+//! transaction and its unselected ancestors) with the highest fee rate, as Bitcoin Core's
+//! `addPackageTxs` does.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -8,26 +9,28 @@ use crate::mempool::pool::Pool;
 use crate::mempool::rate::Rank;
 use crate::primitives::Txid;
 
-/// Transactions that are looked at in any case: a small pool is looked at whole.
+/// Minimum number of transactions in the window, so that a small mempool is considered in full.
 const LEAST: usize = 1_000;
 
-/// A selection under way.
+/// State of the preselection.
 #[derive(Default)]
 struct Selection<'a> {
     chosen: Vec<&'a Entry>,
-    /// Those of the chosen that have relatives in the pool; others cannot be met twice.
+    /// Selected transactions that have in-mempool relatives. Others cannot be encountered twice.
     taken: HashSet<Txid>,
-    /// What can never fit.
+    /// Transactions whose package can never fit.
     misfits: HashSet<Txid>,
-    /// What those still need of which some ancestors were taken, and their order.
+    /// Updated ancestor totals of transactions that have a selected ancestor (Core's
+    /// `mapModifiedTx`). `order` ranks them.
     needed: HashMap<Txid, Package>,
     order: BTreeSet<Rank>,
     size: u64,
 }
 
 impl Pool {
-    /// The best `bytes` of the pool and at least [`LEAST`] transactions, or a package more; all of it where that is less.
-    /// Packages above `max_package` bytes are left out, as are those that pay less than nothing.
+    /// Selects the best packages until they reach both `bytes` and [`MIN_TRANSACTIONS`], or the
+    /// mempool is exhausted. Packages larger than `max_package` bytes or with a negative modified
+    /// fee are excluded.
     pub(super) fn window(&self, bytes: u64, max_package: u64) -> Vec<&Entry> {
         let mut selection = Selection::default();
         let mut untouched = self.for_mining.iter().rev().peekable();
@@ -66,12 +69,13 @@ impl Pool {
 }
 
 impl<'a> Selection<'a> {
-    /// Whether the order by which the pool keeps a transaction no longer speaks for it here.
+    /// Returns whether to skip a transaction in the mempool's own index, because it is selected,
+    /// too large or has a modified score.
     fn is_settled(&self, txid: &Txid) -> bool {
         self.taken.contains(txid) || self.misfits.contains(txid) || self.needed.contains_key(txid)
     }
 
-    /// Takes a package, parents first, and corrects what depends on it.
+    /// Selects a package, parents first, and updates the scores of its descendants.
     fn take(&mut self, pool: &'a Pool, entry: &'a Entry, package: &Package) {
         self.size += package.size;
         if entry.parents.is_empty() && entry.children.is_empty() {
@@ -99,7 +103,7 @@ impl<'a> Selection<'a> {
         self.chosen.extend(group);
     }
 
-    /// A taken transaction is no longer needed by its descendants.
+    /// Subtracts a selected transaction from its descendants' ancestor totals.
     fn release_descendants(&mut self, pool: &'a Pool, taken: &Entry) {
         for descendant in pool.descendants_of(&taken.txid) {
             if self.taken.contains(&descendant) || self.misfits.contains(&descendant) {

@@ -8,8 +8,8 @@ use crate::mempool::handle::{Accepted, Mode, TxSource};
 use crate::primitives::Block;
 
 impl Task {
-    /// What a judged batch means for the orphans: those of its transactions that miss something become some, if a peer sent them,
-    /// and those that waited for one of the others are due.
+    /// Updates the orphanage after a batch: stores peers' transactions with missing inputs, queues
+    /// the children of accepted transactions, and removes rejected orphans.
     pub(super) fn orphans_after_batch(
         &mut self,
         batch: &Batch,
@@ -29,13 +29,14 @@ impl Task {
                     let tx = std::sync::Arc::clone(&item.tx);
                     self.orphans.keep(item.txid, tx, peer, now);
                 }
-                // It misses more than one.
+                // Another parent is still missing, so keep the orphan.
                 (Err(RejectError::MissingInputs { .. }), Purpose::Adopt) => {}
                 (Err(error), Purpose::Adopt) => {
-                    // An honest peer has verified what it relays. Its other orphans are not worth more signatures.
+                    // An honest peer validates what it relays, so spend no more signature checks on
+                    // this peer's orphans.
                     let peer = self.orphans.peer_of(&item.txid);
                     if let Some(peer) = peer.filter(|_| error.is_senders_fault()) {
-                        tracing::debug!(%peer, %error, "an orphan is invalid, all of this peer go");
+                        tracing::debug!(%peer, %error, "invalid orphan; dropping all orphans from this peer");
                         self.orphans.forget_peer(&peer);
                     }
                     self.orphans.remove(&item.txid);
@@ -45,7 +46,7 @@ impl Task {
         }
     }
 
-    /// A block has come: what it has is no orphan, and what waited for that is due.
+    /// Removes the orphans that a block confirms, and queues those whose parents it confirms.
     pub(super) fn orphans_after_block(&mut self, block: &Block) {
         if self.orphans.len() == 0 {
             return;
@@ -55,7 +56,7 @@ impl Task {
         }
     }
 
-    /// Judges some of the orphans that are due.
+    /// Dequeues the next batch of orphans to revalidate, and marks it as in flight.
     pub(super) async fn adopt(&mut self) -> Result<(), MempoolError> {
         let now = (self.clock)();
         let arriving = |(txid, tx)| Arriving {
@@ -64,7 +65,8 @@ impl Task {
             arrival: Arrival {
                 time: now,
                 local: false,
-                // Nobody relayed it: the batch that it came with was not wholly valid here.
+                // Gossip did not forward the batch that carried the orphan, because not all of it
+                // was accepted.
                 relay: true,
                 occasion: Occasion::New,
                 max_fee_rate: None,

@@ -20,41 +20,42 @@ use crate::mempool::handle::{Mode, Offer, PackageAnswer, Submission, TxSource};
 use crate::mempool::pool::Pool;
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
-/// Inputs that a thread takes at once: about a millisecond of work.
+/// Inputs per script verification job, about a millisecond of work.
 const PIECE: usize = 16;
 
-/// A transaction of a batch.
+/// A transaction in a batch.
 pub(super) struct Arriving {
     pub(super) txid: Txid,
     pub(super) tx: Arc<Transaction>,
     pub(super) arrival: Arrival,
 }
 
-/// What is done once a batch is judged.
+/// The origin of a batch, which determines what happens with its results.
 pub(super) enum Purpose {
-    /// Whoever sent it gets the verdicts; a peer's transactions may be kept as orphans.
+    /// A submission whose sender awaits the results. A peer's transactions may be kept as orphans.
     Answer(TxSource, oneshot::Sender<PackageAnswer>),
-    /// It comes from a file.
+    /// Transactions loaded from a mempool file.
     Restore,
-    /// These were orphans.
+    /// Orphans being revalidated.
     Adopt,
 }
 
-/// A batch on its way.
+/// A batch of transactions being validated.
 pub(super) struct Batch {
     pub(super) items: Vec<Arriving>,
     pub(super) mode: Mode,
     pub(super) purpose: Purpose,
-    /// The places of the items, each after those it depends on.
+    /// Indexes into `items`, parents before children.
     pub(super) order: Vec<usize>,
-    /// The coins of the chain that it spends, and the count of the chain's events when they were read.
+    /// The UTXOs fetched for the batch. `revision` is the chain event count at which they were
+    /// read.
     pub(super) coins: HashMap<OutPoint, Coin>,
     pub(super) revision: u64,
-    /// The verdict on the scripts of some of the items.
+    /// The script verification result for each item, or `None` if it was not verified.
     pub(super) scripts: Vec<Option<Result<(), RuleError>>>,
 }
 
-/// The scripts of a transaction, to be verified on another thread.
+/// The data needed to verify one transaction's scripts on another thread.
 struct Scripts {
     place: usize,
     txid: Txid,
@@ -91,7 +92,8 @@ impl Task {
             .await
     }
 
-    /// Starts a batch. Its scripts are verified elsewhere; [`Task::on_verified`] goes on with it.
+    /// Runs the first validation pass on a batch and starts verifying its scripts.
+    /// [`Task::on_verified`] continues from there.
     pub(super) async fn begin(
         &mut self,
         items: Vec<Arriving>,
@@ -145,7 +147,8 @@ impl Task {
         self.finish(batch).await
     }
 
-    /// Finishes the batches that came before and that one of `items` spends from: it would miss its inputs.
+    /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
+    /// rejected for missing inputs.
     async fn finish_parents(&mut self, items: &[Arriving]) -> Result<(), MempoolError> {
         let spends_from = |under_way: &HashSet<Txid>| {
             let mut inputs = items.iter().flat_map(|item| &item.tx.inputs);
@@ -159,8 +162,8 @@ impl Task {
         Ok(())
     }
 
-    /// The coins of the chain that a batch spends. Those that it would make tell whether it is in the chain already; they are read
-    /// only where a coin that is spent is missing.
+    /// Fetches the UTXOs that a batch spends. For a transaction with a missing input, also looks up
+    /// its outputs, which reveal whether it is already confirmed.
     pub(super) fn coins_of_batch(
         &self,
         items: &[Arriving],
@@ -183,8 +186,9 @@ impl Task {
         Ok(coins)
     }
 
-    /// The scripts of those items that pass every other rule as things are now. Outputs within the batch count as coins, so that
-    /// children are verified with their parents.
+    /// First validation pass: returns script jobs for the items that currently pass the other
+    /// checks. Outputs within the batch count as coins, so that children are verified along with
+    /// their parents.
     fn worth_verifying(&self, batch: &mut Batch) -> Vec<Scripts> {
         let now = (self.clock)();
         let tip = self.reader.tip();
@@ -209,7 +213,7 @@ impl Task {
             let candidate = if together {
                 let tx = Arc::clone(tx);
                 let examined = self.pool.examine(tx, *txid, &view, Some(&made), *arrival);
-                // A package may pay as a whole.
+                // In a package, fees are checked later for the package as a whole.
                 let asks_fee = batch.mode != Mode::Package;
                 examined.and_then(|candidate| {
                     if asks_fee {
@@ -246,7 +250,7 @@ impl Task {
     }
 }
 
-/// What a thread that verifies gives, or its panic.
+/// Unwraps a verification task's result, resuming its panic if it panicked.
 fn join<T>(result: Result<T, JoinError>) -> T {
     match result {
         Ok(value) => value,
@@ -283,7 +287,7 @@ fn verify_piece(
     piece.into_iter().map(verdict).collect()
 }
 
-/// The places of the transactions, each after those it depends on, otherwise in the order given.
+/// Returns the transactions' indexes, parents before children and otherwise in the given order.
 fn parents_first(transactions: &[Arriving]) -> Vec<usize> {
     let places: HashMap<Txid, usize> = transactions
         .iter()

@@ -15,13 +15,14 @@ use crate::mempool::replace::{Pair, PairError};
 use crate::primitives::{Coin, OutPoint, coins_of};
 
 impl Task {
-    /// Whether a transaction spends what one that waits spends.
+    /// Returns whether an item spends a coin that a mempool transaction also spends.
     pub(super) fn replaces(&self, batch: &Batch, place: usize) -> bool {
         let mut inputs = batch.items[place].tx.inputs.iter();
         inputs.any(|input| self.pool.spends.contains_key(&input.previous_output))
     }
 
-    /// Takes a parent and its child in the place of what they replace, or neither.
+    /// Package RBF: accepts a parent and child in place of their conflicts, or accepts neither. All
+    /// checks run before the mempool changes (Bitcoin Core, `PackageMempoolChecks`).
     pub(super) fn replace_together(
         &mut self,
         batch: &Batch,
@@ -42,7 +43,8 @@ impl Task {
         self.welcome_together(&places, taken, outcome);
     }
 
-    /// The two and what they replace, if they may; else which of them is refused, and why.
+    /// Validates a parent and child for package RBF. An error includes the index of the rejected
+    /// item.
     fn judge_pair(
         &self,
         batch: &Batch,
@@ -64,7 +66,7 @@ impl Task {
         })
     }
 
-    /// Every rule but those of fee and place, the scripts included.
+    /// Runs every check, including scripts, except minimum fees, chain limits and conflicts.
     fn examine(
         &self,
         batch: &Batch,

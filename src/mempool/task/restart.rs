@@ -14,15 +14,17 @@ use crate::mempool::estimate::Estimator;
 use crate::mempool::handle::Mode;
 use crate::mempool::saved::{self, Saved};
 
-/// Transactions of a file that are judged at once: enough to keep all cores busy, few enough that commands get their turn.
+/// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
+/// commands.
 const PORTION: usize = 256;
 
-/// The file of the statistics of fees, of the mempool whose file is `path`.
+/// Returns the path of `fees.dat`, next to the mempool file at `path`.
 fn fees_beside(path: &Path) -> PathBuf {
     path.with_file_name("fees.dat")
 }
 
-/// Which of the files of a mempool are damaged, and how: the one at `path`, and that of the fees beside it. Changes nothing.
+/// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
+/// corrupt or unreadable file with a description of the problem.
 pub fn damaged_files(path: &Path) -> Vec<(PathBuf, String)> {
     let waiting = match saved::load(path) {
         Ok((_, damage)) => damage.map(str::to_owned),
@@ -46,7 +48,7 @@ pub(super) struct Restoring {
 }
 
 impl Restoring {
-    /// Whether something is left to be judged, or somebody to be told that nothing is.
+    /// Returns whether any transactions are queued or any importer awaits a reply.
     fn has_more(&self) -> bool {
         !self.queue.is_empty() || !self.waiting.is_empty()
     }
@@ -73,32 +75,33 @@ impl Task {
             }
             Err(error) => {
                 let file = fees.display();
-                tracing::warn!(%file, "fee estimates begin anew, their file cannot be used: {error}");
+                tracing::warn!(%file, "cannot load fee estimates, starting without them: {error}");
             }
         }
         match saved::load(path) {
             Ok((found, damage)) => {
                 if let Some(damage) = damage {
                     let file = path.display();
-                    tracing::warn!(%file, kept = found.len(), "the file of waiting transactions is damaged: {damage}");
+                    tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {damage}");
                 }
                 self.pool.is_loaded = found.is_empty();
                 self.restoring.queue = found.into();
             }
             Err(error) => {
                 let file = path.display();
-                tracing::warn!(%file, "the file of waiting transactions cannot be read: {error}");
+                tracing::warn!(%file, "cannot read the mempool file: {error}");
             }
         }
     }
 
-    /// Takes in another file, after what is not judged yet; `reply` is told when all is.
+    /// Queues the transactions of an imported file. `reply` is signalled once the queue is empty.
     pub(super) fn restore_also(&mut self, found: Vec<Saved>, reply: oneshot::Sender<()>) {
         self.restoring.queue.extend(found);
         self.restoring.waiting.push(reply);
     }
 
-    /// Judges some of what files held. What has expired, or is no longer valid, is dropped without a word.
+    /// Dequeues the next batch to validate, skipping expired transactions. If none are left, marks
+    /// loading as finished and returns an empty batch.
     pub(super) async fn restore(&mut self) -> Result<(), MempoolError> {
         let now = (self.clock)();
         let oldest = now.saturating_sub(self.pool.policy.expiry);
@@ -112,11 +115,12 @@ impl Task {
             }
             let txid = saved.tx.txid();
             if saved.priority != 0 && self.pool.priority_of(&txid) == 0 {
-                // Where there are too many, the operator has given others since.
+                // This fails only if the operator has since filled the table with newer fee deltas.
                 let _ = self.pool.prioritise(txid, saved.priority);
             }
-            // A reorganisation may have let in more related ones than are taken anew. But what replaced another, which a peer may
-            // have told of meanwhile, does so again.
+            // At startup, use the reorg limits, because the saved mempool may hold long chains that
+            // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
+            // so that a replacement can win again.
             let mut inputs = saved.tx.inputs.iter();
             let has_rival = inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
             let occasion = match self.pool.is_loaded || has_rival {
@@ -142,29 +146,26 @@ impl Task {
         if !self.pool.is_loaded {
             self.pool.is_loaded = true;
             let count = self.pool.len();
-            tracing::info!(count, "the mempool of the last run is loaded");
+            tracing::info!(count, "loaded the saved mempool");
         }
         for reply in self.restoring.waiting.drain(..) {
-            // Whoever asked may have gone.
+            // The caller may have dropped the receiver.
             let _ = reply.send(());
         }
         Ok(())
     }
 
-    /// Writes the file: what waits, and what was not judged yet. Beside it, what is known of fees; this can be done without, so
-    /// only the log tells where it fails.
+    /// Writes the mempool file, including loaded transactions not yet validated, and `fees.dat`. A
+    /// failure to write `fees.dat` is only logged, because the estimates are dispensable.
     pub(super) fn save(&self) -> Result<PathBuf, String> {
-        let path = self
-            .file
-            .as_ref()
-            .ok_or("this mempool is not kept in a file")?;
+        let path = self.file.as_ref().ok_or("no mempool file is configured")?;
         let waiting = self.pool.to_save((self.clock)());
         let Restoring { queue, in_work, .. } = &self.restoring;
         let saved = saved::save(path, waiting.iter().chain(in_work).chain(queue));
         let fees = fees_beside(path);
         if let Err(error) = self.pool.estimator.save(&fees) {
             let file = fees.display();
-            tracing::warn!(%file, "the file of fees cannot be written, so the next start knows only what it held before: {error}");
+            tracing::warn!(%file, "cannot save fee estimates; the next start will use the previous file: {error}");
         }
         match saved {
             Ok(()) => Ok(path.clone()),
@@ -176,7 +177,7 @@ impl Task {
         if self.file.is_some()
             && let Err(error) = self.save()
         {
-            tracing::warn!("the waiting transactions are not kept: {error}");
+            tracing::warn!("cannot save the mempool: {error}");
         }
     }
 }

@@ -11,7 +11,8 @@ use crate::mempool::handle::{Accepted, Mode, PackageAnswer};
 use crate::primitives::{OutPoint, Txid};
 
 impl Task {
-    /// Judges a batch, takes what passes, and does what the batch was for.
+    /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
+    /// results.
     pub(super) async fn finish(&mut self, mut batch: Batch) -> Result<(), MempoolError> {
         self.catch_up().await?;
         if self.revision != batch.revision {
@@ -26,7 +27,7 @@ impl Task {
         self.publish();
         match batch.purpose {
             Purpose::Answer(_, reply) => {
-                // Whoever asked may have gone.
+                // The caller may have dropped the receiver.
                 let _ = reply.send(outcome);
             }
             Purpose::Restore => self.restoring.judged(),
@@ -54,7 +55,7 @@ impl Task {
         Ok(accepted)
     }
 
-    /// What is in the pool already is no error.
+    /// Returns a successful result for a transaction that is already in the mempool.
     fn known(&self, txid: &Txid) -> Option<Accepted> {
         let entry = self.pool.entries.get(txid)?;
         Some(Accepted {
@@ -65,7 +66,7 @@ impl Task {
         })
     }
 
-    /// Every rule, the scripts included.
+    /// Runs every admission check, including scripts.
     pub(super) fn judge(
         &self,
         batch: &Batch,
@@ -81,7 +82,7 @@ impl Task {
         Ok(candidate)
     }
 
-    /// What is left of the rules: the scripts, and that it pays no more than its sender means to.
+    /// Runs the final checks: scripts and `maxfeerate`.
     pub(super) fn verify(
         &self,
         batch: &Batch,
@@ -90,7 +91,7 @@ impl Task {
     ) -> Result<(), RejectError> {
         match &batch.scripts[place] {
             Some(verdict) => verdict.clone()?,
-            // It was not worth it before, and is now.
+            // The first pass rejected this transaction, but the mempool or chain has changed since.
             None => verify_once(
                 self.chain.signature_cache(),
                 candidate.txid,
@@ -100,7 +101,7 @@ impl Task {
         candidate.check_highest_fee(batch.items[place].arrival.max_fee_rate)
     }
 
-    /// Each as if those before it were there.
+    /// Validates each transaction with the earlier ones temporarily linked, then unlinks them.
     fn try_out(&mut self, batch: &Batch) -> PackageAnswer {
         let mut outcome = PackageAnswer::refused(batch.items.len());
         let mut tried = Vec::new();
@@ -128,8 +129,9 @@ impl Task {
         outcome
     }
 
-    /// Those that pass alone are taken. Those that pay too little are taken together with the child, the last, if they all pay
-    /// enough together; otherwise none of them is (Bitcoin Core, `AcceptPackage`).
+    /// Accepts individually the transactions that pass alone. Those that pay too little are
+    /// accepted with the child if their combined fee is sufficient, and otherwise all rejected
+    /// (Bitcoin Core, `AcceptPackage`).
     fn take_package(&mut self, batch: &Batch) -> PackageAnswer {
         let mut outcome = PackageAnswer::refused(batch.items.len());
         let mut poor: Vec<usize> = Vec::new();
@@ -223,7 +225,7 @@ impl Task {
         }
     }
 
-    /// Makes room after transactions were linked in together, and says which are kept.
+    /// Completes the insertion of a linked package, and records which members survived trimming.
     pub(super) fn welcome_together(
         &mut self,
         places: &[usize],
@@ -233,7 +235,8 @@ impl Task {
         outcome.together = taken.iter().map(|accepted| accepted.txid).collect();
         self.pool.welcome(&outcome.together, (self.clock)());
         for txid in &outcome.together {
-            // The child paid: its own rate says nothing (Bitcoin Core, `m_submitted_in_package`).
+            // With CPFP, a member's own fee rate says nothing about its confirmation time (Bitcoin
+            // Core, `m_submitted_in_package`).
             self.pool.estimator.forget(txid);
         }
         for (place, accepted) in places.iter().zip(taken) {

@@ -1,4 +1,4 @@
-//! `docs/mempool.md` says what the code does.
+//! Checks that the tables in `docs/mempool.md` match the code.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::primitives::{Amount, OutPoint, Txid};
 
 const DOCUMENT: &str = include_str!("../../../docs/mempool.md");
 
-/// The rows of the table whose head begins with `first`, as cells.
+/// Returns the cells of each row of the table whose first column is headed `first`.
 fn table(first: &str) -> Vec<Vec<&'static str>> {
     let lines = DOCUMENT
         .lines()
@@ -57,7 +57,8 @@ fn the_table_of_limits_has_the_defaults() {
     }
 }
 
-/// One refusal of each kind but the rules of the chain. A new kind does not compile here until it is listed.
+/// Returns one error of each variant except `Rule`. The exhaustive match below fails to compile
+/// when a variant is added, as a reminder to list it.
 fn one_of_each() -> Vec<RejectError> {
     let (outpoint, txid, zero) = (OutPoint::NULL, Txid::ZERO, Amount::ZERO);
     let all = vec![
@@ -163,7 +164,7 @@ fn the_table_of_reasons_has_every_reason_once() {
         .collect();
     listed.sort_unstable();
     reasons.sort_unstable();
-    // Several kinds may have one reason.
+    // Several variants can share a reject reason.
     reasons.dedup();
     assert_eq!(listed, reasons);
     let rule = RejectError::from(RuleError::NoInputs);

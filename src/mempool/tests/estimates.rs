@@ -1,15 +1,15 @@
-//! Fee estimates on simulated chains: what was estimated is paid, and gets in.
+//! Fee estimation in a simulated fee market: paying the estimate gets a transaction confirmed.
 
 use super::model::{COIN_VALUE, Model, payment};
 use crate::mempool::Policy;
 use crate::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Transaction, Txid};
 
-/// A chain with a steady stream of payments, of which a block takes so many.
+/// A chain with a steady stream of transactions and a fixed block capacity.
 struct Market {
     model: Model,
     made: u64,
     room: u64,
-    /// The lowest rate in the latest block, in base units for 1000 bytes.
+    /// The lowest fee rate in the latest block, in sat/kvB.
     lowest: u64,
 }
 
@@ -44,7 +44,7 @@ impl Market {
         tx
     }
 
-    /// Twenty payments, whose fees go from 200 to 4,000, then a block of the best.
+    /// Submits twenty transactions with fees from 200 to 4,000 satoshis, then mines a block.
     fn block(&mut self) -> Vec<Txid> {
         for step in 0..20 {
             self.pay(200 + (step * 7 % 20) * 200);
@@ -63,7 +63,7 @@ impl Market {
         found.map(|found| found.rate)
     }
 
-    /// Pays at the rate; tells after how many blocks it is in one.
+    /// Submits a transaction at `rate`, and returns the number of blocks it takes to confirm.
     fn wait_of_payment(&mut self, rate: u64) -> u32 {
         let size = payment(&[OutPoint::NULL], &[1]).encoded_len() as u64;
         let txid = self.pay((rate * size).div_ceil(1000)).txid();
@@ -81,13 +81,16 @@ fn from_the_tenth_block_on_estimates_get_in_and_are_not_wasteful() {
     for _ in 0..20 {
         let next = market.estimate(1).unwrap();
         let lowest = market.lowest;
-        assert!(next <= 2 * lowest, "{next}, but {lowest} got in");
+        assert!(
+            next <= 2 * lowest,
+            "estimated {next}, but {lowest} was confirmed"
+        );
         let patient = market.estimate(48).unwrap();
         assert!(patient <= next, "{patient} for 48 blocks, {next} for one");
         waits.push(market.wait_of_payment(next));
     }
-    // Of what pays the rate of the last that got in, one more is one too many until that is seen: an estimate is right for 85 of
-    // 100.
+    // A transaction at the marginal fee rate can miss a block before the estimator adapts. The
+    // estimator aims for 85% success.
     let at_once = waits.iter().filter(|blocks| **blocks == 1).count();
     assert!(
         at_once >= 15 && waits.iter().all(|blocks| *blocks <= 5),
@@ -104,14 +107,14 @@ fn where_there_is_room_for_all_the_least_is_enough() {
     let step = Policy::default().incremental_fee;
     for target in [1, 6, 48] {
         let rate = market.estimate(target).unwrap();
-        // What was paid least got in each time: some of the lowest bucket's mean.
+        // Even the lowest fees always confirmed, so the estimate is near the lowest bucket's mean.
         assert!((step..=6_000).contains(&rate), "{rate}");
         assert_eq!(market.wait_of_payment(rate), 1);
     }
 }
 
-/// A flood of rich payments, far more than a block: an estimate for the next block is above what the flood pays at its edge, at
-/// once.
+/// After a burst of high-fee transactions that exceeds a block, the next-block estimate immediately
+/// outbids the burst's marginal fee rate.
 #[test]
 fn a_backlog_counts_before_any_of_it_is_mined() {
     let mut market = Market::new(12);

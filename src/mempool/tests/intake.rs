@@ -1,4 +1,4 @@
-//! The task over a real chain: batches, packages and orphans.
+//! Batches, packages and orphans, tested through the mempool thread on a real chain.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,17 +27,20 @@ fn peer(name: &str) -> TxSource {
     TxSource::Peer(name.into())
 }
 
-/// Spends a reward into `outputs` equal parts, all of it.
+/// Splits a block's coinbase output into `outputs` equal parts, paying no fee.
 fn split(reward: &Block, outputs: u64) -> Transaction {
     let parts = vec![(2, 50 * COIN / outputs); usize::try_from(outputs).unwrap()];
     pay(1, &[coinbase_coin(reward)], &parts)
 }
 
-/// Waits for orphans, which are judged between other things.
+/// Polls until the mempool has `count` transactions. Orphans are revalidated in the background.
 fn wait_for(node: &Node, count: usize) {
     let end = Instant::now() + Duration::from_secs(60);
     while node.mempool().ids_blocking().len() != count {
-        assert!(Instant::now() < end, "not {count} transactions in a minute");
+        assert!(
+            Instant::now() < end,
+            "timed out waiting for {count} transactions"
+        );
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -48,7 +51,7 @@ fn a_batch_is_judged_one_by_one() {
     let blocks = node.chain.extend(3);
     let parent = split(&blocks[0], 2);
     let child = pay(2, &[output(&parent, 0)], &[(3, COIN)]);
-    // Signed by somebody else; and what depends on it.
+    // A transaction signed with the wrong key, and its child.
     let forged = pay(3, &[output(&parent, 1)], &[(3, COIN)]);
     let heir = pay(3, &[output(&forged, 0)], &[(4, COIN)]);
     let batch = [&heir, &forged, &child, &parent].map(Clone::clone).to_vec();
@@ -62,8 +65,9 @@ fn a_batch_is_judged_one_by_one() {
     node.waits(&[&parent, &child]);
 }
 
-/// Two batches of a peer that came at once, as after a stall: the second was judged while the signatures of the first were being
-/// verified. What spent from that became orphans, of which a peer may have a hundred, and the rest was lost.
+/// A peer's two batches arrive together, and the second spends from the first. If the second were
+/// validated while the first is in script verification, its transactions would become orphans, and
+/// those beyond the peer's quota of 100 would be lost.
 #[test]
 fn a_batch_waits_for_the_one_that_it_spends_from() {
     let node = Node::new();
@@ -129,8 +133,8 @@ fn trying_out_changes_nothing() {
 }
 
 /// ```text
-/// poor (0) ── child (rich or not)
-/// fair ───────┘
+/// zero_fee (0) ── child (low or high fee)
+/// fair ───────────┘
 /// ```
 #[test]
 fn a_child_brings_in_a_parent_that_pays_too_little() {
@@ -174,7 +178,8 @@ fn a_child_brings_in_a_parent_that_pays_too_little() {
     assert_eq!(told, [poor.txid(), rich.txid()]);
 }
 
-/// Parents without a fee are mined at once for what their children pay: that does not say that a fee of 0 is enough.
+/// Zero-fee parents that confirm through CPFP must not teach the estimator that a zero fee
+/// suffices.
 #[test]
 fn a_parent_that_its_child_paid_for_teaches_no_rate() {
     let node = Node::with(Policy {
@@ -198,13 +203,14 @@ fn a_parent_that_its_child_paid_for_teaches_no_rate() {
     }
     node.block(&blocks[8], &mined.iter().collect::<Vec<_>>(), 0);
     node.waits(&[]);
-    // The rate of those that came alone: 2,000 for some 190 bytes.
+    // Expect the rate of the standalone transactions: 2,000 satoshis for about 190 bytes.
     let found = node.mempool().estimate_fee_blocking(1, 1_000_000);
     assert!(found.is_some_and(|found| found.rate > 9_000), "{found:?}");
 }
 
-/// CVE-2024-52914: a hundred orphans of many signatures wait for one parent. As many come in as may, a portion at a time: between
-/// two the thread tells of the first and turns to whoever asks.
+/// CVE-2024-52914: a hundred orphans with many signatures share one parent. They are accepted in
+/// batches, up to the descendant limit, and the thread publishes events and serves commands between
+/// batches.
 #[test]
 fn t11_costly_orphans_wait_for_their_parent() {
     let node = Node::new();
@@ -232,7 +238,7 @@ fn t11_costly_orphans_wait_for_their_parent() {
     node.mempool()
         .submit_blocking(parent.clone(), peer("b"))
         .unwrap();
-    // As many as may depend on one, itself included.
+    // The descendant limit includes the parent itself.
     let count = usize::try_from(policy).unwrap();
     wait_for(&node, count);
     let portions = (count - 1).div_ceil(PORTION) as u64;
@@ -244,11 +250,15 @@ fn t11_costly_orphans_wait_for_their_parent() {
             relayed += u64::from(*relay);
         }
     }
-    assert_eq!(relayed, policy - 1, "peers are told of those that waited");
+    assert_eq!(
+        relayed,
+        policy - 1,
+        "accepted orphans are announced to peers"
+    );
 }
 
 /// ```text
-/// block: grandparent        peer: child ── grandchild, sent the wrong way round
+/// block: grandparent        peer: child ── grandchild, sent in reverse order
 /// ```
 #[test]
 fn t11_orphans_follow_blocks_and_each_other() {
@@ -266,12 +276,13 @@ fn t11_orphans_follow_blocks_and_each_other() {
     node.waits(&[&child, &grandchild]);
 }
 
-/// The orphans of a peer that is gone go with it, and so do those of one that sent an invalid one; others stay.
+/// A peer's orphans are dropped when it disconnects or sends an invalid orphan. Other peers'
+/// orphans stay.
 ///
 /// ```text
-/// parent ─┬─ left (of a peer that is gone)        late ─┬─ beside (of the liar)
-///         ├─ good (of an honest peer)                   └─ fence (of the honest peer)
-///         └─ forged (of a liar)
+/// parent ─┬─ left (disconnected peer)      late ─┬─ beside (dishonest peer)
+///         ├─ good (honest peer)                  └─ fence (honest peer)
+///         └─ forged (dishonest peer)
 /// ```
 #[test]
 fn t11_orphans_go_with_their_peer() {
@@ -302,17 +313,17 @@ fn t11_orphans_go_with_their_peer() {
     node.take(&parent);
     wait_for(&node, 2);
     node.waits(&[&parent, &good]);
-    // What waits for the same is judged together: the liar's would come with the honest one's.
+    // Orphans of one parent share a batch, so `beside` would arrive with `fence` had it been kept.
     node.take(&late);
     wait_for(&node, 4);
     node.waits(&[&parent, &good, &late, &fence]);
 }
 
-/// A payment without a fee takes the place of one that waits if its child pays for both.
+/// Package RBF: a zero-fee transaction replaces a mempool transaction if its child pays for both.
 ///
 /// ```text
 /// a (1000) ── b (2000)
-/// p (spends what a spends, 0) ── c
+/// p (conflicts with a, 0) ── c
 /// ```
 #[test]
 fn t07_a_child_pays_for_its_parents_replacement() {
@@ -325,7 +336,7 @@ fn t07_a_child_pays_for_its_parents_replacement() {
     let child = |fee: u64| pay(3, &[output(&p, 0)], &[(2, 50 * COIN - fee)]);
     node.take(&a);
     node.take(&b);
-    // Less than both that would go and a step for its own bytes; less than nothing was asked for the parent alone.
+    // Each fee is below the evicted fees plus the incremental relay fee for the package.
     for fee in [0, 2_000, 3_000, 3_100] {
         let refused = node
             .mempool()
@@ -350,7 +361,8 @@ fn t07_a_child_pays_for_its_parents_replacement() {
     node.waits(&[&p, &enough]);
 }
 
-/// Each is small enough alone, and no family may be as large as both: what waits stays, and neither comes.
+/// Parent and child each fit the size limit, but not together. Both are rejected and the original
+/// stays.
 #[test]
 fn t07_a_pair_that_is_too_large_together_replaces_nothing() {
     let node = Node::with(Policy {
@@ -376,7 +388,8 @@ fn t07_a_pair_that_is_too_large_together_replaces_nothing() {
     node.waits(&[&waiting]);
 }
 
-/// The child pays for pushing out what waits, and less by rate than its parent: the parent alone would be worth more.
+/// The child funds the replacement but has a lower fee rate than its parent, so it lowers the
+/// package's rate.
 #[test]
 fn t07_a_child_that_pays_less_than_its_parent_replaces_nothing() {
     let node = Node::new();
@@ -402,11 +415,11 @@ fn t07_a_child_that_pays_less_than_its_parent_replaces_nothing() {
     node.waits(&[&parent, &more]);
 }
 
-/// It is the child that replaces something, and its parent pays too little to come alone.
+/// The child is the replacement, and its parent pays too little to be accepted alone.
 ///
 /// ```text
-/// waiting (1000)
-/// poor (0) ── child (spends what waiting spends, too)
+/// original (1000)
+/// zero_fee (0) ── child (also conflicts with original)
 /// ```
 #[test]
 fn t07_a_child_may_replace_for_itself_and_a_poor_parent() {
@@ -433,11 +446,12 @@ fn t07_a_child_may_replace_for_itself_and_a_poor_parent() {
     );
 }
 
-/// A large pair pays more in sum than what waits, and less by rate than both that it would push out.
+/// A large package pays higher total fees, but a lower fee rate, than the two transactions it would
+/// evict.
 ///
 /// ```text
 /// w (0) ── c (50,000)
-/// parent (spends what w spends, 0) ── child (150,000)
+/// parent (conflicts with w, 0) ── child (150,000)
 /// ```
 #[test]
 fn t07_a_pair_is_better_to_mine_than_what_goes_along() {
@@ -468,8 +482,8 @@ fn t07_a_pair_is_better_to_mine_than_what_goes_along() {
 }
 
 /// ```text
-/// waiting (1000)                                  other (0) ─┐
-/// parent (spends what waiting spends, 0) ── child ───────────┘
+/// original (1000)                              other (0) ─┐
+/// parent (conflicts with original, 0) ── child ───────────┘
 /// ```
 #[test]
 fn t07_what_a_child_needs_beside_its_parent_is_told_of_the_child() {

@@ -1,4 +1,4 @@
-//! Laws that hold for any sequence of arrivals, blocks and reorganisations.
+//! Property tests over random sequences of transactions, blocks and reorgs.
 
 use proptest::prelude::*;
 
@@ -6,37 +6,37 @@ use super::model::{COIN_VALUE, Model, first_coin, output, payment};
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
-/// Coins that the chain has at the start.
+/// Number of UTXOs at the start.
 const COINS: u8 = 12;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// A transaction that spends some of the outputs known so far.
+    /// Submit a transaction that spends some of the known outputs.
     Arrive {
         sources: Vec<usize>,
         outputs: u64,
         fee: u64,
         lock: Lock,
     },
-    /// A block of the best of the pool, this many.
+    /// Mine a block with this many of the mempool's best transactions.
     Mine(usize),
-    /// A block with a transaction that nobody has seen, spending one of the chain's coins.
+    /// Mine a block with a transaction that was never in the mempool.
     Surprise(usize),
-    /// A reorganisation: so many blocks go, so many others come.
+    /// Reorg: the numbers of blocks to disconnect and to connect.
     Reorg(usize, usize),
-    /// Time passes, in hours.
+    /// Advance the clock by this many hours.
     Wait(u64),
 }
 
-/// From when on a transaction may be in a block.
+/// The timelock of a generated transaction.
 #[derive(Debug, Clone, Copy)]
 enum Lock {
     None,
-    /// From the next block on.
+    /// A height lock that is just satisfied in the next block.
     Height,
-    /// From the median time of the tip on.
+    /// A time lock that the tip's median time past just satisfies.
     Time,
-    /// When its first coin is so many blocks old.
+    /// A BIP68 relative lock of this many blocks on the first input.
     Age(u32),
 }
 
@@ -60,7 +60,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Every output that a new transaction may try to spend: the first coins, those of the chain now, and those of the pool.
+/// Returns the outputs that a new transaction may try to spend: the initial coins, the current UTXO
+/// set and the mempool's outputs.
 fn known(model: &Model) -> Vec<(OutPoint, u64)> {
     let mut known: Vec<(OutPoint, u64)> = (0..COINS)
         .map(|number| (first_coin(number), COIN_VALUE))
@@ -119,7 +120,11 @@ fn take(model: &mut Model, step: &Step) {
             match model.submit(&tx) {
                 Ok(()) => assert!(model.ids().contains(&tx.txid())),
                 Err(RejectError::Full) => assert!(was_full && !model.ids().contains(&tx.txid())),
-                Err(_) => assert_eq!(model.ids(), before, "a refusal changes nothing"),
+                Err(_) => assert_eq!(
+                    model.ids(),
+                    before,
+                    "a rejection leaves the mempool unchanged"
+                ),
             }
         }
         Step::Mine(count) => mine(model, *count),
@@ -159,7 +164,7 @@ fn surprise(model: &mut Model, which: usize) {
     model.connect(vec![payment(&[coin], &[value])]);
 }
 
-/// Coinbases mature soon, so that some are spent.
+/// Creates a model with a short coinbase maturity, so that some coinbase outputs get spent.
 fn new_model(limited: bool) -> Model {
     let small = Policy {
         max_usage: 20_000,
@@ -183,7 +188,7 @@ proptest! {
         }
     }
 
-    // What a reorganisation cannot have touched stays as it is. Judging it too comes to the same.
+    // Revalidating only the entries a reorg may affect gives the same result as revalidating all.
     #[test]
     fn t10_a_reorganisation_comes_to_the_same_as_judging_everything(
         steps in prop::collection::vec(step(), 1..60),
@@ -210,7 +215,8 @@ proptest! {
         prop_assert_eq!(some, all);
     }
 
-    // Independent transactions with different fee rates: neither the set nor the block depends on who came first.
+    // For independent transactions with distinct fee rates, arrival order affects neither the
+    // mempool's order nor the template.
     #[test]
     fn the_order_of_arrival_does_not_matter(order in Just((0..COINS).collect::<Vec<_>>()).prop_shuffle()) {
         let transactions: Vec<Transaction> = (0..COINS)
@@ -226,7 +232,7 @@ proptest! {
         prop_assert_eq!(template.iter().map(|tx| tx.txid).collect::<Vec<_>>(), best_first);
     }
 
-    // Disconnecting a block of the pool's own and settling gives back what was there before it.
+    // Mining mempool transactions and then disconnecting that block restores the mempool.
     #[test]
     fn a_block_and_its_undoing_change_nothing(steps in prop::collection::vec(step(), 1..30), count in 1..8_usize) {
         let mut model = Model::new(Policy::default(), COINS);

@@ -1,4 +1,4 @@
-//! What the limit of a full mempool means for the process.
+//! Checks the mempool's memory limit against the process's resident memory.
 
 use std::collections::HashMap;
 use std::process::Command;
@@ -10,10 +10,10 @@ use crate::mempool::waiting::Waiting;
 use crate::mempool::{ChainView, Policy, Pool};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script, Txid};
 
-/// Set in the process that is measured: the tests of this one share its memory.
+/// Set in the child process that is measured. Other tests would distort the parent's memory use.
 const MEASURED: &str = "QUARRY_TEST_MEASURED";
 
-/// Resident memory of this process in bytes.
+/// Returns this process's resident memory in bytes.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
@@ -21,7 +21,8 @@ fn resident() -> u64 {
     1024 * kib.unwrap().parse::<u64>().unwrap()
 }
 
-/// Offers `count` payments of one input and two outputs, each of a coin and a key of its own, that pay `fee`.
+/// Submits one transaction per number, paying `fee`. Each has one input and two outputs, with
+/// distinct coins and addresses.
 fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee: u64) {
     let spec = ChainSpec::regtest();
     for number in numbers {
@@ -43,7 +44,7 @@ fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee:
             is_coinbase: false,
         };
         let mut tx = payment(&[outpoint], &[1_000, COIN_VALUE - 1_000 - fee]);
-        // As long as a signature and a key.
+        // The length of a signature and a public key.
         tx.inputs[0].script_sig = Script::from(vec![0; 107]);
         for (of, output) in (1..).zip(&mut tx.outputs) {
             output.script_pubkey = Script::p2pkh(&key(of));
@@ -57,7 +58,7 @@ fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee:
             coins: &HashMap::from([(outpoint, coin)]),
         };
         let txid = tx.txid();
-        // The last of each round find the pool full of their like.
+        // Late in a round, the mempool is full of transactions with the same fee and rejects more.
         if let Ok(candidate) = pool.check(Arc::new(tx), txid, &view, NOW, false) {
             let _ = pool.insert(candidate, NOW);
         }
@@ -65,7 +66,8 @@ fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee:
     }
 }
 
-/// The limit counts an estimate; the process must not take more than that, however long the pool has been full.
+/// The limit applies to an estimate. Real memory use must stay within it, even after prolonged
+/// eviction.
 #[test]
 fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
     if std::env::var_os(MEASURED).is_none() {
@@ -95,7 +97,8 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
     let waiting = Waiting::default();
     let before = resident();
     for (round, fee) in (0..4).zip([1_000, 2_000, 4_000, 8_000]) {
-        // More than fit, so that from the second round on each pushes one out.
+        // Each round overfills the mempool, so from the second round on, insertions cause
+        // evictions.
         offer(
             &mut pool,
             &waiting,
@@ -105,7 +108,7 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
         let taken = resident() - before;
         println!("{taken} bytes for {} estimated, {}", pool.usage, pool.len());
         assert!(pool.usage <= limit && pool.usage > limit - 3_000);
-        // The allocator is not always the same.
+        // Allow 10% for differences between allocators.
         assert!(
             taken <= limit + limit / 10,
             "{taken} bytes, {limit} allowed"

@@ -1,4 +1,4 @@
-//! Laws of the mempool: the pure pool over a made-up chain of coins, and the task over a real chain.
+//! Mempool tests: `Pool` on a simulated UTXO set, and the mempool thread on a real chain.
 
 mod document;
 mod estimates;

@@ -1,4 +1,4 @@
-//! A chain that is only a map of coins, under a pool, and the invariants that must hold after every step.
+//! A `Pool` on a simulated chain that is only a UTXO map, with checks of the mempool's invariants.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use crate::primitives::{
     Script, Transaction, TxIn, TxOut, Txid,
 };
 
-/// What every coin of the chain is worth at the start.
+/// Value of each initial coin, in satoshis.
 pub const COIN_VALUE: u64 = 1_000_000;
-/// The time at the start.
+/// The initial clock value, in Unix seconds.
 pub const NOW: u64 = 2_000_000_000;
 
-/// The key that an output of so many base units pays to.
+/// Returns the key hash that [`make_tx`] uses for an output of `units` satoshis.
 pub fn key_of(units: u64) -> PubkeyHash {
     PubkeyHash::from_bytes([(units % 3) as u8; 20])
 }
 
-/// Nobody checks scripts here, so the scripts are empty.
+/// Builds a transaction with empty input scripts, which the model does not verify.
 pub fn payment(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
     Transaction {
         version: 2,
@@ -51,7 +51,7 @@ pub fn output(tx: &Transaction, vout: u32) -> OutPoint {
     }
 }
 
-/// Number `number` of the coins that the chain has at the start.
+/// Returns the outpoint of the initial coin with this number.
 pub fn first_coin(number: u8) -> OutPoint {
     OutPoint {
         txid: Txid::from_bytes([number; 32]),
@@ -66,7 +66,7 @@ struct Connected {
 
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
 
-/// A pool over a chain of coins.
+/// A pool and the simulated chain under it.
 pub struct Model {
     pub spec: ChainSpec,
     pub pool: Pool,
@@ -74,13 +74,13 @@ pub struct Model {
     pub height: u32,
     pub now: u64,
     blocks: Vec<Connected>,
-    /// The ids in the pool as its events tell them.
+    /// The mempool's txids, reconstructed from its events.
     told: HashSet<Txid>,
     made: u32,
 }
 
 impl Model {
-    /// With `count` coins in the chain.
+    /// Creates a model with `count` initial coins.
     pub fn new(policy: Policy, count: u8) -> Self {
         let coin = Coin {
             value: Amount::from_units(COIN_VALUE).unwrap(),
@@ -121,7 +121,7 @@ impl Model {
         self.pool.ids().collect()
     }
 
-    /// Connects a block of `transactions`, which the chain has the coins for.
+    /// Connects a block of `transactions`, whose inputs must exist.
     pub fn connect(&mut self, transactions: Vec<Transaction>) {
         self.made += 1;
         self.height += 1;
@@ -161,13 +161,14 @@ impl Model {
         self.blocks.push(Connected { block, spent });
     }
 
-    /// Disconnects the tip; the pool settles with [`Model::settle`]. Returns false at the bottom.
+    /// Disconnects the tip, or returns false if no block is left. Call [`Model::revalidate`]
+    /// afterwards.
     pub fn disconnect(&mut self) -> bool {
         let Some(Connected { block, spent }) = self.blocks.pop() else {
             return false;
         };
         self.height -= 1;
-        // A coin made and spent in this block comes back by its spender and goes with its maker.
+        // A coin created and spent within the block is restored here and removed again below.
         self.coins.extend(spent);
         for tx in &block.transactions {
             for (vout, _) in (0..).zip(&tx.outputs) {
@@ -198,7 +199,7 @@ impl Model {
         step(&mut self.pool, &view, self.now, &mut |_| Ok(()));
     }
 
-    /// Panics where an invariant does not hold.
+    /// Asserts all of the mempool's invariants.
     pub fn check(&mut self) {
         self.check_events();
         self.check_graph();
@@ -207,7 +208,7 @@ impl Model {
         self.check_against_chain();
         assert!(
             self.pool.usage <= self.pool.policy.max_usage,
-            "the byte limit"
+            "memory use is within the limit"
         );
         assert_eq!(self.pool.tip(), self.view().tip);
     }
@@ -217,17 +218,18 @@ impl Model {
             match event {
                 MempoolEvent::Added { txid, tx, .. } => {
                     assert_eq!(txid, tx.txid());
-                    assert!(self.told.insert(txid), "told twice");
+                    assert!(self.told.insert(txid), "duplicate Added event");
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    assert!(self.told.remove(&txid), "removed but not there")
+                    assert!(self.told.remove(&txid), "Removed event without Added event")
                 }
             }
         }
         assert_eq!(self.told, self.pool.ids().collect::<HashSet<_>>());
     }
 
-    /// [`Model::check`] while there are priorities, which decide what a template takes.
+    /// Like [`Model::check`], but skips the template checks, because fee deltas can exclude
+    /// transactions.
     pub fn check_graph_with_priorities(&mut self) {
         self.check_events();
         self.check_graph();
@@ -273,13 +275,13 @@ impl Model {
             for (vout, _) in (0..).zip(&entry.tx.outputs) {
                 assert!(
                     !self.coins.contains_key(&OutPoint { txid: *txid, vout }),
-                    "nothing is in the chain"
+                    "no mempool transaction is confirmed"
                 );
             }
         }
     }
 
-    /// What is told of a key is what a look at every transaction finds.
+    /// Asserts that the address index agrees with a scan of all entries.
     fn check_keys(&self) {
         for key in (0..3).map(key_of) {
             let (mut received, mut spent, mut txids) = (0, 0, BTreeSet::new());
@@ -361,13 +363,13 @@ impl Model {
                 assert_eq!(
                     template.len(),
                     all.len(),
-                    "with room for all, all are taken"
+                    "a large enough template includes every transaction"
                 );
             }
         }
     }
 
-    /// The transactions are valid in this order in the next block.
+    /// Asserts that the transactions are valid, in this order, in the next block.
     fn check_block<'a>(&self, transactions: impl Iterator<Item = &'a Transaction>) {
         let mut coins = self.coins.clone();
         let view = self.view();

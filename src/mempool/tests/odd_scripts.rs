@@ -1,4 +1,4 @@
-//! Rows T2 and B25 in policy: hash types, and transactions of 64 bytes.
+//! Sighash types and 64-byte transactions in the mempool (T2 and B25 in `tests/faults.md`).
 
 use super::model::{Model, first_coin, payment};
 use super::reorg::Node;
@@ -8,19 +8,19 @@ use crate::keys::ScriptSigError;
 use crate::mempool::{Policy, RejectError, TxSource};
 use crate::primitives::{COIN, Encode, Script, Transaction};
 
-/// The input script with another hash type behind its signature.
+/// Returns `tx` with the sighash type byte of its first input replaced.
 fn with_hash_type(tx: &Transaction, hash_type: u8) -> Transaction {
     let mut tx = tx.clone();
     let mut script = tx.inputs[0].script_sig.as_bytes().to_vec();
-    // The first byte is the length of signature and hash type.
+    // The first byte is the push length of the signature including its sighash type.
     let at = usize::from(script[0]);
     script[at] = hash_type;
     tx.inputs[0].script_sig = Script::from(script);
     tx
 }
 
-/// T2: of 256 hash types `ALL` alone is taken; the others are refused by name, and are their sender's fault. In blocks the kernel
-/// is asked too (`tests/oracle`).
+/// T2: only `SIGHASH_ALL` is accepted. The other 255 types are rejected with a specific error and
+/// count as misbehavior. `tests/oracle` compares block validation with `bitcoinkernel`.
 #[test]
 fn t02_of_256_hash_types_the_mempool_takes_one() {
     let node = Node::new();
@@ -30,7 +30,7 @@ fn t02_of_256_hash_types_the_mempool_takes_one() {
     for hash_type in (0..=u8::MAX).filter(|hash_type| *hash_type != 1) {
         let other = with_hash_type(&all, hash_type);
         let refused = node.mempool().submit_blocking(other, TxSource::Local);
-        let error = refused.expect_err("it is not ALL");
+        let error = refused.expect_err("only SIGHASH_ALL is accepted");
         assert_eq!(
             error,
             RejectError::Rule(RuleError::InputScript {
@@ -45,8 +45,8 @@ fn t02_of_256_hash_types_the_mempool_takes_one() {
     node.waits(&[&all]);
 }
 
-/// B25: no transaction of 64 bytes is taken, whatever their parts; with a P2PKH output, which alone is taken, none can be so short
-/// (CVE-2017-12842).
+/// B25 (CVE-2017-12842): no 64-byte transaction is accepted. Outputs must be P2PKH, which makes
+/// every valid transaction longer.
 #[test]
 fn b25_no_transaction_of_64_bytes_is_taken() {
     let mut model = Model::new(Policy::default(), 2);

@@ -1,4 +1,4 @@
-//! The task over a real chain: what waits follows the chain's blocks.
+//! Blocks, reorgs and restarts, tested through the mempool thread on a real chain.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use crate::mempool::{
 };
 use crate::primitives::{Block, COIN, OutPoint, Transaction};
 
-/// A chain with a mempool. Both end when it is dropped.
+/// A test chain with a mempool. Both shut down on drop.
 pub struct Node {
     mempool: Option<Running>,
     pub chain: TestChain,
@@ -49,14 +49,14 @@ impl Node {
         assert!(accepted.newly);
     }
 
-    /// Ends the mempool and starts it with its file.
+    /// Stops the mempool, restarts it from `file`, and waits until the file is loaded.
     fn restart(&mut self, file: &Path) {
         self.mempool = None;
         let (chain, clock) = (self.chain.handle().clone(), self.chain.as_clock());
         let started = spawn_with_file(chain, Policy::default(), clock, file.to_owned()).unwrap();
         let end = Instant::now() + Duration::from_secs(60);
         while !started.0.info_blocking().unwrap().is_loaded {
-            assert!(Instant::now() < end, "the file is not taken in");
+            assert!(Instant::now() < end, "timed out loading the mempool file");
             std::thread::yield_now();
         }
         self.mempool = Some(started.into());
@@ -78,7 +78,7 @@ impl Node {
     }
 }
 
-/// What waits when the node stops waits again after the next start, and what a block took meanwhile does not.
+/// A restart restores the mempool, except for transactions that were confirmed in the meantime.
 #[test]
 fn t13_what_waited_is_there_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
@@ -112,7 +112,7 @@ fn t13_what_waited_is_there_after_a_restart() {
     node.waits(&[&child, &other]);
     assert!(node.mempool().save_blocking().unwrap() == file);
 
-    // The parent comes back from its block just before the end.
+    // A reorg re-adds the parent just before shutdown.
     let held = node.mempool().hold_blocking();
     let fifth = node.block(&blocks[3], &[], 8);
     node.block(&fifth, &[], 8);
@@ -122,7 +122,7 @@ fn t13_what_waited_is_there_after_a_restart() {
     node.waits(&[&parent, &child, &other]);
 }
 
-/// Of the payments that a reorganisation had returned, a start kept no more than are taken anew.
+/// A chain re-added by a reorg may exceed the normal ancestor limit. A restart must keep all of it.
 #[test]
 fn t13_a_long_chain_that_came_back_is_there_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
@@ -147,7 +147,7 @@ fn t13_a_long_chain_that_came_back_is_there_after_a_restart() {
     node.waits(&payments);
 }
 
-/// Each start asked for ten blocks more before any fee could be estimated.
+/// Without `fees.dat`, every restart would need ten more blocks before the first estimate.
 #[test]
 fn t13_fee_estimates_are_there_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
@@ -185,7 +185,7 @@ fn a_payment_waits_confirms_and_is_then_known() {
         }],
         &[(3, 49 * COIN)],
     );
-    // The child first: within one batch the order does not matter.
+    // The child comes first: order within a batch does not matter.
     let answers = node.mempool().submit_many_blocking(
         vec![child.clone(), parent.clone()],
         TxSource::Peer("a peer".into()),
@@ -237,11 +237,12 @@ fn a_payment_waits_confirms_and_is_then_known() {
     );
 }
 
-/// A reorganisation brings a payment back, drops what lost its coin, and keeps out what the new branch has or contradicts.
+/// A reorg re-adds a disconnected transaction, evicts entries whose inputs are gone, and does not
+/// re-add transactions that the new branch confirms or double-spends.
 ///
 /// ```text
-/// 1 ── 2 ── 3a {back, lost, both}          (pool: follows lost)
-///       └── 3b {both, other} ── 4b         (other spends what lost spends)
+/// 1 ── 2 ── 3a {back, lost, both}          (mempool: follows, a child of lost)
+///       └── 3b {both, other} ── 4b         (other conflicts with lost)
 /// ```
 #[test]
 fn t10_a_reorganisation_returns_what_is_still_valid() {
@@ -261,7 +262,7 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
         &[(3, COIN)],
     );
     let first = node.block(&blocks[3], &[&back, &lost, &both], 1);
-    // The coin of a block that will be disconnected.
+    // Spends the coinbase of the block that will be disconnected.
     let on_first = pay(1, &[coinbase_coin(&first)], &[(3, COIN)]);
     node.take(&follows);
     node.take(&on_first);
@@ -276,7 +277,8 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
     assert_eq!(error.reject_reason(), "missing-inputs");
 }
 
-/// What was made here lost that mark with its block, and was announced no more when a reorganisation had brought it back.
+/// A local transaction must keep its flag through confirmation and a reorg, or it would no longer
+/// be rebroadcast.
 #[test]
 fn t10_what_was_made_here_is_still_so_when_it_comes_back() {
     let node = Node::new();
@@ -296,7 +298,7 @@ fn t10_what_was_made_here_is_still_so_when_it_comes_back() {
     }
 }
 
-/// Payments of the first two rewards, and one that spends from both.
+/// Returns transactions that spend the first two coinbases, and a child of both.
 fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
     let [one, other] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
     let coins = [&one, &other].map(|tx| OutPoint {
@@ -307,11 +309,11 @@ fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
     [one, other, both]
 }
 
-/// A second reorganisation came before the mempool had taken in the first. What spent a coin of the branch between them was judged
-/// on the last one, where that coin was not yet back, and was lost.
+/// A second reorg happens before the mempool has processed the first. Revalidating at the
+/// intermediate tip would drop `both`, because `other` has not yet been re-added.
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4a {one}                 (pool: other; both, which spends from one and other)
+/// 1 ── 2 ── 3 ── 4a {one}                 (mempool: other; both, a child of one and other)
 ///           ├─── 4b {other} ── 5b
 ///           └─── 4c ── 5c ── 6c
 /// ```
@@ -335,12 +337,13 @@ fn t10_nothing_is_lost_between_two_reorganisations() {
     node.waits(&[&one, &other, &both]);
 }
 
-/// The second reorganisation came while the mempool took in the first, between its look at the tip and at the coins.
+/// A second reorg happens while the mempool processes the first, between its reads of the tip and
+/// of the UTXO set.
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4a {one}                 (pool: other; both, which spends from one and other)
+/// 1 ── 2 ── 3 ── 4a {one}                 (mempool: other; both, a child of one and other)
 ///           ├─── 4b {other} ── 5b
-///           └─── 4c ── 5c ── 6c           (comes when the mempool looks at the clock)
+///           └─── 4c ── 5c ── 6c           (submitted when the mempool reads the clock)
 /// ```
 #[test]
 fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
@@ -350,7 +353,7 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
     let next = Arc::clone(&coming);
     let clock = Arc::new(move || {
         let blocks = std::mem::take(&mut *next.lock().unwrap());
-        // On the mempool's own thread nobody may wait for an answer.
+        // Blocking calls panic inside the mempool thread's runtime, so use another thread.
         std::thread::scope(|scope| {
             for block in blocks {
                 let submitted = scope.spawn(|| handle.submit_block_blocking(block));
@@ -385,12 +388,12 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
     assert_eq!(node.chain.reader().tip().hash, parent);
 }
 
-/// What was accepted for one height is in a block at another, where it may not be: only its scripts were judged for good
-/// (CVE-2026-40880).
+/// Mempool acceptance caches only script validity. A block that includes the transaction at a lower
+/// height must still fail the contextual checks (CVE-2026-40880).
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4           (pool: spends the reward of 2, mature from 5 on)
-///           └── 4b {it} ── 5b
+/// 1 ── 2 ── 3 ── 4           (mempool: spend, of coinbase 2, which matures at 5)
+///           └── 4b {spend} ── 5b
 /// ```
 #[test]
 fn t12_a_block_is_judged_at_its_own_height() {
@@ -444,7 +447,7 @@ fn after_the_end_answers_say_so() {
     assert!(handle.ids_blocking().is_empty() && handle.info_blocking().is_none());
 }
 
-// S2: a panic ends the thread, and its owner learns of it.
+// S2: a panic stops the mempool thread and propagates to the caller of `join`.
 #[test]
 fn s02_a_panic_reaches_whoever_joins() {
     let mut node = Node::new();
@@ -452,16 +455,16 @@ fn s02_a_panic_reaches_whoever_joins() {
     let question = Command::Ask(Box::new(|_| panic!("injected")));
     handle.commands.blocking_send(question).ok().unwrap();
     let joined = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| task.join()));
-    let panic = joined.expect_err("it panicked");
+    let panic = joined.expect_err("join resumes the panic");
     assert_eq!(panic.downcast_ref::<&str>(), Some(&"injected"));
     assert!(handle.ids_blocking().is_empty());
 }
 
-/// The thread is kept busy while more happens than the log of events keeps: it must judge everything anew.
+/// The thread is blocked until the event log overflows, so it must revalidate the whole mempool.
 ///
 /// ```text
-/// pool: confirmed   conflicted   waiting
-/// missed block: confirmed, other (spends what conflicted spends)
+/// mempool: confirmed   conflicted   unaffected
+/// missed block: confirmed, other (conflicts with conflicted)
 /// ```
 #[test]
 fn missed_events_are_made_up_for() {

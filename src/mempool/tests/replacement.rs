@@ -1,11 +1,12 @@
-//! When a transaction may push out others (row T7).
+//! Replace-by-fee rules (T7 in `tests/faults.md`).
 
 use super::model::{COIN_VALUE, first_coin, output, payment};
 use super::rules::{amount, model};
 use crate::mempool::RejectError;
 use crate::primitives::Encode;
 
-/// BIP125's rules 3 and 4, and that the rate must rise: the last version that paid enough stays.
+/// BIP125 rules 3 and 4, and the higher fee rate rule. The original stays until a replacement pays
+/// enough.
 #[test]
 fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
     let mut model = model();
@@ -16,8 +17,14 @@ fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
     assert_eq!(model.submit(&first), Err(RejectError::AlreadyInMempool));
     for (fee, what) in [
         (0, "a lower fee"),
-        (1001, "a higher rate, but less than the step"),
-        (1000 + size - 1, "one unit below the step"),
+        (
+            1001,
+            "a higher rate, but less than the incremental relay fee",
+        ),
+        (
+            1000 + size - 1,
+            "one satoshi short of the incremental relay fee",
+        ),
     ] {
         let error = model.submit(&paying(fee)).unwrap_err();
         assert_eq!(error.reject_reason(), "insufficient fee", "{what}");
@@ -30,11 +37,12 @@ fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
     assert_eq!(model.ids(), [enough.txid()].into());
 }
 
-/// The new one pays more than its direct conflict by rate, but not more than all that would go.
+/// The replacement outbids its direct conflict's fee rate, but must also cover the descendant's
+/// fee.
 ///
 /// ```text
 /// a (1000) ── b (5000)
-/// x (spends what a spends)
+/// x (conflicts with a)
 /// ```
 #[test]
 fn t07_the_fees_of_descendants_are_paid_for_too() {
@@ -54,11 +62,11 @@ fn t07_the_fees_of_descendants_are_paid_for_too() {
     assert_eq!(model.ids(), [rich.txid()].into());
 }
 
-/// What goes along counts by rate, too: the child makes its poor parent worth more than many bytes that pay more in sum.
+/// A large replacement with higher total fees must not evict a CPFP package with a higher fee rate.
 ///
 /// ```text
 /// w (0) ── c (50,000)
-/// x (spends what w spends)
+/// x (conflicts with w)
 /// ```
 #[test]
 fn t07_a_replacement_is_better_to_mine_than_what_goes_along() {
@@ -85,12 +93,13 @@ fn t07_a_replacement_is_better_to_mine_than_what_goes_along() {
     assert_eq!(model.ids(), [small.txid()].into());
 }
 
-/// What stays and pays more is mined before, whatever goes: it lends its rate to nothing.
+/// A surviving high-fee parent would be mined first anyway, so it does not raise the fee rate that
+/// the replacement must beat.
 ///
 /// ```text
 /// stays (300,000) ─┐
 /// w (0) ───────────┴─ c (5,000)
-/// x (spends what w spends: more by rate than w and c together, less than c alone)
+/// x (conflicts with w; its fee rate is above that of w and c together, below that of c)
 /// ```
 #[test]
 fn t07_a_rich_parent_that_stays_does_not_count_for_what_goes() {
@@ -115,7 +124,7 @@ fn t07_a_rich_parent_that_stays_does_not_count_for_what_goes() {
     assert_eq!(model.ids(), [stays.txid(), x.txid()].into());
 }
 
-/// BIP125 rule 2, and that nothing replaces what it depends on.
+/// BIP125 rule 2, and the rule that a transaction cannot replace its own parent.
 #[test]
 fn t07_a_replacement_depends_on_nothing_new() {
     let mut model = model();
@@ -135,7 +144,7 @@ fn t07_a_replacement_depends_on_nothing_new() {
         model.submit(&on_itself),
         Err(RejectError::SpendsReplaced { parent: a.txid() })
     );
-    // What the old one depended on is nothing new.
+    // An unconfirmed parent of the original is allowed.
     let child = payment(&[output(&other, 0)], &[COIN_VALUE - 1000]);
     model.submit(&child).unwrap();
     let better = payment(&[output(&other, 0)], &[COIN_VALUE - 2000]);
@@ -144,7 +153,7 @@ fn t07_a_replacement_depends_on_nothing_new() {
     assert_eq!(model.ids(), [a.txid(), other.txid(), better.txid()].into());
 }
 
-/// BIP125 rule 5: 25 families of 5 are more than 100.
+/// BIP125 rule 5: 25 conflicts with 4 children each exceed the limit of 100.
 #[test]
 fn t07_at_most_a_hundred_are_replaced() {
     let mut model = model();

@@ -1,4 +1,4 @@
-//! Single cases of admission, eviction and selection, with the ids of the rows they cover.
+//! Admission, eviction and selection cases. Test name prefixes refer to `tests/faults.md`.
 
 use super::model::{COIN_VALUE, Model, NOW, first_coin, output, payment};
 use crate::consensus::RuleError;
@@ -68,7 +68,7 @@ fn a_family_is_bounded_in_number_and_bytes() {
             limit: 25
         })
     );
-    // One that takes another's place adds none.
+    // A replacement does not increase the descendant count.
     let instead = payment(&[output(&root, 3)], &[900]);
     model.submit(&instead).unwrap();
     model.check();
@@ -113,11 +113,11 @@ fn what_is_in_the_chain_or_misses_coins_is_told_apart() {
     assert_eq!(model.submit(&parent), Err(RejectError::AlreadyKnown));
 }
 
-/// A block confirms another spender of a coin: ours goes, with what depends on it.
+/// A block confirms a double spend, which evicts the conflicting transaction and its descendants.
 ///
 /// ```text
-/// pool:  a ── b ── c      d
-/// block: x (spends what a spends)
+/// mempool: a ── b ── c      d
+/// block:   x (conflicts with a)
 /// ```
 #[test]
 fn t08_a_confirmed_conflict_takes_the_descendants_along() {
@@ -167,16 +167,16 @@ fn t09_a_full_pool_drops_what_pays_least_and_asks_for_more() {
     let poor = payment(&[first_coin(0)], &[COIN_VALUE - 1]);
     let error = model.submit(&poor).unwrap_err();
     assert!(matches!(error, RejectError::BelowFloor { .. }), "{error:?}");
-    // The floor halves every twelve hours and goes.
+    // The rolling minimum fee halves every twelve hours and eventually drops to zero.
     assert!(model.pool.info(NOW + 12 * 3600).min_fee_rate <= info.min_fee_rate / 2 + 1);
     assert_eq!(model.pool.info(NOW + 30 * 24 * 3600).min_fee_rate, 0);
-    // So it does when blocks have made room.
+    // It also drops to zero once blocks have drained the mempool.
     all.retain(|tx| kept.contains(&tx.txid()));
     model.connect(all);
     assert_eq!(model.pool.info(NOW).min_fee_rate, 0);
 }
 
-// A parent that pays nothing is worth keeping for a child that pays well, and both are mined for it.
+// CPFP: a high-fee child protects its zero-fee parent from eviction and gets both mined.
 #[test]
 fn a_child_pays_for_its_parent() {
     let mut model = Model::new(
@@ -191,7 +191,7 @@ fn a_child_pays_for_its_parent() {
     model.submit(&parent).unwrap();
     model.submit(&child).unwrap();
     for number in 1..20 {
-        // Refused or not does not matter here.
+        // These only create eviction pressure, so the result is irrelevant.
         let _ = model.submit(&payment(&[first_coin(number)], &[COIN_VALUE - 10_000]));
     }
     model.check();
@@ -234,8 +234,8 @@ fn t10_a_long_chain_comes_back_from_a_reorganisation_whole() {
     ));
 }
 
-/// A block may hold a chain of thousands of payments. What lies beyond the limit waits outside, so that letting a block back in
-/// takes time in proportion to its size; nothing of it is lost.
+/// A block can hold a chain of thousands of transactions. Those beyond the ancestor limit are
+/// deferred rather than lost, which keeps re-adding linear in the block size.
 #[test]
 fn t10_a_very_long_chain_comes_back_part_by_part() {
     let mut model = model();
@@ -259,7 +259,7 @@ fn t10_a_very_long_chain_comes_back_part_by_part() {
     assert!(model.pool.is_empty() && !model.pool.has_more_to_return());
 }
 
-/// A node may be stopped at any moment of a reorganisation, and reads the file in its order.
+/// The node can shut down at any point in a reorg, and the mempool file is loaded in order.
 #[test]
 fn t10_what_a_reorganisation_takes_out_is_saved_after_what_it_depends_on() {
     let mut model = model();
@@ -283,7 +283,7 @@ fn t10_what_a_reorganisation_takes_out_is_saved_after_what_it_depends_on() {
     assert_eq!(saved(&model), all);
 }
 
-/// What waits outside does not come back once a block spends its coins otherwise.
+/// A deferred transaction is dropped if a block double-spends its chain.
 #[test]
 fn t10_what_waits_outside_is_judged_when_it_comes() {
     let mut model = model();
@@ -311,7 +311,7 @@ fn t10_what_is_immature_or_not_final_after_a_reorganisation_goes() {
         height: 3,
         is_coinbase: true,
     };
-    // The tip is at 100, so the next block is at 101 and this coinbase 98 deep: two more blocks make it spendable.
+    // At the next height, 101, this coinbase has depth 98. It matures after two more blocks.
     let coinbase = OutPoint {
         txid: Txid::from_bytes([0xcb; 32]),
         vout: 0,
@@ -342,7 +342,7 @@ fn t10_what_is_immature_or_not_final_after_a_reorganisation_goes() {
     assert!(model.pool.is_empty());
 }
 
-/// It counted as waiting in vain for ever, and no fee could be estimated any more.
+/// If the estimator kept tracking it, it would count as overdue forever and block all estimates.
 #[test]
 fn t10_what_does_not_come_back_from_a_reorganisation_waits_no_more() {
     let mut model = model();
@@ -363,10 +363,11 @@ fn t10_what_does_not_come_back_from_a_reorganisation_waits_no_more() {
     assert_eq!(found.map(|found| found.rate), Some(step));
 }
 
-/// It counted as having waited in vain, and spoke against its rate.
+/// A transaction confirmed in a block whose event was missed must not count as a failure for its
+/// fee rate.
 ///
 /// ```text
-/// 101: seen ── 102: missed (nobody tells of it)
+/// 101: seen ── 102: missed (no event)
 /// ```
 #[test]
 fn what_was_confirmed_by_a_missed_block_does_not_speak_against_its_rate() {

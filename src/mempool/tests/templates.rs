@@ -1,4 +1,4 @@
-//! Block templates against the best that there is, found by trying every set.
+//! Block template quality, compared with the optimum found by exhaustive search.
 
 use std::collections::HashMap;
 
@@ -10,9 +10,9 @@ use super::reorg::Node;
 use crate::mempool::Policy;
 use crate::primitives::{OutPoint, Txid};
 
-/// Random mempools, and blocks of different sizes tried on each.
+/// Number of random mempools. Several block sizes are tried on each.
 const POOLS: u64 = 250;
-/// The largest of them: all its sets are tried.
+/// Maximum transactions per mempool, small enough to enumerate every subset.
 const MOST: u64 = 16;
 
 struct Dice(ChaCha8Rng);
@@ -22,7 +22,7 @@ impl Dice {
         self.0.next_u64() % limit
     }
 
-    /// Small numbers as often as large ones.
+    /// Returns a roughly log-uniform number up to `max`.
     fn spread(&mut self, most: u64) -> u64 {
         let most = most.max(1);
         let scale = self.below(u64::from(most.ilog2()) + 1);
@@ -30,8 +30,8 @@ impl Dice {
     }
 }
 
-/// A pool of related transactions of all sizes, fees and numbers of outputs. `dense` is how often an input is one of the pool's own
-/// outputs, in parts of 100.
+/// Builds a mempool of related transactions with random sizes, fees and output counts. `dense` is
+/// the percentage of inputs that spend mempool outputs.
 fn random_pool(dice: &mut Dice, dense: u64) -> Model {
     let policy = Policy {
         max_ancestors: MOST,
@@ -65,11 +65,11 @@ fn random_pool(dice: &mut Dice, dense: u64) -> Model {
     model
 }
 
-/// The highest fees of blocks with room for so many bytes and signature operations, of all sets of transactions that have all they
-/// need.
+/// Returns, for each capacity (bytes, sigops), the highest total fee of any ancestor-closed subset
+/// that fits.
 fn best_fees(model: &Model, rooms: &[(u64, u64)]) -> Vec<u64> {
     let mut entries = model.pool.entries();
-    // Parents before children: what lacks a parent is found when it is added.
+    // Sort parents first, so that a missing parent is detected when its child is added.
     entries.sort_by_key(|entry| entry.ancestors.count);
     let places: HashMap<Txid, usize> = (0..)
         .zip(&entries)
@@ -104,8 +104,8 @@ fn best_fees(model: &Model, rooms: &[(u64, u64)]) -> Vec<u64> {
     best
 }
 
-/// Pools of up to 16 transactions, hardly related or all of one family; blocks from a tenth to nine tenths of the pool, tight in
-/// bytes, in signature operations, or both.
+/// Covers mempools of up to 16 transactions, from mostly unrelated to a single cluster, and blocks
+/// limited by size, sigops or both.
 #[test]
 fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
     let mut worst = (1.0_f64, 0);
@@ -141,7 +141,7 @@ fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
     assert!(worst.0 >= 0.99, "seed {}: {:.5}", worst.1, worst.0);
 }
 
-/// Each child alone would not bring the parent in, all of them do.
+/// No single child pays enough for the parent, but all of them together do.
 ///
 /// ```text
 /// parent (0) ─┬─ child (300)      other (800), twice the size of a child
@@ -169,14 +169,15 @@ fn siblings_pay_for_their_parent_together() {
     model.check();
 }
 
-/// What an operator asks for comes before what pays more, and what is not wanted stays out; sums and orders follow.
+/// A positive fee delta outranks higher fees, and a negative one excludes a transaction. Cached
+/// totals and indexes stay consistent.
 #[test]
 fn priorities_change_the_order_and_nobody_pays_them() {
     let mut model = Model::new(Policy::default(), 40);
     let parent = payment(&[first_coin(0)], &[COIN_VALUE]);
     let child = payment(&[output(&parent, 0)], &[COIN_VALUE - 10]);
     let rich = payment(&[first_coin(1)], &[COIN_VALUE - 5000]);
-    // Given before it comes.
+    // Set the delta before the transaction arrives.
     model.pool.prioritise(child.txid(), 1_000_000).unwrap();
     for tx in [&parent, &child, &rich] {
         model.submit(tx).unwrap();
@@ -198,14 +199,15 @@ fn priorities_change_the_order_and_nobody_pays_them() {
     model.check_graph_with_priorities();
     assert_eq!(order(&model), [(parent, 0), (child, 10)]);
     assert_eq!(model.pool.priorities().len(), 1);
-    // A block takes the priority with the transaction.
+    // Confirmation removes the delta.
     let block = payment(&[first_coin(1)], &[COIN_VALUE - 5000]);
     model.connect(vec![block]);
     assert_eq!(model.pool.priorities(), []);
     model.check();
 }
 
-/// Miners went on with a payment that the operator wanted out of the next block until something else came.
+/// Without a notification, miners would keep using a template with a deprioritised transaction
+/// until the mempool next changed.
 #[test]
 fn whoever_waits_for_changes_is_told_of_priorities() {
     let node = Node::new();

@@ -1,4 +1,4 @@
-//! What decodes and what is refused.
+//! Round trips and rejection of malformed request-response messages.
 
 use super::*;
 use crate::primitives::{CompactTarget, MerkleRoot};
@@ -90,7 +90,7 @@ fn pieces_are_the_same_bytes() {
     }
 }
 
-/// P1: lists of millions of empty entries cost two bytes each on the wire.
+/// P1: empty list entries take only two bytes on the wire, so a small message can hold millions.
 #[test]
 fn p01_lists_are_counted_before_they_are_built() {
     let empty_entries = [0x0a, 0x00].repeat(1_000_000);
@@ -105,7 +105,8 @@ fn p01_lists_are_counted_before_they_are_built() {
     }
 }
 
-/// P12: a locator of 102 hashes, one more than Bitcoin Core takes, and one more than we do.
+/// P12: locators above the limit are rejected, including one of 102 hashes, which exceeds Bitcoin
+/// Core's limit by one.
 #[test]
 fn p12_locators_are_short() {
     for (hashes, taken) in [(MAX_LOCATOR, true), (MAX_LOCATOR + 1, false), (102, false)] {
@@ -120,7 +121,7 @@ fn p12_locators_are_short() {
     }
 }
 
-/// P1: a length of almost 2^32 or 2^64 with nothing behind it.
+/// P1: a length prefix near 2^32 or 2^64, with no data after it.
 #[test]
 fn p01_lying_lengths_are_refused() {
     for length in [
