@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn w01_every_change_of_one_character_is_refused() {
+    fn w01_every_single_character_error_is_rejected() {
         let good = address();
         assert!(Address::parse(&good, 0).is_ok());
         let alphabet = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz0OIl";

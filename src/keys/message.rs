@@ -10,7 +10,7 @@ use super::secp::{PublicKey, SecretKey};
 use crate::primitives::{PubkeyHash, sha256d, write_compact_size};
 
 /// Domain separator that prevents a message signature from being valid for a transaction.
-const HEADING: &[u8] = b"Bitcoin Signed Message:\n";
+const MESSAGE_MAGIC: &[u8] = b"Bitcoin Signed Message:\n";
 /// Header byte for a compressed key, before adding the recovery ID.
 const COMPRESSED: u8 = 31;
 /// Header byte for an uncompressed key, before adding the recovery ID.
@@ -18,8 +18,8 @@ const UNCOMPRESSED: u8 = 27;
 
 /// Returns the digest that is signed for `message`.
 fn message_hash(message: &[u8]) -> [u8; 32] {
-    let mut bytes = Vec::with_capacity(HEADING.len() + message.len() + 10);
-    for part in [HEADING, message] {
+    let mut bytes = Vec::with_capacity(MESSAGE_MAGIC.len() + message.len() + 10);
+    for part in [MESSAGE_MAGIC, message] {
         write_compact_size(part.len(), &mut bytes);
         bytes.extend_from_slice(part);
     }
@@ -60,7 +60,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn only_this_message_and_this_signature_name_the_signer() {
+    fn altered_message_or_signature_does_not_recover_the_signer() {
         let key = SecretKey::from_bytes(&[7; 32]).expect("in range");
         let good = sign_message(&key, b"pay me");
         let signer = key.public_key().pubkey_hash();

@@ -255,26 +255,29 @@ mod tests {
     }
 
     #[test]
-    fn forms_other_than_strict_low_s_der_are_refused() {
+    fn only_strict_low_s_der_is_accepted() {
         let der = key(3).sign(&[5; 32]).to_der();
-        let refused = |bytes: &[u8]| Signature::from_der_strict(bytes).unwrap_err();
+        let rejected = |bytes: &[u8]| Signature::from_der_strict(bytes).unwrap_err();
         for at in [0, 1, 2, 3] {
             let mut wrong = der.clone();
             wrong[at] ^= 0x40;
-            assert_eq!(refused(&wrong), SignatureError::NotStrictDer, "byte {at}");
+            assert_eq!(rejected(&wrong), SignatureError::NotStrictDer, "byte {at}");
         }
         let padded = [&der[..], &[0]].concat();
-        assert_eq!(refused(&padded), SignatureError::NotStrictDer);
-        assert_eq!(refused(&der[..der.len() - 1]), SignatureError::NotStrictDer);
-        assert_eq!(refused(&[]), SignatureError::NotStrictDer);
+        assert_eq!(rejected(&padded), SignatureError::NotStrictDer);
         assert_eq!(
-            refused(&hex::decode("3006020100020101").unwrap()),
+            rejected(&der[..der.len() - 1]),
+            SignatureError::NotStrictDer
+        );
+        assert_eq!(rejected(&[]), SignatureError::NotStrictDer);
+        assert_eq!(
+            rejected(&hex::decode("3006020100020101").unwrap()),
             SignatureError::OutOfRange
         );
         // r = 1, s = order − 1: both in range, but S is high.
         let high =
             "3026020101022100fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364140";
-        assert_eq!(refused(&hex::decode(high).unwrap()), SignatureError::HighS);
+        assert_eq!(rejected(&hex::decode(high).unwrap()), SignatureError::HighS);
     }
 
     #[test]

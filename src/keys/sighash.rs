@@ -100,7 +100,7 @@ mod tests {
     // B23: cached midstates give the same digests as serializing for each input, as Core's
     // `SignatureHash` does.
     #[test]
-    fn b23_shared_prefixes_give_the_digests_of_the_whole_encoding() {
+    fn b23_cached_midstates_match_the_naive_signature_hash() {
         for count in [1, 2, 252, 253, 300] {
             let input = |vout| TxIn {
                 previous_output: OutPoint {

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_one_is_what_all_wallets_write() {
+    fn wif_matches_the_known_vector() {
         assert_eq!(one().to_wif(0x80).as_str(), ONE);
         let read = SecretKey::from_wif(ONE, 0x80).expect("valid WIF");
         assert_eq!(read.public_key(), one().public_key());
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_and_the_key_is_not() {
+    fn errors_identify_the_problem_without_leaking_the_key() {
         let uncompressed = "5HpHagT65TZzG1PH3CSu63k8DbpvD8s5ip4nEB3kEsreAnchuDf";
         for (text, version, error) in [
             (
@@ -110,7 +110,7 @@ mod tests {
             (&ONE[1..], 0x80, WifError::Malformed),
             (&"1".repeat(500), 0x80, WifError::Malformed),
         ] {
-            let found = SecretKey::from_wif(text, version).expect_err("refused");
+            let found = SecretKey::from_wif(text, version).expect_err("invalid WIF");
             assert_eq!(found, error);
             assert!(text.is_empty() || !found.to_string().contains(text));
         }

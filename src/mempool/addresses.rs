@@ -20,21 +20,21 @@ pub struct AddressDelta {
 
 impl AddressDelta {
     /// Maximum length of `txids`. An attacker could send thousands of transactions to one address.
-    pub const MOST: usize = 100;
+    pub const MAX_TXIDS: usize = 100;
 }
 
 /// Maps each address to the mempool transactions that pay it or spend its coins.
 #[derive(Debug, Default)]
-pub(super) struct Keys(BTreeMap<(PubkeyHash, Txid), Share>);
+pub(super) struct AddressIndex(BTreeMap<(PubkeyHash, Txid), Amounts>);
 
 /// The satoshis that one transaction pays to and spends from one address.
 #[derive(Debug, Clone, Copy, Default)]
-struct Share {
+struct Amounts {
     received: u64,
     spent: u64,
 }
 
-impl Keys {
+impl AddressIndex {
     pub(super) fn insert(&mut self, entry: &Entry) {
         for output in &entry.tx.outputs {
             if let (Some(key), Ok(value)) = (output.script_pubkey.as_p2pkh(), output.value.check())
@@ -43,8 +43,8 @@ impl Keys {
             }
         }
         for coin in &entry.spent {
-            let share = self.0.entry((coin.pubkey_hash, entry.txid)).or_default();
-            share.spent += coin.value.units();
+            let amounts = self.0.entry((coin.pubkey_hash, entry.txid)).or_default();
+            amounts.spent += coin.value.units();
         }
     }
 
@@ -61,9 +61,9 @@ impl Keys {
         self.0.clear();
     }
 
-    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Share)> {
+    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
         let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0.range(all).map(|((_, txid), share)| (txid, share))
+        self.0.range(all).map(|((_, txid), amounts)| (txid, amounts))
     }
 }
 
@@ -71,11 +71,11 @@ impl Pool {
     /// Returns the effect of the mempool's transactions on the balance of an address.
     pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
         let mut delta = AddressDelta::default();
-        for (_, share) in self.keys.of(key) {
-            delta.received += u128::from(share.received);
-            delta.spent += u128::from(share.spent);
+        for (_, amounts) in self.keys.of(key) {
+            delta.received += u128::from(amounts.received);
+            delta.spent += u128::from(amounts.spent);
         }
-        let some = self.keys.of(key).take(AddressDelta::MOST);
+        let some = self.keys.of(key).take(AddressDelta::MAX_TXIDS);
         let some = self.in_order(some.map(|(txid, _)| txid));
         delta.txids = some.into_iter().map(|entry| entry.txid).collect();
         delta
@@ -94,18 +94,18 @@ impl Pool {
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, key_of, payment};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, key_of, make_tx};
 
     #[test]
-    fn an_address_with_many_payments_has_an_answer_of_bounded_size() {
+    fn address_delta_lists_a_bounded_number_of_txids() {
         let count = 120;
         let mut model = Model::new(Policy::default(), count);
         for number in 0..count {
-            let tx = payment(&[first_coin(number)], &[COIN_VALUE]);
+            let tx = make_tx(&[initial_coin(number)], &[COIN_VALUE]);
             model.submit(&tx).unwrap();
         }
         let delta = model.pool.address_delta(&key_of(COIN_VALUE));
-        assert_eq!(delta.txids.len(), AddressDelta::MOST);
+        assert_eq!(delta.txids.len(), AddressDelta::MAX_TXIDS);
         let all = model.pool.address_transactions(&key_of(COIN_VALUE));
         assert_eq!(all.len(), usize::from(count));
         assert_eq!(delta.received, u128::from(count) * u128::from(COIN_VALUE));

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::entry::{Arrival, Candidate, Occasion, Package, Replaced};
+use super::entry::{Arrival, Candidate, AdmissionKind, Package, Replaced};
 use super::error::RejectError;
 use super::pool::Pool;
 use super::rate::fee_at;
@@ -35,14 +35,14 @@ pub struct ChainView<'a> {
 }
 
 /// Mempool outputs layered over the chain's UTXOs (Bitcoin Core's `CCoinsViewMemPool`).
-struct Coins<'a> {
+struct MempoolCoins<'a> {
     pool: &'a Pool,
     view: &'a ChainView<'a>,
     /// Outputs of other transactions in the same batch or package.
-    made: Option<&'a HashMap<OutPoint, Coin>>,
+    package_coins: Option<&'a HashMap<OutPoint, Coin>>,
 }
 
-impl Coins<'_> {
+impl MempoolCoins<'_> {
     /// Checks the inputs of `tx` for inclusion in the next block. Returns its fee and the coins it
     /// spends.
     fn spend(&self, tx: &Transaction) -> Result<(Amount, Vec<Coin>), RuleError> {
@@ -56,7 +56,7 @@ impl Coins<'_> {
     }
 }
 
-impl UtxoView for Coins<'_> {
+impl UtxoView for MempoolCoins<'_> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
         match self.pool.entries.get(&outpoint.txid) {
             Some(parent) => {
@@ -74,8 +74,8 @@ impl UtxoView for Coins<'_> {
                 })
             }
             None => {
-                let made = self.made.and_then(|made| made.coin(outpoint));
-                made.or_else(|| self.view.coins.coin(outpoint))
+                let package_coins = self.package_coins.and_then(|package_coins| package_coins.coin(outpoint));
+                package_coins.or_else(|| self.view.coins.coin(outpoint))
             }
         }
     }
@@ -84,14 +84,14 @@ impl UtxoView for Coins<'_> {
 impl Pool {
     /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
     /// own outputs, which reveal whether it is already confirmed.
-    pub fn wanted_coins(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
-        let made = (0..)
+    pub fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+        let created = (0..)
             .zip(&tx.outputs)
             .map(move |(vout, _)| OutPoint { txid, vout });
         tx.inputs
             .iter()
             .map(|input| input.previous_output)
-            .chain(made)
+            .chain(created)
     }
 
     /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
@@ -183,7 +183,7 @@ impl Pool {
             time: now,
             local,
             relay: local,
-            occasion: Occasion::New,
+            kind: AdmissionKind::New,
             max_fee_rate: None,
         };
         self.check_arrival(tx, txid, view, arrival, now)
@@ -197,19 +197,19 @@ impl Pool {
         arrival: Arrival,
         now: u64,
     ) -> Result<Candidate, RejectError> {
-        let mut candidate = self.examine(tx, txid, view, None, arrival)?;
-        candidate.replaced = self.check_place(&candidate, arrival.occasion, now)?;
+        let mut candidate = self.pre_checks(tx, txid, view, None, arrival)?;
+        candidate.replaced = self.check_policy(&candidate, arrival.kind, now)?;
         Ok(candidate)
     }
 
     /// Runs every check except fees, chain limits, conflicts and scripts. `package_coins` holds the
     /// outputs of other transactions in the same batch or package.
-    pub(super) fn examine(
+    pub(super) fn pre_checks(
         &self,
         tx: Arc<Transaction>,
         txid: Txid,
         view: &ChainView<'_>,
-        made: Option<&HashMap<OutPoint, Coin>>,
+        package_coins: Option<&HashMap<OutPoint, Coin>>,
         arrival: Arrival,
     ) -> Result<Candidate, RejectError> {
         self.check_without_coins(
@@ -227,10 +227,10 @@ impl Pool {
         {
             return Err(RejectError::AlreadyKnown);
         }
-        let coins = Coins {
+        let coins = MempoolCoins {
             pool: self,
             view,
-            made,
+            package_coins,
         };
         let (fee, spent) = coins.spend(&tx)?;
         Ok(Candidate {
@@ -252,31 +252,31 @@ impl Pool {
 
     /// Checks fees, conflicts and chain limits, as far as they apply to this kind of admission.
     /// Returns the transactions that the candidate would replace.
-    fn check_place(
+    fn check_policy(
         &self,
         candidate: &Candidate,
-        occasion: Occasion,
+        kind: AdmissionKind,
         now: u64,
     ) -> Result<Replaced, RejectError> {
         let (parents, size) = (&candidate.parents, candidate.size);
         let none = Replaced::default();
-        match occasion {
-            Occasion::Returning => {
+        match kind {
+            AdmissionKind::Readded => {
                 self.check_conflicts(&candidate.tx)?;
                 self.check_ancestors(parents, self.policy.max_returning_ancestors)?;
                 Ok(none)
             }
-            Occasion::InPackage => {
+            AdmissionKind::InPackage => {
                 self.check_conflicts(&candidate.tx)?;
                 self.check_ancestors(parents, self.policy.max_ancestors)?;
-                self.check_family(parents, size, &none)?;
+                self.check_chain_limits(parents, size, &none)?;
                 Ok(none)
             }
-            Occasion::New => {
+            AdmissionKind::New => {
                 self.check_own_fee(candidate, now)?;
                 self.check_ancestors(parents, self.policy.max_ancestors)?;
                 let replaced = self.check_replacement(candidate)?;
-                self.check_family(parents, size, &replaced)?;
+                self.check_chain_limits(parents, size, &replaced)?;
                 Ok(replaced)
             }
         }
@@ -325,54 +325,54 @@ impl Pool {
 
     /// Checks the total ancestor size, and each ancestor's descendant count and size. Transactions
     /// about to be replaced are not counted.
-    fn check_family(
+    fn check_chain_limits(
         &self,
         parents: &BTreeSet<Txid>,
         size: u64,
         replaced: &Replaced,
     ) -> Result<(), RejectError> {
         let policy = &self.policy;
-        let mut above = size;
+        let mut ancestor_size = size;
         for txid in self.ancestors_of(parents) {
             let Some(ancestor) = self.entries.get(&txid) else {
                 continue;
             };
-            above += ancestor.own.size;
-            let mut below = ancestor.descendants;
+            ancestor_size += ancestor.own.size;
+            let mut descendants = ancestor.descendants;
             if !replaced.all.is_empty() {
-                for gone in self.descendants_of(&txid) {
-                    if let Some(gone) = self.entries.get(&gone)
-                        && replaced.all.contains(&gone.txid)
+                for evicted in self.descendants_of(&txid) {
+                    if let Some(evicted) = self.entries.get(&evicted)
+                        && replaced.all.contains(&evicted.txid)
                     {
-                        below.subtract(&gone.own);
+                        descendants.subtract(&evicted.own);
                     }
                 }
             }
-            if below.count + 1 > policy.max_descendants {
+            if descendants.count + 1 > policy.max_descendants {
                 return Err(RejectError::TooManyDescendants {
                     ancestor: txid,
-                    found: below.count + 1,
+                    found: descendants.count + 1,
                     limit: policy.max_descendants,
                 });
             }
-            check_package_size(below.size + size, policy.max_package_size)?;
+            check_package_size(descendants.size + size, policy.max_package_size)?;
         }
-        check_package_size(above, policy.max_package_size)
+        check_package_size(ancestor_size, policy.max_package_size)
     }
 
     /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
     /// the ancestor and descendant limits.
-    pub fn has_room_below(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
-        let here = parents.iter().filter(|txid| self.get(txid).is_some());
-        let parents: BTreeSet<Txid> = here.copied().collect();
+    pub fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        let in_mempool = parents.iter().filter(|txid| self.get(txid).is_some());
+        let parents: BTreeSet<Txid> = in_mempool.copied().collect();
         self.check_ancestors(&parents, self.policy.max_ancestors)
-            .and_then(|()| self.check_family(&parents, size, &Replaced::default()))
+            .and_then(|()| self.check_chain_limits(&parents, size, &Replaced::default()))
             .is_ok()
     }
 
     /// Checks the ancestor and descendant limits for a parent and child with no other mempool
     /// relatives.
-    pub(super) fn check_pair(&self, parent: &Txid, sums: &Package) -> Result<(), RejectError> {
+    pub(super) fn check_pair_limits(&self, parent: &Txid, sums: &Package) -> Result<(), RejectError> {
         let (policy, found) = (&self.policy, sums.count);
         if found > policy.max_ancestors {
             let limit = policy.max_ancestors;
@@ -392,7 +392,7 @@ impl Pool {
 impl Candidate {
     /// Enforces the submitter's `maxfeerate`, in sat/kvB, which guards against a mistyped fee. As
     /// in Bitcoin Core, this check runs last.
-    pub(super) fn check_highest_fee(&self, max_rate: Option<u64>) -> Result<(), RejectError> {
+    pub(super) fn check_max_fee_rate(&self, max_rate: Option<u64>) -> Result<(), RejectError> {
         let Some(max_rate) = max_rate else {
             return Ok(());
         };
@@ -410,7 +410,7 @@ impl Candidate {
 
     /// Rejects a replacement. As in Bitcoin Core, `testmempoolaccept` allows no RBF when it is
     /// given several transactions.
-    pub(super) fn replaces_nothing(&self) -> Result<(), RejectError> {
+    pub(super) fn check_no_replacement(&self) -> Result<(), RejectError> {
         match self.replaced.direct.first() {
             Some(other) => Err(RejectError::ReplacementInPackage { other: *other }),
             None => Ok(()),

@@ -61,7 +61,7 @@ impl Package {
 
 /// Why a transaction is being admitted, which determines the policy checks that apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Occasion {
+pub(super) enum AdmissionKind {
     /// An ordinary submission: all checks apply.
     New,
     /// Part of a CPFP package. Fees are checked for the whole package instead, and RBF is not
@@ -69,7 +69,7 @@ pub(super) enum Occasion {
     InPackage,
     /// Previously confirmed or in the mempool. No minimum fee applies, RBF is not allowed, and the
     /// ancestor limit is higher.
-    Returning,
+    Readded,
 }
 
 /// The circumstances in which a transaction is submitted.
@@ -81,7 +81,7 @@ pub(super) struct Arrival {
     pub(super) local: bool,
     /// Whether it still has to be announced to peers.
     pub(super) relay: bool,
-    pub(super) occasion: Occasion,
+    pub(super) kind: AdmissionKind,
     /// The submitter's `maxfeerate`, in sat/kvB.
     pub(super) max_fee_rate: Option<u64>,
 }
@@ -208,7 +208,7 @@ impl Entry {
 
     /// Returns the sort key for eviction, the descendant score: the higher of the descendant fee
     /// rate and the entry's own (Bitcoin Core, `CompareTxMemPoolEntryByDescendantScore`).
-    pub(super) fn keeping_rank(&self) -> Rank {
+    pub(super) fn eviction_rank(&self) -> Rank {
         self.rank(self.own.rate().max(self.descendants.rate()))
     }
 
@@ -221,7 +221,7 @@ impl Entry {
     }
 
     /// Returns the totals for this transaction alone, using its base fee.
-    pub(super) fn as_paid(&self) -> Package {
+    pub(super) fn base_totals(&self) -> Package {
         Package {
             fee: self.fee.units().into(),
             ..self.own
@@ -241,19 +241,19 @@ impl Entry {
     /// Returns whether, after a reorg, a lock time, relative lock or coinbase maturity might bar
     /// this entry from a block at `height`. `median_time_past` is that of the block's parent. The
     /// entry was valid before the reorg, and the chain below the fork point is unchanged.
-    pub(super) fn may_be_early(
+    pub(super) fn may_be_premature(
         &self,
         spec: &ChainSpec,
         height: u32,
         median_time_past: u32,
     ) -> bool {
-        let is_young = |coin: &Coin| {
+        let is_immature = |coin: &Coin| {
             coin.is_coinbase && height.saturating_sub(coin.height) < spec.coinbase_maturity
         };
-        let waits_for_age = |input: &TxIn| has_relative_lock(self.tx.version, input.sequence);
+        let has_sequence_lock = |input: &TxIn| has_relative_lock(self.tx.version, input.sequence);
         !is_final(&self.tx, height, median_time_past)
-            || self.tx.inputs.iter().any(waits_for_age)
-            || self.spent.iter().any(is_young)
+            || self.tx.inputs.iter().any(has_sequence_lock)
+            || self.spent.iter().any(is_immature)
     }
 
     /// Returns the event that announces this entry's addition.

@@ -255,7 +255,7 @@ impl RejectError {
     /// Returns the category of this rejection.
     pub const fn class(&self) -> RejectClass {
         match self {
-            Self::Rule(error) if is_wrong_everywhere(error) => RejectClass::Invalid,
+            Self::Rule(error) if is_invalid_on_every_branch(error) => RejectClass::Invalid,
             Self::Coinbase => RejectClass::Invalid,
             Self::AlreadyKnown => RejectClass::InChain,
             Self::MissingInputs { .. } => RejectClass::MissingInputs,
@@ -291,13 +291,13 @@ impl RejectError {
     /// A txid commits to the inputs and scripts, so a bad signature or amount is invalid on every
     /// branch. Rejections that depend on the tip, on arrival order or on policy are not
     /// misbehavior.
-    pub fn is_senders_fault(&self) -> bool {
+    pub fn is_misbehavior(&self) -> bool {
         self.class() == RejectClass::Invalid
     }
 }
 
 /// Returns whether a transaction that violates this rule is invalid on every branch.
-const fn is_wrong_everywhere(error: &RuleError) -> bool {
+const fn is_invalid_on_every_branch(error: &RuleError) -> bool {
     match error {
         RuleError::TransactionVersion(_)
         | RuleError::NoInputs

@@ -24,11 +24,11 @@ const BUCKETS: usize = 122;
 const DECAY: f64 = 0.962;
 /// Minimum decayed transaction count for a group of buckets to be meaningful. Lower than in Bitcoin
 /// Core, because private networks have less traffic.
-const ENOUGH: f64 = 3.0;
+const SUFFICIENT_TXS: f64 = 3.0;
 /// Share of transactions that must confirm within the target (Bitcoin Core, `SUCCESS_PCT`).
-const SUCCESS: f64 = 0.85;
+const SUCCESS_THRESHOLD: f64 = 0.85;
 /// After this many blocks, a lack of data is taken to mean that blocks are not full.
-const WARM_UP: u32 = 10;
+const WARM_UP_BLOCKS: u32 = 10;
 
 /// An estimated fee rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,14 +46,14 @@ struct Bucket {
     /// Number of transactions confirmed within 1, 2, … blocks.
     confirmed: Vec<f64>,
     /// Number of transactions that left the mempool, confirmed or not.
-    left: f64,
+    total: f64,
     /// Sum of the fee rates of the transactions that left the mempool.
-    rates: f64,
+    rate_sum: f64,
 }
 
 /// A mempool transaction whose confirmation time is being measured.
 #[derive(Debug, Clone, Copy)]
-struct Waiting {
+struct TrackedTx {
     bucket: usize,
     rate: u64,
     /// Tip height at arrival.
@@ -62,11 +62,11 @@ struct Waiting {
 
 /// The fee rates that met a confirmation target.
 #[derive(Debug, Clone, Copy)]
-enum InTime {
+enum TargetResult {
     /// This fee rate, in sat/kvB, and all higher ones met the target.
-    From(u64),
+    MetFrom(u64),
     /// Even the highest fee rates missed the target.
-    Nobody,
+    Missed,
     /// There is not enough data.
     Unknown,
 }
@@ -75,7 +75,7 @@ enum InTime {
 #[derive(Debug)]
 pub(super) struct Estimator {
     buckets: Vec<Bucket>,
-    waiting: HashMap<Txid, Waiting>,
+    tracked: HashMap<Txid, TrackedTx>,
     height: u32,
     blocks: u32,
 }
@@ -84,12 +84,12 @@ impl Default for Estimator {
     fn default() -> Self {
         let bucket = Bucket {
             confirmed: vec![0.0; MAX_TARGET as usize],
-            left: 0.0,
-            rates: 0.0,
+            total: 0.0,
+            rate_sum: 0.0,
         };
         Self {
             buckets: vec![bucket; BUCKETS],
-            waiting: HashMap::new(),
+            tracked: HashMap::new(),
             height: 0,
             blocks: 0,
         }
@@ -105,12 +105,12 @@ impl Estimator {
 
     /// Starts tracking a new transaction that has no unconfirmed parents. `rate` is in sat/kvB.
     pub(super) fn arrived(&mut self, txid: Txid, rate: u64, height: u32) {
-        let waiting = Waiting {
+        let tracked = TrackedTx {
             bucket: bucket_of(rate),
             rate,
             height,
         };
-        self.waiting.insert(txid, waiting);
+        self.tracked.insert(txid, tracked);
     }
 
     /// Decays the statistics for a new block; call [`Estimator::confirmed`] for its transactions
@@ -121,8 +121,8 @@ impl Estimator {
         }
         (self.height, self.blocks) = (height, self.blocks.saturating_add(1));
         for bucket in &mut self.buckets {
-            bucket.left *= DECAY;
-            bucket.rates *= DECAY;
+            bucket.total *= DECAY;
+            bucket.rate_sum *= DECAY;
             for count in &mut bucket.confirmed {
                 *count *= DECAY;
             }
@@ -131,7 +131,7 @@ impl Estimator {
 
     /// Records that a transaction was confirmed at `height`.
     pub(super) fn confirmed(&mut self, txid: &Txid, height: u32) {
-        let Some(bucket) = self.leave(txid) else {
+        let Some(bucket) = self.record_exit(txid) else {
             return;
         };
         let blocks = height.saturating_sub(bucket.1).max(1);
@@ -145,9 +145,9 @@ impl Estimator {
     /// Records that a transaction left the mempool unconfirmed. It counts as a failure for its fee
     /// rate if it missed at least one block.
     pub(super) fn dropped(&mut self, txid: &Txid) {
-        match self.waiting.get(txid) {
-            Some(waiting) if waiting.height < self.height => {
-                self.leave(txid);
+        match self.tracked.get(txid) {
+            Some(tracked) if tracked.height < self.height => {
+                self.record_exit(txid);
             }
             _ => self.forget(txid),
         }
@@ -155,61 +155,61 @@ impl Estimator {
 
     /// Stops tracking a transaction without recording an outcome.
     pub(super) fn forget(&mut self, txid: &Txid) {
-        self.waiting.remove(txid);
+        self.tracked.remove(txid);
     }
 
     /// Counts a transaction as having left the mempool. Returns its bucket and arrival height.
-    fn leave(&mut self, txid: &Txid) -> Option<(usize, u32)> {
-        let waiting = self.waiting.remove(txid)?;
-        let bucket = &mut self.buckets[waiting.bucket];
-        bucket.left += 1.0;
-        bucket.rates += as_f64(waiting.rate);
-        Some((waiting.bucket, waiting.height))
+    fn record_exit(&mut self, txid: &Txid) -> Option<(usize, u32)> {
+        let tracked = self.tracked.remove(txid)?;
+        let bucket = &mut self.buckets[tracked.bucket];
+        bucket.total += 1.0;
+        bucket.rate_sum += as_f64(tracked.rate);
+        Some((tracked.bucket, tracked.height))
     }
 
     /// Returns the lowest fee rate at and above which transactions confirmed within `target`
     /// blocks, or within the nearest higher target that was met. The rate is 0 if the data rules
     /// out no fee rate. Returns `None` if there is not enough data.
-    fn by_history(&self, target: u32) -> Option<FeeEstimate> {
+    fn estimate_from_history(&self, target: u32) -> Option<FeeEstimate> {
         let mut were_late = false;
         for blocks in target..=MAX_TARGET {
-            match self.in_time(blocks) {
-                InTime::From(rate) => return Some(FeeEstimate { rate, blocks }),
+            match self.check_target(blocks) {
+                TargetResult::MetFrom(rate) => return Some(FeeEstimate { rate, blocks }),
                 // Fall back to the next higher target.
-                InTime::Nobody => were_late = true,
-                InTime::Unknown => break,
+                TargetResult::Missed => were_late = true,
+                TargetResult::Unknown => break,
             }
         }
         // Hardly any transactions were delayed, so blocks are not full.
-        let had_room = self.blocks >= WARM_UP && !were_late;
-        had_room.then_some(FeeEstimate {
+        let blocks_not_full = self.blocks >= WARM_UP_BLOCKS && !were_late;
+        blocks_not_full.then_some(FeeEstimate {
             rate: 0,
             blocks: target,
         })
     }
 
     /// Finds the fee rates that confirmed within `target` blocks.
-    fn in_time(&self, target: u32) -> InTime {
+    fn check_target(&self, target: u32) -> TargetResult {
         let overdue = self.overdue(target);
-        let mut found = InTime::Unknown;
+        let mut found = TargetResult::Unknown;
         let mut group = (0.0, 0.0, 0.0, 0.0);
         for (bucket, late) in self.buckets.iter().zip(&overdue).rev() {
             group.0 += bucket.confirmed[target as usize - 1];
-            group.1 += bucket.left;
+            group.1 += bucket.total;
             group.2 += late;
-            group.3 += bucket.rates;
-            let (confirmed, left, late, rates) = group;
-            if left + late < ENOUGH {
+            group.3 += bucket.rate_sum;
+            let (confirmed, total, late, rate_sum) = group;
+            if total + late < SUFFICIENT_TXS {
                 continue;
             }
-            if confirmed / (left + late) < SUCCESS {
+            if confirmed / (total + late) < SUCCESS_THRESHOLD {
                 return match found {
-                    InTime::From(_) => found,
-                    InTime::Nobody | InTime::Unknown => InTime::Nobody,
+                    TargetResult::MetFrom(_) => found,
+                    TargetResult::Missed | TargetResult::Unknown => TargetResult::Missed,
                 };
             }
             // The group's mean fee rate, excluding overdue transactions.
-            found = InTime::From(as_u64(rates / left));
+            found = TargetResult::MetFrom(as_u64(rate_sum / total));
             group = (0.0, 0.0, 0.0, 0.0);
         }
         found
@@ -218,9 +218,9 @@ impl Estimator {
     /// Counts, per bucket, the mempool transactions that have already missed `target` blocks.
     fn overdue(&self, target: u32) -> Vec<f64> {
         let mut counts = vec![0.0; BUCKETS];
-        for waiting in self.waiting.values() {
-            if self.height.saturating_sub(waiting.height) >= target {
-                counts[waiting.bucket] += 1.0;
+        for tracked in self.tracked.values() {
+            if self.height.saturating_sub(tracked.height) >= target {
+                counts[tracked.bucket] += 1.0;
             }
         }
         counts
@@ -236,35 +236,35 @@ impl Pool {
     /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
     pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
         let target = target.clamp(1, MAX_TARGET);
-        let least = self
+        let minimum = self
             .floor_at(now)
             .max(self.policy.min_relay_fee)
             .max(self.policy.incremental_fee);
         let backlog = self.backlog_rate(u64::from(target) * u64::from(max_block_size));
-        let history = self.estimator.by_history(target);
+        let history = self.estimator.estimate_from_history(target);
         if history.is_none() && backlog.is_none() {
             return None;
         }
         let rate = history.map(|found| found.rate).max(backlog).unwrap_or(0);
         Some(FeeEstimate {
-            rate: rate.max(least),
+            rate: rate.max(minimum),
             blocks: history.map_or(target, |found| found.blocks),
         })
     }
 
     /// Returns a fee rate that outbids all but the best `capacity` bytes of the mempool, or `None`
     /// if the whole mempool fits.
-    fn backlog_rate(&self, room: u64) -> Option<u64> {
-        if self.total.size <= room {
+    fn backlog_rate(&self, capacity: u64) -> Option<u64> {
+        if self.total.size <= capacity {
             return None;
         }
         let mut size = 0;
-        for rank in self.for_mining.iter().rev() {
+        for rank in self.by_ancestor_score.iter().rev() {
             size += self
                 .entries
                 .get(&rank.txid)
                 .map_or(0, |entry| entry.own.size);
-            if size > room {
+            if size > capacity {
                 let step = self.policy.incremental_fee;
                 return Some(rank.rate.per_kilobyte().saturating_add(step));
             }
@@ -308,12 +308,12 @@ mod tests {
     }
 
     fn rate(estimator: &Estimator, target: u32) -> Option<u64> {
-        estimator.by_history(target).map(|found| found.rate)
+        estimator.estimate_from_history(target).map(|found| found.rate)
     }
 
     /// Simulates `blocks` blocks with ten new transactions per fee rate in each. `delay` maps a fee
     /// rate to the blocks it takes to confirm.
-    pub(super) fn run(blocks: u32, rates: &[u64], late: &dyn Fn(u64) -> u32) -> Estimator {
+    pub(super) fn run(blocks: u32, rate_sum: &[u64], delay: &dyn Fn(u64) -> u32) -> Estimator {
         let mut estimator = Estimator::default();
         let mut due: Vec<(u32, Txid)> = Vec::new();
         let mut number = 0;
@@ -325,10 +325,10 @@ mod tests {
                 }
                 *when > height
             });
-            for rate in rates {
+            for rate in rate_sum {
                 for _ in 0..10 {
                     estimator.arrived(txid(number), *rate, height);
-                    due.push((height + late(*rate), txid(number)));
+                    due.push((height + delay(*rate), txid(number)));
                     number += 1;
                 }
             }
@@ -337,31 +337,31 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_rate_that_made_it_in_time_is_found() {
-        let late = |rate: u64| if rate < 5_000 { 6 } else { 1 };
-        let estimator = run(40, &[1_000, 2_000, 5_000, 20_000], &late);
+    fn estimate_is_the_lowest_rate_that_met_the_target() {
+        let delay = |rate: u64| if rate < 5_000 { 6 } else { 1 };
+        let estimator = run(40, &[1_000, 2_000, 5_000, 20_000], &delay);
         assert_eq!(rate(&estimator, 1), Some(5_000));
         assert_eq!(rate(&estimator, 5), Some(5_000));
-        let patient = rate(&estimator, 7).unwrap();
-        assert!(patient <= 1_000, "{patient}");
+        let economical = rate(&estimator, 7).unwrap();
+        assert!(economical <= 1_000, "{economical}");
     }
 
     /// Once every late transaction has confirmed, none is overdue. That must not be read as "any
     /// fee rate meets the target".
     #[test]
-    fn where_nobody_made_it_in_time_the_rate_of_a_later_block_is_told() {
+    fn missed_target_falls_back_to_a_higher_target() {
         let estimator = run(40, &[20_000], &|_| 2);
-        let found = estimator.by_history(2).unwrap();
+        let found = estimator.estimate_from_history(2).unwrap();
         assert!(found.rate >= 19_999 && found.blocks == 2, "{found:?}");
-        assert_eq!(estimator.by_history(1), Some(found));
+        assert_eq!(estimator.estimate_from_history(1), Some(found));
     }
 
     // Estimates are available from the tenth block on, even without any transactions.
     #[test]
-    fn little_is_needed_to_know_something() {
+    fn estimates_are_available_after_warm_up() {
         let mut estimator = Estimator::default();
         assert_eq!(rate(&estimator, 1), None);
-        for height in 1..=WARM_UP {
+        for height in 1..=WARM_UP_BLOCKS {
             estimator.block(height);
         }
         assert_eq!(rate(&estimator, 1), Some(0));
@@ -370,7 +370,7 @@ mod tests {
 
     /// A few unconfirmed transactions that are not yet overdue must not suppress the estimate.
     #[test]
-    fn where_few_pay_the_least_is_enough_until_some_are_overdue() {
+    fn low_traffic_estimates_the_minimum_until_transactions_are_overdue() {
         let mut estimator = Estimator::default();
         for height in 1..=10_000 {
             estimator.block(height);
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_in_vain_speaks_against_its_rate() {
+    fn unconfirmed_transactions_count_against_their_rate() {
         let never = |rate: u64| if rate < 5_000 { 1_000 } else { 1 };
         let estimator = run(30, &[1_000, 9_000], &never);
         assert_eq!(rate(&estimator, MAX_TARGET / 2), Some(9_000));
@@ -395,7 +395,7 @@ mod tests {
 
     // Overdue transactions must not enter the group's mean as if they paid no fee.
     #[test]
-    fn a_few_that_are_overdue_do_not_lower_the_rate() {
+    fn overdue_transactions_do_not_lower_the_estimate() {
         let mut estimator = run(12, &[1_000], &|_| 1);
         for number in 1_000..1_002 {
             estimator.arrived(txid(number), 9_000, 1);
@@ -405,33 +405,33 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_speaks_neither_for_nor_against_its_rate() {
+    fn forgotten_transactions_do_not_affect_statistics() {
         let mut estimator = run(12, &[1_000], &|_| 1);
-        let before = estimator.buckets[bucket_of(1_000)].left;
+        let before = estimator.buckets[bucket_of(1_000)].total;
         for number in 1_000..1_010 {
             estimator.arrived(txid(number), 1_000, 11);
             estimator.forget(&txid(number));
             estimator.confirmed(&txid(number), 12);
             estimator.dropped(&txid(number));
         }
-        assert!((estimator.buckets[bucket_of(1_000)].left - before).abs() < 1e-9);
+        assert!((estimator.buckets[bucket_of(1_000)].total - before).abs() < 1e-9);
     }
 
     #[test]
-    fn a_reorganisation_is_not_counted_twice() {
+    fn repeated_heights_do_not_decay_statistics() {
         let mut estimator = run(12, &[1_000], &|_| 1);
-        let before = estimator.buckets[bucket_of(1_000)].left;
+        let before = estimator.buckets[bucket_of(1_000)].total;
         estimator.block(11);
         estimator.block(12);
-        assert!((estimator.buckets[bucket_of(1_000)].left - before).abs() < 1e-9);
+        assert!((estimator.buckets[bucket_of(1_000)].total - before).abs() < 1e-9);
     }
 
     #[test]
     fn every_rate_has_a_bucket() {
-        let rates = [0, 1, 99, 100, 109, 110, 1_000, 9_999_999, u64::MAX];
-        let places: Vec<usize> = rates.iter().map(|rate| bucket_of(*rate)).collect();
-        assert!(places.is_sorted(), "{places:?}");
-        assert_eq!((places[0], places[8]), (0, BUCKETS - 1));
+        let rate_sum = [0, 1, 99, 100, 109, 110, 1_000, 9_999_999, u64::MAX];
+        let buckets: Vec<usize> = rate_sum.iter().map(|rate| bucket_of(*rate)).collect();
+        assert!(buckets.is_sorted(), "{buckets:?}");
+        assert_eq!((buckets[0], buckets[8]), (0, BUCKETS - 1));
         assert_ne!(bucket_of(1_000), bucket_of(1_200));
     }
 }

@@ -5,11 +5,11 @@ use crate::chain::RemovalReason;
 use crate::primitives::Txid;
 
 /// Seconds in which the floor halves (Bitcoin Core, `ROLLING_FEE_HALFLIFE`).
-const FLOOR_HALF_LIFE: u64 = 12 * 3600;
+const ROLLING_FEE_HALF_LIFE: u64 = 12 * 3600;
 
 /// What was last evicted, so that its like is not taken again at once.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Floor {
+pub(super) struct RollingMinFee {
     /// In base units for 1000 bytes.
     rate: u64,
     /// When it was set, in seconds since 1970.
@@ -23,7 +23,7 @@ impl Pool {
         if self.usage < self.policy.max_usage / 2 {
             return 0;
         }
-        let halvings = now.saturating_sub(self.floor.since) / FLOOR_HALF_LIFE;
+        let halvings = now.saturating_sub(self.floor.since) / ROLLING_FEE_HALF_LIFE;
         let rate = u32::try_from(halvings)
             .ok()
             .and_then(|halvings| self.floor.rate.checked_shr(halvings))
@@ -36,10 +36,10 @@ impl Pool {
     }
 
     /// Removes what pays least, with what depends on it, until the limit holds. Returns what went.
-    pub(super) fn make_room(&mut self, now: u64) -> Vec<Txid> {
-        let mut gone = Vec::new();
+    pub(super) fn trim_to_size(&mut self, now: u64) -> Vec<Txid> {
+        let mut evicted = Vec::new();
         while self.usage > self.policy.max_usage {
-            let Some(worst) = self.for_keeping.first().copied() else {
+            let Some(worst) = self.by_descendant_score.first().copied() else {
                 break;
             };
             let rate = self
@@ -49,13 +49,13 @@ impl Pool {
             let floor = rate
                 .saturating_add(self.policy.incremental_fee)
                 .max(self.floor_at(now));
-            self.floor = Floor {
+            self.floor = RollingMinFee {
                 rate: floor,
                 since: now,
             };
-            gone.extend(self.unlink_with_descendants(&worst.txid));
+            evicted.extend(self.unlink_with_descendants(&worst.txid));
         }
-        gone
+        evicted
     }
 
     /// Removes what has waited too long, with what depends on it. `now` is in seconds since 1970.

@@ -12,12 +12,12 @@ use super::error::RejectError;
 use super::estimate::FeeEstimate;
 use super::orphans::{OrphanInfo, PeerName};
 use super::pool::{MempoolInfo, Pool};
-use super::portion::{Cursor, Portion};
+use super::portion::{Cursor, Page};
 use super::priority::{Priority, TooManyPriorities};
 use super::rate::FeeRate;
 use super::saved::{self, Saved};
 use super::select::TemplateTransactions;
-use super::waiting::Waiting;
+use super::waiting::ReadView;
 use crate::chain::Clock;
 use crate::primitives::{Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid};
 
@@ -32,14 +32,14 @@ pub enum TxSource {
 
 /// A transaction to submit, with an optional fee limit.
 #[derive(Debug, Clone)]
-pub struct Offer {
+pub struct TxSubmission {
     /// The transaction.
     pub tx: Arc<Transaction>,
     /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
     pub max_fee_rate: Option<u64>,
 }
 
-impl Offer {
+impl TxSubmission {
     /// Creates a submission without a fee limit.
     pub const fn new(tx: Arc<Transaction>) -> Self {
         Self {
@@ -64,7 +64,7 @@ pub struct Accepted {
 
 /// The result of submitting a package.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PackageAnswer {
+pub struct PackageResult {
     /// The result for each transaction, in submission order.
     pub answers: Vec<Result<Accepted, RejectError>>,
     /// The transactions accepted on their combined fee rate, because some paid too little alone.
@@ -75,9 +75,9 @@ pub struct PackageAnswer {
     pub replaced: Vec<Txid>,
 }
 
-impl PackageAnswer {
+impl PackageResult {
     /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
-    pub(super) fn refused(count: usize) -> Self {
+    pub(super) fn stopped(count: usize) -> Self {
         Self {
             answers: vec![Err(RejectError::Stopped); count],
             together: Vec::new(),
@@ -88,7 +88,7 @@ impl PackageAnswer {
 }
 
 /// A read-only closure that runs on the mempool thread.
-type Question = Box<dyn FnOnce(&Pool) + Send>;
+type Query = Box<dyn FnOnce(&Pool) + Send>;
 
 /// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,19 +103,19 @@ pub(super) enum Mode {
 }
 
 /// A batch of transactions, with their txids, for the mempool thread to process.
-pub(super) struct Submission {
-    pub(super) offers: Vec<(Txid, Offer)>,
+pub(super) struct BatchRequest {
+    pub(super) submissions: Vec<(Txid, TxSubmission)>,
     pub(super) source: TxSource,
     pub(super) mode: Mode,
-    pub(super) reply: oneshot::Sender<PackageAnswer>,
+    pub(super) reply: oneshot::Sender<PackageResult>,
 }
 
 /// A request to the mempool thread.
 pub(super) enum Command {
     /// Validate transactions and accept the valid ones.
-    Submit(Submission),
+    Submit(BatchRequest),
     /// Run a read-only query.
-    Ask(Question),
+    Query(Query),
     /// Add to a transaction's fee delta.
     Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
     /// Validate transactions read from a mempool file, and reply when all are processed.
@@ -141,109 +141,109 @@ pub struct MempoolHandle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) changed: watch::Receiver<u64>,
     pub(super) clock: Clock,
-    pub(super) waiting: Waiting,
+    pub(super) read_view: ReadView,
 }
 
 /// Defines the async and the blocking form of a query.
-macro_rules! question {
-    ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $answer:ty, |$pool:ident| $body:expr) => {
+macro_rules! query {
+    ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $output:ty, |$pool:ident| $body:expr) => {
         $(#[$doc])*
-        pub async fn $name(&self, $($arg: $type),*) -> $answer {
-            let (question, answer) = ask(move |$pool: &Pool| $body);
-            match self.commands.send(question).await {
-                Ok(()) => answer.await.unwrap_or_default(),
-                Err(_) => <$answer>::default(),
+        pub async fn $name(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.send(query).await {
+                Ok(()) => response.await.unwrap_or_default(),
+                Err(_) => <$output>::default(),
             }
         }
 
         #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
-        pub fn $blocking(&self, $($arg: $type),*) -> $answer {
-            let (question, answer) = ask(move |$pool: &Pool| $body);
-            match self.commands.blocking_send(question) {
-                Ok(()) => answer.blocking_recv().unwrap_or_default(),
-                Err(_) => <$answer>::default(),
+        pub fn $blocking(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.blocking_send(query) {
+                Ok(()) => response.blocking_recv().unwrap_or_default(),
+                Err(_) => <$output>::default(),
             }
         }
     };
 }
 
-fn ask<A: Send + 'static>(
-    question: impl FnOnce(&Pool) -> A + Send + 'static,
+fn query_command<A: Send + 'static>(
+    query: impl FnOnce(&Pool) -> A + Send + 'static,
 ) -> (Command, oneshot::Receiver<A>) {
-    let (reply, answer) = oneshot::channel();
-    let question = move |pool: &Pool| {
+    let (reply, response) = oneshot::channel();
+    let query = move |pool: &Pool| {
         // The caller may have dropped the receiver.
-        let _ = reply.send(question(pool));
+        let _ = reply.send(query(pool));
     };
-    (Command::Ask(Box::new(question)), answer)
+    (Command::Query(Box::new(query)), response)
 }
 
 impl MempoolHandle {
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
     /// stale; [`MempoolHandle::get`] is exact.
     #[must_use]
-    pub fn glimpse(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        self.waiting.get(txid)
+    pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.read_view.get(txid)
     }
 
-    question! {
+    query! {
         /// Returns a transaction if it is in the mempool.
         get, get_blocking, (txid: Txid) -> Option<Arc<Transaction>>, |pool| pool.get(&txid).cloned()
     }
-    question! {
+    query! {
         /// Returns whether a transaction is in the mempool.
         contains, contains_blocking, (txid: Txid) -> bool, |pool| pool.get(&txid).is_some()
     }
-    question! {
+    query! {
         /// Returns all txids, highest ancestor score first.
         ids, ids_blocking, () -> Vec<Txid>, |pool| pool.ids().collect()
     }
-    question! {
+    query! {
         /// Returns the `count` txids with the highest ancestor scores, highest first.
         first_ids, first_ids_blocking, (count: usize) -> Vec<Txid>, |pool| pool.ids().take(count).collect()
     }
-    question! {
+    query! {
         /// Returns the details of a mempool transaction.
         entry, entry_blocking, (txid: Txid) -> Option<EntryInfo>, |pool| pool.entry(&txid)
     }
-    question! {
+    query! {
         /// Returns the details of all transactions, highest ancestor score first.
         entries, entries_blocking, () -> Vec<EntryInfo>, |pool| pool.entries()
     }
-    question! {
+    query! {
         /// Returns all transactions with their arrival times in Unix seconds, parents before
         /// children.
         transactions, transactions_blocking, () -> Vec<(Txid, Arc<Transaction>, u64)>, |pool| pool.transactions()
     }
-    question! {
+    query! {
         /// Returns the locally submitted transactions, parents before children.
-        own_transactions, own_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.own_transactions()
+        local_transactions, local_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.local_transactions()
     }
-    question! {
+    query! {
         /// Returns one page of the mempool; see [`Pool::page`].
-        portion, portion_blocking, (after: Option<Cursor>, max_bytes: u64) -> Portion, |pool| pool.portion(after, max_bytes)
+        page, page_blocking, (after: Option<Cursor>, max_bytes: u64) -> Page, |pool| pool.page(after, max_bytes)
     }
-    question! {
+    query! {
         /// Returns the mempool transaction that spends an outpoint.
         spends, spends_blocking, (outpoint: OutPoint) -> Option<Txid>, |pool| pool.spender(&outpoint)
     }
-    question! {
+    query! {
         /// Returns the effect of the mempool's transactions on the balance of an address.
         address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
     }
-    question! {
+    query! {
         /// Returns the transactions that pay an address or spend its coins, parents before
         /// children.
         address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
         |pool| pool.address_transactions(&key)
     }
-    question! {
+    query! {
         /// Looks up transactions by BIP152 short ID; see [`Pool::by_short_ids`]. Returns an empty
         /// list once the mempool has stopped.
         by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
         |pool| pool.by_short_ids(&key, &ids)
     }
-    question! {
+    query! {
         /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
         /// once the mempool has stopped.
         template, template_blocking, (max_bytes: u64, max_sigops: u64) -> Option<TemplateTransactions>,
@@ -252,47 +252,47 @@ impl MempoolHandle {
 
     /// Returns mempool statistics, or `None` once the mempool has stopped.
     pub async fn info(&self) -> Option<MempoolInfo> {
-        let (question, answer) = self.ask_info();
-        self.commands.send(question).await.ok()?;
-        answer.await.ok()
+        let (query, response) = self.info_command();
+        self.commands.send(query).await.ok()?;
+        response.await.ok()
     }
 
     /// Blocking form of [`Self::info`].
     pub fn info_blocking(&self) -> Option<MempoolInfo> {
-        let (question, answer) = self.ask_info();
-        self.commands.blocking_send(question).ok()?;
-        answer.blocking_recv().ok()
+        let (query, response) = self.info_command();
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
     }
 
-    fn ask_info(&self) -> (Command, oneshot::Receiver<MempoolInfo>) {
+    fn info_command(&self) -> (Command, oneshot::Receiver<MempoolInfo>) {
         let now = (self.clock)();
-        ask(move |pool| pool.info(now))
+        query_command(move |pool| pool.info(now))
     }
 
-    question! {
+    query! {
         /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
         ancestors, ancestors_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.ancestors(&txid)
     }
-    question! {
+    query! {
         /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
         descendants, descendants_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.descendants(&txid)
     }
-    question! {
+    query! {
         /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
         /// within the ancestor and descendant limits.
-        has_room_below, has_room_below_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
-        |pool| pool.has_room_below(&parents, size)
+        fits_chain_limits, fits_chain_limits_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
+        |pool| pool.fits_chain_limits(&parents, size)
     }
-    question! {
+    query! {
         /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
         ids_at, ids_at_blocking, () -> (Vec<Txid>, u64), |pool| (pool.ids().collect(), pool.sequence())
     }
-    question! {
+    query! {
         /// Returns the mempool transaction, if any, that spends each outpoint.
         spenders, spenders_blocking, (outpoints: Vec<OutPoint>) -> Vec<Option<Txid>>,
         |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
     }
-    question! {
+    query! {
         /// Returns all fee deltas set by `prioritisetransaction`.
         priorities, priorities_blocking, () -> Vec<Priority>, |pool| pool.priorities()
     }
@@ -307,7 +307,7 @@ impl MempoolHandle {
         tx: impl Into<Arc<Transaction>>,
         source: TxSource,
     ) -> Result<Accepted, RejectError> {
-        only(self.submit_many(vec![tx.into()], source).await)
+        single_result(self.submit_many(vec![tx.into()], source).await)
     }
 
     /// Blocking form of [`Self::submit`].
@@ -319,7 +319,7 @@ impl MempoolHandle {
         tx: impl Into<Arc<Transaction>>,
         source: TxSource,
     ) -> Result<Accepted, RejectError> {
-        only(self.submit_many_blocking(vec![tx.into()], source))
+        single_result(self.submit_many_blocking(vec![tx.into()], source))
     }
 
     /// Submits a batch, which is faster than one at a time because signatures are verified in
@@ -329,16 +329,16 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let offers = transactions.into_iter().map(|tx| Offer::new(tx.into()));
-        let (command, answer, count) = submission(offers.collect(), source, Mode::Each);
+        let submissions = transactions.into_iter().map(|tx| TxSubmission::new(tx.into()));
+        let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
         match self.commands.send(command).await {
             Ok(()) => {
-                answer
+                response
                     .await
-                    .unwrap_or_else(|_| PackageAnswer::refused(count))
+                    .unwrap_or_else(|_| PackageResult::stopped(count))
                     .answers
             }
-            Err(_) => PackageAnswer::refused(count).answers,
+            Err(_) => PackageResult::stopped(count).answers,
         }
     }
 
@@ -348,51 +348,51 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let offers = transactions.into_iter().map(|tx| Offer::new(tx.into()));
-        self.offer_blocking(offers.collect(), source)
+        let submissions = transactions.into_iter().map(|tx| TxSubmission::new(tx.into()));
+        self.submit_with_fee_limits_blocking(submissions.collect(), source)
     }
 
     /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
-    pub fn offer_blocking(
+    pub fn submit_with_fee_limits_blocking(
         &self,
-        offers: Vec<Offer>,
+        submissions: Vec<TxSubmission>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submission(offers, source, Mode::Each))
+        self.send_blocking(submit_command(submissions, source, Mode::Each))
             .answers
     }
 
     /// Validates each transaction as if the earlier ones were accepted, without changing the
     /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
     /// [`RejectError::AlreadyInMempool`].
-    pub fn test_accept_blocking(&self, offers: Vec<Offer>) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submission(offers, TxSource::Local, Mode::DryRun))
+    pub fn test_accept_blocking(&self, submissions: Vec<TxSubmission>) -> Vec<Result<Accepted, RejectError>> {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::DryRun))
             .answers
     }
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
     /// little alone are accepted only if the child pays for them.
-    pub fn submit_package_blocking(&self, offers: Vec<Offer>) -> PackageAnswer {
-        self.send_blocking(submission(offers, TxSource::Local, Mode::Package))
+    pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::Package))
     }
 
     fn send_blocking(
         &self,
-        (command, answer, count): (Command, oneshot::Receiver<PackageAnswer>, usize),
-    ) -> PackageAnswer {
+        (command, response, count): (Command, oneshot::Receiver<PackageResult>, usize),
+    ) -> PackageResult {
         match self.commands.blocking_send(command) {
-            Ok(()) => answer
+            Ok(()) => response
                 .blocking_recv()
-                .unwrap_or_else(|_| PackageAnswer::refused(count)),
-            Err(_) => PackageAnswer::refused(count),
+                .unwrap_or_else(|_| PackageResult::stopped(count)),
+            Err(_) => PackageResult::stopped(count),
         }
     }
 
     /// Returns the orphan transactions, oldest first.
     pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         match self.commands.blocking_send(Command::Orphans(reply)) {
-            Ok(()) => answer.blocking_recv().unwrap_or_default(),
+            Ok(()) => response.blocking_recv().unwrap_or_default(),
             Err(_) => Vec::new(),
         }
     }
@@ -403,12 +403,12 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
         self.commands
             .blocking_send(Command::Prioritise(txid, delta, reply))
             .map_err(|_| stopped())?;
-        let result = answer.blocking_recv().map_err(|_| stopped())?;
+        let result = response.blocking_recv().map_err(|_| stopped())?;
         result.map_err(|error| error.to_string())
     }
 
@@ -416,9 +416,9 @@ impl MempoolHandle {
     /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
     pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
         let now = (self.clock)();
-        let (question, answer) = ask(move |pool| pool.estimate_fee(target, max_block_size, now));
-        self.commands.blocking_send(question).ok()?;
-        answer.blocking_recv().ok()?
+        let (query, response) = query_command(move |pool| pool.estimate_fee(target, max_block_size, now));
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()?
     }
 
     /// Writes the mempool file now, as at shutdown, and returns its path.
@@ -426,12 +426,12 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if no file is configured, the write fails or the mempool has stopped.
     pub fn save_blocking(&self) -> Result<PathBuf, String> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
         self.commands
             .blocking_send(Command::Save(reply))
             .map_err(|_| stopped())?;
-        answer.blocking_recv().unwrap_or_else(|_| Err(stopped()))
+        response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
     }
 
     /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
@@ -444,23 +444,23 @@ impl MempoolHandle {
         if !path.is_file() {
             return Err(format!("file not found: {}", path.display()));
         }
-        let (mut found, damage) = saved::load(path)
+        let (mut saved_txs, corruption) = saved::load(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        if let Some(damage) = damage {
-            return Err(format!("{} is corrupt: {damage}", path.display()));
+        if let Some(corruption) = corruption {
+            return Err(format!("{} is corrupt: {corruption}", path.display()));
         }
         let now = (self.clock)();
-        for saved in &mut found {
+        for saved in &mut saved_txs {
             if as_new {
                 saved.time = now;
             }
             saved.priority = 0;
         }
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let stopped = |_| RejectError::Stopped.to_string();
-        let sent = self.commands.blocking_send(Command::Restore(found, reply));
+        let sent = self.commands.blocking_send(Command::Restore(saved_txs, reply));
         sent.map_err(|_| RejectError::Stopped.to_string())?;
-        answer.blocking_recv().map_err(stopped)
+        response.blocking_recv().map_err(stopped)
     }
 
     /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
@@ -482,25 +482,25 @@ impl MempoolHandle {
 }
 
 /// Builds a submit command. Also returns the reply receiver and the number of transactions.
-fn submission(
-    offers: Vec<Offer>,
+fn submit_command(
+    submissions: Vec<TxSubmission>,
     source: TxSource,
     mode: Mode,
-) -> (Command, oneshot::Receiver<PackageAnswer>, usize) {
-    let (reply, answer) = oneshot::channel();
-    let count = offers.len();
+) -> (Command, oneshot::Receiver<PackageResult>, usize) {
+    let (reply, response) = oneshot::channel();
+    let count = submissions.len();
     // Hash on the caller's thread, to keep this work off the single mempool thread.
-    let offers = offers.into_iter().map(|offer| (offer.tx.txid(), offer));
-    let command = Command::Submit(Submission {
-        offers: offers.collect(),
+    let submissions = submissions.into_iter().map(|submission| (submission.tx.txid(), submission));
+    let command = Command::Submit(BatchRequest {
+        submissions: submissions.collect(),
         source,
         mode,
         reply,
     });
-    (command, answer, count)
+    (command, response, count)
 }
 
-fn only(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
+fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
     answers
         .into_iter()
         .next()

@@ -18,7 +18,7 @@
 //! | `select` | what a block takes |
 //! | `orphans` | what came before its parents |
 //! | `estimate` | the fee rate that gets into one of the next blocks |
-//! | `portion` | what waits, told piece by piece |
+//! | `page` | what waits, told piece by piece |
 //! | `short_ids` | the transactions of an announced block |
 //! | `saved` | the file from one run to the next |
 //! | `handle`, `task` | the thread and how to ask it |
@@ -30,6 +30,7 @@
 
 mod addresses;
 mod admission;
+mod compat;
 mod entry;
 mod error;
 mod estimate;
@@ -58,15 +59,18 @@ pub use admission::ChainView;
 pub use entry::{Candidate, EntryInfo, Package};
 pub use error::{MempoolError, RejectClass, RejectError};
 pub use estimate::{FeeEstimate, MAX_TARGET};
-pub use handle::{Accepted, MempoolHandle, Offer, PackageAnswer, TxSource};
+pub use handle::{Accepted, MempoolHandle, TxSubmission, PackageResult, TxSource};
 pub use orphans::{OrphanInfo, PeerName};
 pub use policy::Policy;
 pub use pool::{MempoolInfo, Pool};
-pub use portion::{Cursor, Portion};
+pub use portion::{Cursor, Page};
 pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
 pub use saved::{Saved, read_saved, write_saved};
 pub use select::{TemplateTransactions, TemplateTx};
-pub use task::{MempoolTask, damaged_files, spawn, spawn_with_file};
+pub use task::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 
 pub use crate::chain::{MempoolEvent, RemovalReason};
+
+#[allow(deprecated)]
+pub use compat::*;

@@ -21,9 +21,9 @@ pub type PeerName = Arc<str>;
 
 /// Maximum orphans per peer (Bitcoin Core, `DEFAULT_MAX_ORPHAN_TRANSACTIONS`). Above it, the peer's
 /// oldest orphan is evicted.
-pub(super) const MAX_OF_PEER: usize = 100;
+pub(super) const MAX_PER_PEER: usize = 100;
 /// Maximum orphan bytes per peer: four transactions of the maximum relay size.
-pub(super) const MAX_BYTES_OF_PEER: usize = 400_000;
+pub(super) const MAX_BYTES_PER_PEER: usize = 400_000;
 /// Maximum orphans in total. Above it, the peer using the most bytes loses its oldest orphan.
 pub(super) const MAX_ORPHANS: usize = 3_000;
 /// Maximum orphan bytes in total.
@@ -31,10 +31,10 @@ pub(super) const MAX_BYTES: usize = 10_000_000;
 /// Seconds until an orphan expires (Bitcoin Core, `ORPHAN_TX_EXPIRE_TIME`).
 const EXPIRY: u64 = 20 * 60;
 /// Maximum orphans revalidated in one batch, so that other work can run in between.
-pub(super) const PORTION: usize = 20;
+pub(super) const BATCH_SIZE: usize = 20;
 /// Maximum inputs in one batch, about 20 ms of signature checks. A single larger orphan forms a
 /// batch of its own.
-const PORTION_INPUTS: usize = 250;
+const BATCH_INPUTS: usize = 250;
 
 #[derive(Debug)]
 struct Orphan {
@@ -61,7 +61,7 @@ pub struct OrphanInfo {
 
 /// The orphans charged to one peer.
 #[derive(Debug, Default)]
-struct Account {
+struct PeerUsage {
     /// Txids by sequence number, oldest first.
     orphans: BTreeMap<u64, Txid>,
     bytes: usize,
@@ -69,29 +69,29 @@ struct Account {
 
 /// Orphan storage with per-peer accounting (Bitcoin Core's `TxOrphanage`).
 #[derive(Debug, Default)]
-pub(super) struct Orphans {
+pub(super) struct Orphanage {
     orphans: HashMap<Txid, Orphan>,
-    accounts: BTreeMap<PeerName, Account>,
-    waiting_for: HashMap<Txid, BTreeSet<Txid>>,
+    accounts: BTreeMap<PeerName, PeerUsage>,
+    by_parent: HashMap<Txid, BTreeSet<Txid>>,
     /// Queue of orphans to revalidate.
     ready: VecDeque<Txid>,
     bytes: usize,
-    numbers: u64,
+    next_number: u64,
 }
 
-impl Orphans {
+impl Orphanage {
     /// Stores an orphan. Duplicates, and transactions larger than a peer's whole quota, are
     /// ignored.
-    pub(super) fn keep(&mut self, txid: Txid, tx: Arc<Transaction>, peer: &PeerName, now: u64) {
+    pub(super) fn insert(&mut self, txid: Txid, tx: Arc<Transaction>, peer: &PeerName, now: u64) {
         let bytes = tx.encoded_len();
-        if bytes > MAX_BYTES_OF_PEER || self.orphans.contains_key(&txid) {
+        if bytes > MAX_BYTES_PER_PEER || self.orphans.contains_key(&txid) {
             return;
         }
         for parent in parents(&tx) {
-            self.waiting_for.entry(parent).or_default().insert(txid);
+            self.by_parent.entry(parent).or_default().insert(txid);
         }
-        let number = self.numbers;
-        self.numbers += 1;
+        let number = self.next_number;
+        self.next_number += 1;
         let account = self.accounts.entry(Arc::clone(peer)).or_default();
         account.orphans.insert(number, txid);
         account.bytes += bytes;
@@ -111,26 +111,26 @@ impl Orphans {
 
     fn limit_peer(&mut self, peer: &PeerName) {
         while let Some(account) = self.accounts.get(peer)
-            && (account.orphans.len() > MAX_OF_PEER || account.bytes > MAX_BYTES_OF_PEER)
+            && (account.orphans.len() > MAX_PER_PEER || account.bytes > MAX_BYTES_PER_PEER)
         {
-            self.drop_oldest_of(&Arc::clone(peer));
+            self.evict_oldest(&Arc::clone(peer));
         }
     }
 
     fn limit_all(&mut self) {
         while self.orphans.len() > MAX_ORPHANS || self.bytes > MAX_BYTES {
-            let most = self
+            let largest = self
                 .accounts
                 .iter()
                 .max_by_key(|(_, account)| account.bytes);
-            let Some((peer, _)) = most else {
+            let Some((peer, _)) = largest else {
                 return;
             };
-            self.drop_oldest_of(&Arc::clone(peer));
+            self.evict_oldest(&Arc::clone(peer));
         }
     }
 
-    fn drop_oldest_of(&mut self, peer: &PeerName) {
+    fn evict_oldest(&mut self, peer: &PeerName) {
         let account = self.accounts.get(peer);
         let oldest = account.and_then(|account| account.orphans.values().next().copied());
         if let Some(oldest) = oldest {
@@ -163,17 +163,17 @@ impl Orphans {
             }
         }
         for parent in parents(&orphan.tx) {
-            if let Some(children) = self.waiting_for.get_mut(&parent) {
+            if let Some(children) = self.by_parent.get_mut(&parent) {
                 children.remove(txid);
                 if children.is_empty() {
-                    self.waiting_for.remove(&parent);
+                    self.by_parent.remove(&parent);
                 }
             }
         }
     }
 
     /// Removes all orphans of a peer, after it disconnects or sends an invalid orphan.
-    pub(super) fn forget_peer(&mut self, peer: &str) {
+    pub(super) fn remove_peer(&mut self, peer: &str) {
         while let Some(account) = self.accounts.get(peer) {
             let theirs: Vec<Txid> = account.orphans.values().copied().collect();
             for txid in theirs {
@@ -190,10 +190,10 @@ impl Orphans {
     /// Records that a transaction is in the mempool or the chain, and removes it from the
     /// orphanage. Its orphan children are queued for revalidation only if it `is_new`; otherwise an
     /// attacker could trigger the same work repeatedly by resending it.
-    pub(super) fn taken(&mut self, txid: &Txid, is_new: bool) {
+    pub(super) fn on_accepted(&mut self, txid: &Txid, is_new: bool) {
         self.remove(txid);
         if is_new {
-            for child in self.waiting_for.get(txid).into_iter().flatten() {
+            for child in self.by_parent.get(txid).into_iter().flatten() {
                 // Queue each orphan once, however many of its parents arrive first.
                 if let Some(orphan) = self.orphans.get_mut(child)
                     && !std::mem::replace(&mut orphan.is_ready, true)
@@ -222,8 +222,8 @@ impl Orphans {
     }
 
     /// Dequeues the next batch of orphans to revalidate. They stay in the orphanage until removed.
-    pub(super) fn next_portion(&mut self) -> Vec<(Txid, Arc<Transaction>)> {
-        let (mut portion, mut inputs) = (Vec::new(), 0);
+    pub(super) fn next_batch(&mut self) -> Vec<(Txid, Arc<Transaction>)> {
+        let (mut batch, mut inputs) = (Vec::new(), 0);
         while let Some(txid) = self.ready.front() {
             let orphan = self.orphans.get_mut(txid);
             let Some(orphan) = orphan.filter(|orphan| orphan.is_ready) else {
@@ -231,15 +231,15 @@ impl Orphans {
                 continue;
             };
             inputs += orphan.tx.inputs.len();
-            let is_full = portion.len() >= PORTION || inputs > PORTION_INPUTS;
-            if is_full && !portion.is_empty() {
+            let is_full = batch.len() >= BATCH_SIZE || inputs > BATCH_INPUTS;
+            if is_full && !batch.is_empty() {
                 break;
             }
             orphan.is_ready = false;
-            portion.push((*txid, Arc::clone(&orphan.tx)));
+            batch.push((*txid, Arc::clone(&orphan.tx)));
             self.ready.pop_front();
         }
-        portion
+        batch
     }
 
     /// Returns the peer that an orphan is charged to.
@@ -262,7 +262,7 @@ fn parents(tx: &Transaction) -> BTreeSet<Txid> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::model::{first_coin, output, payment};
+    use super::super::tests::model::{initial_coin, output, make_tx};
     use super::*;
     use proptest::prelude::*;
     use std::collections::HashSet;
@@ -272,18 +272,18 @@ mod tests {
     }
 
     fn orphan(number: u32, bytes: usize) -> (Txid, Arc<Transaction>) {
-        let mut tx = payment(&[first_coin(1)], &[1]);
+        let mut tx = make_tx(&[initial_coin(1)], &[1]);
         tx.lock_time = number;
         tx.inputs[0].script_sig = vec![0; bytes].into();
         (tx.txid(), Arc::new(tx))
     }
 
-    fn check(orphans: &Orphans) {
+    fn check(orphans: &Orphanage) {
         assert!(orphans.orphans.len() <= MAX_ORPHANS && orphans.bytes <= MAX_BYTES);
         let (mut count, mut bytes) = (0, 0);
         for (peer, account) in &orphans.accounts {
             assert!(!account.orphans.is_empty());
-            assert!(account.orphans.len() <= MAX_OF_PEER && account.bytes <= MAX_BYTES_OF_PEER);
+            assert!(account.orphans.len() <= MAX_PER_PEER && account.bytes <= MAX_BYTES_PER_PEER);
             let theirs = account.orphans.values().map(|txid| &orphans.orphans[txid]);
             assert_eq!(
                 account.bytes,
@@ -295,45 +295,45 @@ mod tests {
             (count, bytes) = (count + account.orphans.len(), bytes + account.bytes);
         }
         assert_eq!((count, bytes), (orphans.orphans.len(), orphans.bytes));
-        let waiting: usize = orphans.waiting_for.values().map(BTreeSet::len).sum();
+        let indexed: usize = orphans.by_parent.values().map(BTreeSet::len).sum();
         let expected = orphans
             .orphans
             .values()
             .map(|orphan| parents(&orphan.tx).len());
-        assert_eq!(waiting, expected.sum::<usize>());
+        assert_eq!(indexed, expected.sum::<usize>());
     }
 
     #[test]
-    fn t11_a_peer_fills_its_own_quota_and_no_other() {
-        let mut orphans = Orphans::default();
+    fn t11_orphan_quota_is_per_peer() {
+        let mut orphans = Orphanage::default();
         let (first, tx) = orphan(0, 100);
-        orphans.keep(first, tx, &peer(0), 0);
+        orphans.insert(first, tx, &peer(0), 0);
         for number in 1..1_000 {
             let (txid, tx) = orphan(number, 2_000);
-            orphans.keep(txid, tx, &peer(1), 0);
+            orphans.insert(txid, tx, &peer(1), 0);
         }
         check(&orphans);
-        assert_eq!(orphans.len(), 1 + MAX_OF_PEER);
+        assert_eq!(orphans.len(), 1 + MAX_PER_PEER);
         assert!(orphans.peer_of(&first).is_some());
         for number in 1_000..1_020 {
             let (txid, tx) = orphan(number, 90_000);
-            orphans.keep(txid, tx, &peer(2), 0);
+            orphans.insert(txid, tx, &peer(2), 0);
         }
         check(&orphans);
         assert_eq!(orphans.accounts[&peer(2)].orphans.len(), 4);
-        let (huge, tx) = orphan(2_000, MAX_BYTES_OF_PEER);
-        orphans.keep(huge, tx, &peer(2), 0);
+        let (huge, tx) = orphan(2_000, MAX_BYTES_PER_PEER);
+        orphans.insert(huge, tx, &peer(2), 0);
         assert_eq!(orphans.peer_of(&huge), None);
     }
 
     #[test]
-    fn t11_many_peers_push_out_each_others_largest_shares() {
-        let mut orphans = Orphans::default();
+    fn t11_global_limit_evicts_from_the_largest_peer() {
+        let mut orphans = Orphanage::default();
         let (small, tx) = orphan(0, 100);
-        orphans.keep(small, tx, &peer(250), 0);
+        orphans.insert(small, tx, &peer(250), 0);
         for number in 1..400 {
             let (txid, tx) = orphan(number, 90_000);
-            orphans.keep(txid, tx, &peer((number % 100) as u8), 0);
+            orphans.insert(txid, tx, &peer((number % 100) as u8), 0);
         }
         check(&orphans);
         assert!(orphans.bytes > MAX_BYTES - 200_000);
@@ -346,83 +346,83 @@ mod tests {
     /// When the parent of a hundred many-input orphans arrives, each revalidation batch stays
     /// small.
     #[test]
-    fn t11_what_a_parent_brings_is_judged_in_small_portions() {
-        let mut orphans = Orphans::default();
-        let parent = payment(&[first_coin(0)], &vec![1; 2_000]);
+    fn t11_orphans_are_revalidated_in_small_batches() {
+        let mut orphans = Orphanage::default();
+        let parent = make_tx(&[initial_coin(0)], &vec![1; 2_000]);
         let mut all = HashSet::new();
         for number in 0..100_u32 {
             let inputs: Vec<_> = (0..20)
                 .map(|vout| output(&parent, number * 20 + vout))
                 .collect();
-            let tx = payment(&inputs, &[1]);
+            let tx = make_tx(&inputs, &[1]);
             all.insert(tx.txid());
-            orphans.keep(tx.txid(), Arc::new(tx), &peer(0), 0);
+            orphans.insert(tx.txid(), Arc::new(tx), &peer(0), 0);
         }
         assert_eq!(orphans.len(), 100);
         assert!(!orphans.has_ready());
-        orphans.taken(&parent.txid(), true);
+        orphans.on_accepted(&parent.txid(), true);
         // A repeated notification must not queue the orphans twice.
-        orphans.taken(&parent.txid(), true);
-        let mut portions = 0;
+        orphans.on_accepted(&parent.txid(), true);
+        let mut batches = 0;
         while orphans.has_ready() {
-            let portion = orphans.next_portion();
-            assert!(portion.len() <= PORTION);
-            assert!(portion.iter().map(|(_, tx)| tx.inputs.len()).sum::<usize>() <= PORTION_INPUTS);
-            for (txid, _) in portion {
+            let batch = orphans.next_batch();
+            assert!(batch.len() <= BATCH_SIZE);
+            assert!(batch.iter().map(|(_, tx)| tx.inputs.len()).sum::<usize>() <= BATCH_INPUTS);
+            for (txid, _) in batch {
                 assert!(all.remove(&txid));
                 orphans.remove(&txid);
             }
-            portions += 1;
+            batches += 1;
         }
-        assert!(all.is_empty() && portions >= 100 * 20 / PORTION_INPUTS);
+        assert!(all.is_empty() && batches >= 100 * 20 / BATCH_INPUTS);
         check(&orphans);
     }
 
     /// Otherwise an orphan with 2,400 parents would be validated 2,400 times.
     #[test]
-    fn t11_many_parents_bring_an_orphan_once() {
-        let mut orphans = Orphans::default();
+    fn t11_orphan_with_many_parents_is_queued_once() {
+        let mut orphans = Orphanage::default();
         let parents: Vec<_> = (0..50)
-            .map(|number| payment(&[first_coin(number)], &[1]))
+            .map(|number| make_tx(&[initial_coin(number)], &[1]))
             .collect();
         let inputs: Vec<_> = parents.iter().map(|parent| output(parent, 0)).collect();
-        let child = payment(&inputs, &[1]);
-        orphans.keep(child.txid(), Arc::new(child), &peer(0), 0);
+        let child = make_tx(&inputs, &[1]);
+        orphans.insert(child.txid(), Arc::new(child), &peer(0), 0);
         for parent in &parents[..49] {
-            orphans.taken(&parent.txid(), true);
+            orphans.on_accepted(&parent.txid(), true);
         }
-        assert_eq!(orphans.next_portion().len(), 1);
-        assert!(orphans.next_portion().is_empty());
-        orphans.taken(&parents[49].txid(), true);
-        assert_eq!(orphans.next_portion().len(), 1);
+        assert_eq!(orphans.next_batch().len(), 1);
+        assert!(orphans.next_batch().is_empty());
+        orphans.on_accepted(&parents[49].txid(), true);
+        assert_eq!(orphans.next_batch().len(), 1);
     }
 
     /// Otherwise a batch of 256 copies of a known transaction would revalidate its orphans 256
     /// times, stalling the mempool for seconds at no cost to the attacker.
     #[test]
-    fn what_is_known_brings_no_orphans() {
-        let mut orphans = Orphans::default();
-        let parent = payment(&[first_coin(0)], &[1]);
-        let missing = payment(&[first_coin(1)], &[1]);
-        let child = payment(&[output(&parent, 0), output(&missing, 0)], &[1]);
-        orphans.keep(child.txid(), Arc::new(child), &peer(0), 0);
-        orphans.taken(&parent.txid(), false);
+    fn resent_parent_does_not_requeue_orphans() {
+        let mut orphans = Orphanage::default();
+        let parent = make_tx(&[initial_coin(0)], &[1]);
+        let missing = make_tx(&[initial_coin(1)], &[1]);
+        let child = make_tx(&[output(&parent, 0), output(&missing, 0)], &[1]);
+        orphans.insert(child.txid(), Arc::new(child), &peer(0), 0);
+        orphans.on_accepted(&parent.txid(), false);
         assert!(!orphans.has_ready());
-        orphans.taken(&missing.txid(), true);
-        assert_eq!(orphans.next_portion().len(), 1);
+        orphans.on_accepted(&missing.txid(), true);
+        assert_eq!(orphans.next_batch().len(), 1);
     }
 
     proptest! {
         #[test]
-        fn accounts_are_right_after_every_step(steps in prop::collection::vec((0..6_u8, 0..8_u8, 0..40_u32), 1..200)) {
-            let mut orphans = Orphans::default();
-            for (time, (what, who, number)) in (0..).zip(steps) {
+        fn peer_accounting_is_consistent_after_every_step(steps in prop::collection::vec((0..6_u8, 0..8_u8, 0..40_u32), 1..200)) {
+            let mut orphans = Orphanage::default();
+            for (time, (action, sender, number)) in (0..).zip(steps) {
                 let (txid, tx) = orphan(number, number as usize * 3_000);
-                match what {
+                match action {
                     0 => orphans.remove(&txid),
-                    1 => orphans.forget_peer(&peer(who)),
+                    1 => orphans.remove_peer(&peer(sender)),
                     2 => orphans.expire(time + EXPIRY - 20),
-                    _ => orphans.keep(txid, tx, &peer(who), time),
+                    _ => orphans.insert(txid, tx, &peer(sender), time),
                 }
                 check(&orphans);
             }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::addresses::Keys;
+use super::addresses::AddressIndex;
 use super::entry::{Candidate, Entry, EntryInfo, Package};
 use super::error::RejectError;
 use super::estimate::Estimator;
-use super::eviction::Floor;
+use super::eviction::RollingMinFee;
 use super::policy::Policy;
 use super::rate::Rank;
-use super::reorg::Returned;
+use super::reorg::ReorgQueue;
 use crate::chain::{MempoolEvent, RemovalReason};
 use crate::primitives::{Amount, BlockHash, OutPoint, Transaction, Txid};
 
@@ -48,23 +48,23 @@ pub struct Pool {
     /// Which transaction spends a coin.
     pub(super) spends: HashMap<OutPoint, Txid>,
     /// Whom the transactions pay, and whose coins they spend.
-    pub(super) keys: Keys,
+    pub(super) keys: AddressIndex,
     /// The order of mining, the best last.
-    pub(super) for_mining: BTreeSet<Rank>,
+    pub(super) by_ancestor_score: BTreeSet<Rank>,
     /// The order of keeping, the first to go first.
-    pub(super) for_keeping: BTreeSet<Rank>,
+    pub(super) by_descendant_score: BTreeSet<Rank>,
     /// The numbers given to transactions in the order of arrival. Those that come back from the chain are put before all others.
     pub(super) arrivals: Range<i64>,
     /// Sums over all entries, as they pay.
     pub(super) total: Package,
     pub(super) usage: u64,
-    pub(super) floor: Floor,
+    pub(super) floor: RollingMinFee,
     /// By how much fees count for more, of what waits and of what may come.
     pub(super) priorities: BTreeMap<Txid, i64>,
     /// Blocks that were disconnected and whose transactions have not come back yet.
-    pub(super) returned: Returned,
+    pub(super) returned: ReorgQueue,
     /// The latest of those made on this node that a block took, the oldest first.
-    pub(super) own_confirmed: VecDeque<Txid>,
+    pub(super) local_confirmed: VecDeque<Txid>,
     pub(super) tip: BlockHash,
     pub(super) estimator: Estimator,
     /// Whether the file of the last run has been taken in.
@@ -81,16 +81,16 @@ impl Pool {
             policy,
             entries: HashMap::new(),
             spends: HashMap::new(),
-            keys: Keys::default(),
-            for_mining: BTreeSet::new(),
-            for_keeping: BTreeSet::new(),
+            keys: AddressIndex::default(),
+            by_ancestor_score: BTreeSet::new(),
+            by_descendant_score: BTreeSet::new(),
             arrivals: 0..0,
             total: Package::default(),
             usage: 0,
-            floor: Floor::default(),
+            floor: RollingMinFee::default(),
             priorities: BTreeMap::new(),
-            returned: Returned::default(),
-            own_confirmed: VecDeque::new(),
+            returned: ReorgQueue::default(),
+            local_confirmed: VecDeque::new(),
             tip,
             estimator: Estimator::default(),
             is_loaded: true,
@@ -126,8 +126,8 @@ impl Pool {
     pub fn insert(&mut self, candidate: Candidate, now: u64) -> Result<(), RejectError> {
         let txid = candidate.txid;
         self.remove_replaced(&candidate.replaced);
-        self.insert_quietly(candidate);
-        self.welcome(&[txid], now);
+        self.link(candidate);
+        self.finish_insert(&[txid], now);
         if self.entries.contains_key(&txid) {
             Ok(())
         } else {
@@ -137,16 +137,16 @@ impl Pool {
 
     /// Completes the insertion of linked transactions: trims the mempool, then records events for
     /// the additions that remain and for older entries that were evicted.
-    pub(super) fn welcome(&mut self, newcomers: &[Txid], now: u64) {
-        let gone = self.make_room(now);
-        for entry in newcomers.iter().filter_map(|txid| self.entries.get(txid)) {
+    pub(super) fn finish_insert(&mut self, added: &[Txid], now: u64) {
+        let evicted = self.trim_to_size(now);
+        for entry in added.iter().filter_map(|txid| self.entries.get(txid)) {
             if entry.parents.is_empty() {
-                let rate = entry.as_paid().rate().per_kilobyte();
+                let rate = entry.base_totals().rate().per_kilobyte();
                 self.estimator.arrived(entry.txid, rate, entry.height);
             }
             self.events.push(entry.added());
         }
-        let others = gone.into_iter().filter(|gone| !newcomers.contains(gone));
+        let others = evicted.into_iter().filter(|evicted| !added.contains(evicted));
         self.events.extend(others.map(|txid| MempoolEvent::Removed {
             txid,
             reason: RemovalReason::Evicted,
@@ -154,9 +154,9 @@ impl Pool {
     }
 
     /// Adds a transaction as the latest arrival.
-    pub(super) fn insert_quietly(&mut self, candidate: Candidate) {
+    pub(super) fn link(&mut self, candidate: Candidate) {
         let number = self.next_arrival();
-        self.insert_as(candidate, number);
+        self.link_at(candidate, number);
     }
 
     pub(super) const fn next_arrival(&mut self) -> i64 {
@@ -165,7 +165,7 @@ impl Pool {
     }
 
     /// Adds a transaction at a given position in the arrival order.
-    pub(super) fn insert_as(&mut self, candidate: Candidate, arrival: i64) {
+    pub(super) fn link_at(&mut self, candidate: Candidate, arrival: i64) {
         let mut entry = Entry::new(candidate, arrival);
         let ancestors = self.ancestors_of(&entry.parents);
         for ancestor in &ancestors {
@@ -182,9 +182,9 @@ impl Pool {
             self.spends.insert(outpoint, entry.txid);
         }
         self.keys.insert(&entry);
-        self.for_mining.insert(entry.mining_rank());
-        self.for_keeping.insert(entry.keeping_rank());
-        self.total.add(&entry.as_paid());
+        self.by_ancestor_score.insert(entry.mining_rank());
+        self.by_descendant_score.insert(entry.eviction_rank());
+        self.total.add(&entry.base_totals());
         self.usage += entry.usage();
         self.entries.insert(entry.txid, entry);
     }
@@ -197,8 +197,8 @@ impl Pool {
     pub(super) fn unlink(&mut self, txid: &Txid) -> Option<Entry> {
         let descendants = self.descendants_of(txid);
         let entry = self.entries.remove(txid)?;
-        self.for_mining.remove(&entry.mining_rank());
-        self.for_keeping.remove(&entry.keeping_rank());
+        self.by_ancestor_score.remove(&entry.mining_rank());
+        self.by_descendant_score.remove(&entry.eviction_rank());
         for ancestor in self.ancestors_of(&entry.parents) {
             self.update(&ancestor, |ancestor| {
                 ancestor.descendants.subtract(&entry.own)
@@ -223,7 +223,7 @@ impl Pool {
             self.spends.remove(&outpoint);
         }
         self.keys.remove(&entry);
-        self.total.subtract(&entry.as_paid());
+        self.total.subtract(&entry.base_totals());
         self.usage -= entry.usage();
         Some(entry)
     }
@@ -254,29 +254,29 @@ impl Pool {
         let Some(entry) = self.entries.get_mut(txid) else {
             return;
         };
-        let before = (entry.mining_rank(), entry.keeping_rank());
+        let before = (entry.mining_rank(), entry.eviction_rank());
         change(entry);
-        let after = (entry.mining_rank(), entry.keeping_rank());
-        self.for_mining.remove(&before.0);
-        self.for_mining.insert(after.0);
-        self.for_keeping.remove(&before.1);
-        self.for_keeping.insert(after.1);
+        let after = (entry.mining_rank(), entry.eviction_rank());
+        self.by_ancestor_score.remove(&before.0);
+        self.by_ancestor_score.insert(after.0);
+        self.by_descendant_score.remove(&before.1);
+        self.by_descendant_score.insert(after.1);
     }
 
     /// Returns `parents` and all their in-mempool ancestors.
     pub(super) fn ancestors_of(&self, parents: &BTreeSet<Txid>) -> Vec<Txid> {
-        self.reach(parents, |entry| &entry.parents)
+        self.traverse(parents, |entry| &entry.parents)
     }
 
     /// Returns a transaction's in-mempool descendants, excluding itself.
     pub(super) fn descendants_of(&self, txid: &Txid) -> Vec<Txid> {
         let children = self.entries.get(txid).map(|entry| &entry.children);
         children.map_or_else(Vec::new, |children| {
-            self.reach(children, |entry| &entry.children)
+            self.traverse(children, |entry| &entry.children)
         })
     }
 
-    fn reach(&self, start: &BTreeSet<Txid>, next: impl Fn(&Entry) -> &BTreeSet<Txid>) -> Vec<Txid> {
+    fn traverse(&self, start: &BTreeSet<Txid>, next: impl Fn(&Entry) -> &BTreeSet<Txid>) -> Vec<Txid> {
         let mut found: Vec<Txid> = start.iter().copied().collect();
         let mut seen: HashSet<Txid> = start.iter().copied().collect();
         let mut at = 0;
@@ -349,7 +349,7 @@ impl Pool {
 
     /// Returns all txids, highest ancestor score first.
     pub fn ids(&self) -> impl Iterator<Item = Txid> {
-        self.for_mining.iter().rev().map(|rank| rank.txid)
+        self.by_ancestor_score.iter().rev().map(|rank| rank.txid)
     }
 
     /// Returns the details of all transactions, highest ancestor score first.
@@ -366,7 +366,7 @@ impl Pool {
     }
 
     /// Returns the locally submitted transactions, parents before children.
-    pub fn own_transactions(&self) -> Vec<Arc<Transaction>> {
+    pub fn local_transactions(&self) -> Vec<Arc<Transaction>> {
         let own = parents_first(self.entries.values().filter(|entry| entry.local));
         own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
     }

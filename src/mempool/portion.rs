@@ -47,7 +47,7 @@ impl Cursor {
 
 /// One page of mempool transactions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Portion {
+pub struct Page {
     /// The transactions, parents before children.
     pub transactions: Vec<(Txid, Arc<Transaction>)>,
     /// The cursor for the next page, or `None` on the last page.
@@ -63,23 +63,23 @@ impl Pool {
     /// later page. A transaction that, with its ancestors, exceeds a whole page is skipped and ends
     /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
     /// mempool's size.
-    pub fn portion(&self, after: Option<Cursor>, max_bytes: u64) -> Portion {
+    pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
         let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
-        let mut portion = Portion::default();
-        let mut told = HashSet::new();
+        let mut page = Page::default();
+        let mut sent = HashSet::new();
         let mut bytes = 0;
         let mut last = after;
-        for rank in self.for_mining.range((Bound::Unbounded, begin)).rev() {
+        for rank in self.by_ancestor_score.range((Bound::Unbounded, begin)).rev() {
             let is_new = |entry: &&Entry| {
                 let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
-                !was_before && !told.contains(&entry.txid)
+                !was_before && !sent.contains(&entry.txid)
             };
-            let family = self.with_ancestors(&rank.txid);
-            let family: Vec<&Entry> = family.into_iter().filter(is_new).collect();
-            let size: u64 = family.iter().map(|entry| entry.own.size).sum();
+            let package = self.with_ancestors(&rank.txid);
+            let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
+            let size: u64 = package.iter().map(|entry| entry.own.size).sum();
             if bytes + size > max_bytes {
-                let is_too_large = portion.transactions.is_empty();
-                portion.next = if is_too_large {
+                let is_too_large = page.transactions.is_empty();
+                page.next = if is_too_large {
                     Some(Cursor(*rank))
                 } else {
                     last
@@ -88,21 +88,21 @@ impl Pool {
             }
             last = Some(Cursor(*rank));
             bytes += size;
-            for entry in family {
-                told.insert(entry.txid);
+            for entry in package {
+                sent.insert(entry.txid);
                 let tx = Arc::clone(&entry.tx);
-                portion.transactions.push((entry.txid, tx));
+                page.transactions.push((entry.txid, tx));
             }
         }
-        portion
+        page
     }
 
     /// Returns a transaction and its in-mempool ancestors, parents before children.
     fn with_ancestors(&self, txid: &Txid) -> Vec<&Entry> {
         let parents = self.entries.get(txid).map(|entry| &entry.parents);
-        let mut family = parents.map_or_else(Vec::new, |parents| self.ancestors_of(parents));
-        family.push(*txid);
-        self.in_order(family.iter())
+        let mut package = parents.map_or_else(Vec::new, |parents| self.ancestors_of(parents));
+        package.push(*txid);
+        self.in_order(package.iter())
     }
 }
 
@@ -110,7 +110,7 @@ impl Pool {
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, output, payment};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
     use crate::primitives::Encode;
 
     /// Builds a mempool of independent transactions with rising fees, plus a chain of three whose
@@ -120,79 +120,79 @@ mod tests {
         for number in 0..18 {
             let value = COIN_VALUE - 1_000 - 100 * u64::from(number);
             model
-                .submit(&payment(&[first_coin(number)], &[value]))
+                .submit(&make_tx(&[initial_coin(number)], &[value]))
                 .unwrap();
         }
-        let mut parent = payment(&[first_coin(18)], &[COIN_VALUE]);
+        let mut parent = make_tx(&[initial_coin(18)], &[COIN_VALUE]);
         model.submit(&parent).unwrap();
         for value in [COIN_VALUE - 10, COIN_VALUE - 20_000] {
-            parent = payment(&[output(&parent, 0)], &[value]);
+            parent = make_tx(&[output(&parent, 0)], &[value]);
             model.submit(&parent).unwrap();
         }
         model
     }
 
-    fn all(pool: &Pool, max_bytes: u64) -> Vec<Portion> {
-        let mut portions = vec![pool.portion(None, max_bytes)];
-        while let Some(next) = portions.last().unwrap().next {
+    fn all(pool: &Pool, max_bytes: u64) -> Vec<Page> {
+        let mut pages = vec![pool.page(None, max_bytes)];
+        while let Some(next) = pages.last().unwrap().next {
             let next = Cursor::from_bytes(next.to_bytes());
-            portions.push(pool.portion(Some(next), max_bytes));
-            assert!(portions.len() < 100, "pagination must terminate");
+            pages.push(pool.page(Some(next), max_bytes));
+            assert!(pages.len() < 100, "pagination must terminate");
         }
-        portions
+        pages
     }
 
     #[test]
-    fn portions_tell_everything_in_bounded_answers_with_parents_first() {
+    fn pages_are_bounded_and_cover_the_mempool_parents_first() {
         let model = pool();
-        let size = payment(&[first_coin(0)], &[1]).encoded_len() as u64;
+        let size = make_tx(&[initial_coin(0)], &[1]).encoded_len() as u64;
         for count in [3, 4, 7, 100] {
-            let portions = all(&model.pool, count * size);
-            let mut told = HashSet::new();
-            for portion in &portions {
-                let bytes: u64 = portion
+            let pages = all(&model.pool, count * size);
+            let mut sent = HashSet::new();
+            for page in &pages {
+                let bytes: u64 = page
                     .transactions
                     .iter()
                     .map(|(_, tx)| tx.encoded_len() as u64)
                     .sum();
                 assert!(bytes <= count * size);
-                for (txid, _) in &portion.transactions {
+                for (txid, _) in &page.transactions {
                     let parents = &model.pool.entries[txid].parents;
-                    assert!(parents.is_subset(&told.iter().copied().collect()));
-                    told.insert(*txid);
+                    assert!(parents.is_subset(&sent.iter().copied().collect()));
+                    sent.insert(*txid);
                 }
             }
-            assert_eq!(told, model.pool.ids().collect());
-            let first = &portions[0].transactions;
+            assert_eq!(sent, model.pool.ids().collect());
+            let first = &pages[0].transactions;
             let best = model.pool.ids().next().unwrap();
             assert!(first[..3].iter().any(|(txid, _)| *txid == best));
         }
         // The chain's last member does not fit in a page with its two ancestors, so it alone is
         // skipped.
-        let portions = all(&model.pool, 2 * size);
-        let told: HashSet<Txid> = portions
+        let pages = all(&model.pool, 2 * size);
+        let sent: HashSet<Txid> = pages
             .iter()
-            .flat_map(|portion| portion.transactions.iter().map(|(txid, _)| *txid))
+            .flat_map(|page| page.transactions.iter().map(|(txid, _)| *txid))
             .collect();
-        assert_eq!(told.len(), model.pool.len() - 1);
+        assert_eq!(sent.len(), model.pool.len() - 1);
     }
 
     #[test]
-    fn a_portion_goes_on_where_the_last_ended_though_that_has_left() {
+    fn cursor_stays_valid_after_its_transaction_is_removed() {
         let mut model = pool();
-        let size = payment(&[first_coin(0)], &[1]).encoded_len() as u64;
-        let first = model.pool.portion(None, 6 * size);
-        let mut rest = model.pool.portion(first.next, u64::MAX);
+        let size = make_tx(&[initial_coin(0)], &[1]).encoded_len() as u64;
+        let first = model.pool.page(None, 6 * size);
+        let mut rest = model.pool.page(first.next, u64::MAX);
         let block = first.transactions.iter().map(|(_, tx)| (**tx).clone());
         model.connect(block.collect());
         // The rest repeats the ancestors that were sent early with the best child.
         rest.transactions
-            .retain(|told| !first.transactions.contains(told));
-        assert_eq!(model.pool.portion(first.next, u64::MAX), rest);
+            .retain(|sent| !first.transactions.contains(sent));
+        assert_eq!(model.pool.page(first.next, u64::MAX), rest);
         assert_eq!(rest.transactions.len(), model.pool.len());
         assert_eq!(
-            Model::new(Policy::default(), 0).pool.portion(None, 9),
-            Portion::default()
+            Model::new(Policy::default(), 0).pool.page(None, 9),
+            Page::default()
         );
     }
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 
 use super::admission::ChainView;
-use super::entry::{Arrival, Candidate, Entry, Occasion};
+use super::entry::{Arrival, Candidate, Entry, AdmissionKind};
 use super::error::{RejectClass, RejectError};
 use super::pool::Pool;
 use super::saved::Saved;
@@ -22,45 +22,45 @@ use crate::primitives::{Block, BlockHash, Encode, OutPoint, Transaction, Txid};
 /// Maximum bytes of disconnected blocks to keep (Bitcoin Core, `MAX_DISCONNECTED_TX_POOL_BYTES`). A
 /// deeper reorg loses the transactions of its highest blocks, and their senders must rebroadcast
 /// them.
-const MAX_RETURNED_BYTES: usize = 20_000_000;
+const MAX_DISCONNECTED_BYTES: usize = 20_000_000;
 /// Maximum number of confirmed txids remembered as local: about as many as a reorg can re-add.
-const MAX_OWN_CONFIRMED: usize = MAX_RETURNED_BYTES / 200;
+const MAX_LOCAL_CONFIRMED: usize = MAX_DISCONNECTED_BYTES / 200;
 
 /// Transactions awaiting revalidation after a reorg (Bitcoin Core's
 /// `DisconnectedBlockTransactions`).
 #[derive(Debug, Default)]
-pub(super) struct Returned {
+pub(super) struct ReorgQueue {
     /// Disconnected blocks with their sizes, lowest first.
     blocks: VecDeque<(Arc<Block>, usize)>,
     bytes: usize,
     /// Whether revalidation is due, even if no disconnected block was kept.
-    any: bool,
+    is_due: bool,
     /// Whether the whole mempool must be revalidated, because a disconnected block was dropped or
     /// chain events were missed.
-    lacks_some: bool,
+    revalidate_all: bool,
     /// Transactions to revalidate, parents before children.
-    queue: Vec<Comeback>,
+    queue: Vec<PendingTx>,
     /// Transactions held back by the ancestor limit, parents before children.
-    later: Later,
+    deferred: Deferred,
 }
 
 #[derive(Debug, Default)]
-struct Later {
-    queue: Vec<Comeback>,
+struct Deferred {
+    queue: Vec<PendingTx>,
     txids: HashSet<Txid>,
     bytes: usize,
 }
 
 /// A transaction to be re-added to the mempool if it is still valid.
 #[derive(Debug)]
-struct Comeback {
+struct PendingTx {
     tx: Arc<Transaction>,
     txid: Txid,
     arrival: Arrival,
     /// Its position in the arrival order; `None` places it last.
     number: Option<i64>,
     /// Its original entry height, if it was in the mempool when the reorg began.
-    waits_since: Option<u32>,
+    entry_height: Option<u32>,
 }
 
 impl Pool {
@@ -96,15 +96,15 @@ impl Pool {
         for txid in confirmed {
             self.estimator.confirmed(&txid, height);
             if self.unlink(&txid).is_some_and(|entry| entry.local) {
-                self.own_confirmed.push_back(txid);
+                self.local_confirmed.push_back(txid);
             }
             self.events.push(MempoolEvent::Removed {
                 txid,
                 reason: RemovalReason::Confirmed,
             });
         }
-        let surplus = self.own_confirmed.len().saturating_sub(MAX_OWN_CONFIRMED);
-        self.own_confirmed.drain(..surplus);
+        let surplus = self.local_confirmed.len().saturating_sub(MAX_LOCAL_CONFIRMED);
+        self.local_confirmed.drain(..surplus);
     }
 
     /// Records that the tip block was disconnected, leaving `parent` as the tip. The mempool's
@@ -112,57 +112,57 @@ impl Pool {
     pub fn block_disconnected(&mut self, parent: BlockHash, block: Arc<Block>) {
         self.tip = parent;
         let returned = &mut self.returned;
-        returned.any = true;
+        returned.is_due = true;
         let bytes = block.encoded_len();
         returned.bytes += bytes;
         returned.blocks.push_front((block, bytes));
-        while returned.bytes > MAX_RETURNED_BYTES {
+        while returned.bytes > MAX_DISCONNECTED_BYTES {
             let Some((_, bytes)) = returned.blocks.pop_back() else {
                 break;
             };
             returned.bytes -= bytes;
-            returned.lacks_some = true;
+            returned.revalidate_all = true;
         }
     }
 
     /// Returns whether a call to [`Pool::revalidate`] is due.
-    pub const fn is_unsettled(&self) -> bool {
-        self.returned.any
+    pub const fn needs_revalidation(&self) -> bool {
+        self.returned.is_due
     }
 
     /// Returns whether any transactions are deferred for [`Pool::readmit`].
-    pub fn has_more_to_return(&self) -> bool {
-        !self.returned.later.queue.is_empty()
+    pub fn has_deferred(&self) -> bool {
+        !self.returned.deferred.queue.is_empty()
     }
 
     /// Returns the outpoints to look up for [`Pool::readmit`], or for [`Pool::revalidate`] after
     /// [`Pool::prepare_revalidation`].
-    pub fn wanted_coins_to_return(&self) -> HashSet<OutPoint> {
+    pub fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
         let returned = self.returned.queue.iter();
         returned
-            .chain(&self.returned.later.queue)
-            .flat_map(|comeback| Self::wanted_coins(&comeback.tx, comeback.txid))
+            .chain(&self.returned.deferred.queue)
+            .flat_map(|pending| Self::required_outpoints(&pending.tx, pending.txid))
             .collect()
     }
 
     /// Returns the transactions to persist, parents before children: the mempool's entries and
     /// those a reorg may still re-add. `now` is in Unix seconds.
     pub fn to_save(&self, now: u64) -> Vec<Saved> {
-        let own: HashSet<&Txid> = self.own_confirmed.iter().collect();
+        let local_txids: HashSet<&Txid> = self.local_confirmed.iter().collect();
         let blocks = self.returned.blocks.iter();
         let disconnected = blocks
             .flat_map(|(block, _)| block.transactions.iter().skip(1))
-            .map(|tx| (Arc::new(tx.clone()), now, own.contains(&tx.txid())));
+            .map(|tx| (Arc::new(tx.clone()), now, local_txids.contains(&tx.txid())));
         // Arrival order breaks fee rate ties, so the file must preserve it. It is also topological.
         let mut entries: Vec<_> = self.entries.values().collect();
         entries.sort_unstable_by_key(|entry| entry.arrival);
-        let waiting = entries.into_iter();
-        let waiting = waiting.map(|entry| (Arc::clone(&entry.tx), entry.time, entry.local));
-        let taken_out = self.returned.queue.iter();
-        let taken_out = taken_out.chain(&self.returned.later.queue);
-        let taken_out = taken_out
-            .map(|Comeback { tx, arrival, .. }| (Arc::clone(tx), arrival.time, arrival.local));
-        let all = disconnected.chain(waiting).chain(taken_out);
+        let in_mempool = entries.into_iter();
+        let in_mempool = in_mempool.map(|entry| (Arc::clone(&entry.tx), entry.time, entry.local));
+        let pending_txs = self.returned.queue.iter();
+        let pending_txs = pending_txs.chain(&self.returned.deferred.queue);
+        let pending_txs = pending_txs
+            .map(|PendingTx { tx, arrival, .. }| (Arc::clone(tx), arrival.time, arrival.local));
+        let all = disconnected.chain(in_mempool).chain(pending_txs);
         all.map(|(tx, time, local)| Saved {
             time,
             priority: self.priority_of(&tx.txid()),
@@ -180,29 +180,29 @@ impl Pool {
         now: u64,
         verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
     ) {
-        let later = std::mem::take(&mut self.returned.later);
-        for comeback in later.queue {
-            match self.judge_comeback(&comeback, view, now, verify) {
+        let deferred = std::mem::take(&mut self.returned.deferred);
+        for pending in deferred.queue {
+            match self.check_pending(&pending, view, now, verify) {
                 Ok(candidate) => {
                     // If the mempool is full the transaction is dropped; there is no submitter to
                     // notify.
                     let _ = self.insert(candidate, now);
                 }
-                Err(error) => self.returned.later.put_off(comeback, &error),
+                Err(error) => self.returned.deferred.defer(pending, &error),
             }
         }
     }
 
-    fn judge_comeback(
+    fn check_pending(
         &self,
-        comeback: &Comeback,
+        pending: &PendingTx,
         view: &ChainView<'_>,
         now: u64,
         verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
     ) -> Result<Candidate, RejectError> {
-        let Comeback {
+        let PendingTx {
             tx, txid, arrival, ..
-        } = comeback;
+        } = pending;
         let candidate = self.check_arrival(Arc::clone(tx), *txid, view, *arrival, now)?;
         verify(&candidate)?;
         Ok(candidate)
@@ -211,21 +211,21 @@ impl Pool {
     /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the
     /// entries that the reorg may have invalidated, which are removed until then. `tip_height` and
     /// `median_time_past` describe the new tip. `now` is in Unix seconds.
-    pub fn doubt(&mut self, spec: &ChainSpec, tip_height: u32, median_time_past: u32, now: u64) {
+    pub fn prepare_revalidation(&mut self, spec: &ChainSpec, tip_height: u32, median_time_past: u32, now: u64) {
         let blocks = std::mem::take(&mut self.returned.blocks);
         let blocks = blocks.iter().flat_map(|(block, _)| &block.transactions);
         let disconnected: Vec<(Txid, &Transaction)> = blocks.map(|tx| (tx.txid(), tx)).collect();
-        let doubtful = if self.returned.lacks_some {
-            let all = self.parents_first().map(Comeback::of_entry).collect();
+        let affected = if self.returned.revalidate_all {
+            let all = self.parents_first().map(PendingTx::from_entry).collect();
             self.clear();
             all
         } else {
             let next = tip_height.saturating_add(1);
-            let mut touched = self.touched(&disconnected);
+            let mut spenders = self.spenders(&disconnected);
             let early = self.entries.values();
-            let early = early.filter(|entry| entry.may_be_early(spec, next, median_time_past));
-            touched.extend(early.map(|entry| entry.txid));
-            self.take_out(touched)
+            let early = early.filter(|entry| entry.may_be_premature(spec, next, median_time_past));
+            spenders.extend(early.map(|entry| entry.txid));
+            self.remove_for_revalidation(spenders)
         };
         let mut returned = disconnected;
         returned.retain(|(_, tx)| !tx.is_coinbase());
@@ -234,45 +234,45 @@ impl Pool {
         // Up to 100,000 local txids are remembered and few are re-added, so an ordered lookup is
         // cheaper than hashing each of them.
         let ids: BTreeSet<&Txid> = returned.iter().map(|(txid, _)| txid).collect();
-        let own = self.own_confirmed.iter().filter(|txid| ids.contains(txid));
-        let own: HashSet<Txid> = own.copied().collect();
+        let local_txids = self.local_confirmed.iter().filter(|txid| ids.contains(txid));
+        let local_txids: HashSet<Txid> = local_txids.copied().collect();
         let returned = (self.arrivals.start..).zip(returned);
-        let returned = returned.map(|(number, (txid, tx))| Comeback {
+        let returned = returned.map(|(number, (txid, tx))| PendingTx {
             tx: Arc::new(tx.clone()),
             txid,
             arrival: Arrival {
                 time: now,
-                local: own.contains(&txid),
+                local: local_txids.contains(&txid),
                 relay: false,
-                occasion: Occasion::Returning,
+                kind: AdmissionKind::Readded,
                 max_fee_rate: None,
             },
             number: Some(number),
-            waits_since: None,
+            entry_height: None,
         });
         // Transactions left over from an interrupted revalidation go last: they may spend from the
         // newly queued ones, but not the reverse.
-        let undecided = std::mem::take(&mut self.returned.queue);
-        self.returned.queue = returned.chain(doubtful).chain(undecided).collect();
+        let leftover = std::mem::take(&mut self.returned.queue);
+        self.returned.queue = returned.chain(affected).chain(leftover).collect();
     }
 
     /// Returns the entries that spend a coin created or spent by a disconnected transaction. Such a
     /// coin may now be gone, in the mempool or in another block.
-    fn touched(&self, disconnected: &[(Txid, &Transaction)]) -> HashSet<Txid> {
+    fn spenders(&self, disconnected: &[(Txid, &Transaction)]) -> HashSet<Txid> {
         let coins = disconnected
             .iter()
-            .flat_map(|(txid, tx)| Self::wanted_coins(tx, *txid));
+            .flat_map(|(txid, tx)| Self::required_outpoints(tx, *txid));
         coins.filter_map(|coin| self.spender(&coin)).collect()
     }
 
     /// Removes transactions and their descendants, and returns them parents before children.
-    fn take_out(&mut self, mut txids: HashSet<Txid>) -> Vec<Comeback> {
+    fn remove_for_revalidation(&mut self, mut txids: HashSet<Txid>) -> Vec<PendingTx> {
         let roots: Vec<Txid> = txids.iter().copied().collect();
         txids.extend(roots.iter().flat_map(|txid| self.descendants_of(txid)));
         let entries = self.in_order(txids.iter());
-        let taken: Vec<Comeback> = entries.into_iter().map(Comeback::of_entry).collect();
-        for comeback in taken.iter().rev() {
-            self.unlink(&comeback.txid);
+        let taken: Vec<PendingTx> = entries.into_iter().map(PendingTx::from_entry).collect();
+        for pending in taken.iter().rev() {
+            self.unlink(&pending.txid);
         }
         taken
     }
@@ -280,48 +280,48 @@ impl Pool {
     /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
     /// ones. `verify` checks a candidate's scripts, possibly from a cache. `now` is in Unix
     /// seconds.
-    pub fn settle(
+    pub fn revalidate(
         &mut self,
         view: &ChainView<'_>,
         now: u64,
         verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
     ) {
         let mut returned = std::mem::take(&mut self.returned);
-        if returned.lacks_some {
+        if returned.revalidate_all {
             // The mempool was emptied, so no entry was validated against a different tip.
             self.tip = view.tip;
         }
         let before = returned.queue.iter();
-        let before = before.filter(|comeback| comeback.waits_since.is_some());
-        let before: HashSet<Txid> = before.map(|comeback| comeback.txid).collect();
-        returned.queue.append(&mut returned.later.queue);
-        let mut newcomers = HashSet::new();
-        let mut gone = Vec::new();
-        for comeback in returned.queue {
-            match self.judge_comeback(&comeback, view, now, verify) {
+        let before = before.filter(|pending| pending.entry_height.is_some());
+        let before: HashSet<Txid> = before.map(|pending| pending.txid).collect();
+        returned.queue.append(&mut returned.deferred.queue);
+        let mut new_txids = HashSet::new();
+        let mut removed = Vec::new();
+        for pending in returned.queue {
+            match self.check_pending(&pending, view, now, verify) {
                 Ok(mut candidate) => {
-                    if !before.contains(&comeback.txid) {
-                        newcomers.insert(comeback.txid);
+                    if !before.contains(&pending.txid) {
+                        new_txids.insert(pending.txid);
                     }
-                    candidate.height = comeback.waits_since.unwrap_or(candidate.height);
-                    let number = comeback.number.unwrap_or_else(|| self.next_arrival());
-                    self.insert_as(candidate, number);
+                    candidate.height = pending.entry_height.unwrap_or(candidate.height);
+                    let number = pending.number.unwrap_or_else(|| self.next_arrival());
+                    self.link_at(candidate, number);
                 }
                 Err(error) => {
-                    if comeback.waits_since.is_some() {
-                        gone.push((comeback.txid, removal_reason(&error)));
+                    if pending.entry_height.is_some() {
+                        removed.push((pending.txid, removal_reason(&error)));
                     }
-                    self.returned.later.put_off(comeback, &error);
+                    self.returned.deferred.defer(pending, &error);
                 }
             }
         }
-        let evicted = self.make_room(now).into_iter();
-        let evicted = evicted.filter(|txid| !newcomers.contains(txid));
-        gone.extend(evicted.map(|txid| (txid, RemovalReason::Evicted)));
+        let evicted = self.trim_to_size(now).into_iter();
+        let evicted = evicted.filter(|txid| !new_txids.contains(txid));
+        removed.extend(evicted.map(|txid| (txid, RemovalReason::Evicted)));
         // A transaction can be queued twice, as an entry and from a disconnected block. It is not
         // removed if either copy was accepted.
-        gone.retain(|(txid, _)| !self.entries.contains_key(txid));
-        for (txid, reason) in gone {
+        removed.retain(|(txid, _)| !self.entries.contains_key(txid));
+        for (txid, reason) in removed {
             // The confirming block is unknown, so no confirmation time can be recorded.
             if reason == RemovalReason::Confirmed {
                 self.estimator.forget(&txid);
@@ -329,7 +329,7 @@ impl Pool {
             self.estimator.dropped(&txid);
             self.events.push(MempoolEvent::Removed { txid, reason });
         }
-        let added = self.in_order(newcomers.iter()).into_iter();
+        let added = self.in_order(new_txids.iter()).into_iter();
         let added: Vec<_> = added.map(Entry::added).collect();
         self.events.extend(added);
     }
@@ -338,21 +338,21 @@ impl Pool {
         self.entries.clear();
         self.spends.clear();
         self.keys.clear();
-        self.for_mining.clear();
-        self.for_keeping.clear();
+        self.by_ancestor_score.clear();
+        self.by_descendant_score.clear();
         self.total = super::entry::Package::default();
         self.usage = 0;
     }
 
     /// Marks the whole mempool for revalidation, after chain events were missed.
-    pub fn unsettle(&mut self) {
-        self.returned.any = true;
-        self.returned.lacks_some = true;
+    pub fn request_full_revalidation(&mut self) {
+        self.returned.is_due = true;
+        self.returned.revalidate_all = true;
     }
 }
 
-impl Comeback {
-    fn of_entry(entry: &Entry) -> Self {
+impl PendingTx {
+    fn from_entry(entry: &Entry) -> Self {
         Self {
             tx: Arc::clone(&entry.tx),
             txid: entry.txid,
@@ -360,28 +360,28 @@ impl Comeback {
                 time: entry.time,
                 local: entry.local,
                 relay: entry.relay,
-                occasion: Occasion::Returning,
+                kind: AdmissionKind::Readded,
                 max_fee_rate: None,
             },
             number: Some(entry.arrival),
-            waits_since: Some(entry.height),
+            entry_height: Some(entry.height),
         }
     }
 }
 
-impl Later {
+impl Deferred {
     /// Defers a rejected transaction if it exceeded the ancestor limit or spends from a deferred
     /// transaction. Otherwise drops it.
-    fn put_off(&mut self, mut comeback: Comeback, error: &RejectError) {
-        let misses_later = |outpoint: &OutPoint| self.txids.contains(&outpoint.txid);
-        let is_later = matches!(error, RejectError::TooLongChain { .. })
-            || matches!(error, RejectError::MissingInputs { outpoint } if misses_later(outpoint));
-        let bytes = comeback.tx.encoded_len();
-        if is_later && self.bytes + bytes <= MAX_RETURNED_BYTES {
+    fn defer(&mut self, mut pending: PendingTx, error: &RejectError) {
+        let parent_is_deferred = |outpoint: &OutPoint| self.txids.contains(&outpoint.txid);
+        let should_defer = matches!(error, RejectError::TooLongChain { .. })
+            || matches!(error, RejectError::MissingInputs { outpoint } if parent_is_deferred(outpoint));
+        let bytes = pending.tx.encoded_len();
+        if should_defer && self.bytes + bytes <= MAX_DISCONNECTED_BYTES {
             self.bytes += bytes;
-            self.txids.insert(comeback.txid);
-            (comeback.number, comeback.waits_since) = (None, None);
-            self.queue.push(comeback);
+            self.txids.insert(pending.txid);
+            (pending.number, pending.entry_height) = (None, None);
+            self.queue.push(pending);
         }
     }
 }

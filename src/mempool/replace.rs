@@ -44,9 +44,9 @@ impl Pool {
     pub(super) fn check_replacement(&self, candidate: &Candidate) -> Result<Replaced, RejectError> {
         let replaced = self.replaced_by(&[&candidate.tx])?;
         if !replaced.direct.is_empty() {
-            self.check_independent(&candidate.parents, &replaced)?;
+            self.check_parents(&candidate.parents, &replaced)?;
             self.check_replacement_fee(candidate.fee, &candidate.sums(), &replaced)?;
-            self.check_better_to_mine(&candidate.sums(), &replaced)?;
+            self.check_descendant_rates(&candidate.sums(), &replaced)?;
         }
         Ok(replaced)
     }
@@ -62,17 +62,17 @@ impl Pool {
         child: Candidate,
         now: u64,
     ) -> Result<Pair, PairError> {
-        check_needs_nothing(&parent).map_err(PairError::Parent)?;
-        check_needs_nothing(&child).map_err(PairError::Child)?;
+        check_no_mempool_parents(&parent).map_err(PairError::Parent)?;
+        check_no_mempool_parents(&child).map_err(PairError::Child)?;
         let replaced = self.replaced_by(&[&parent.tx, &child.tx]);
         let replaced = replaced.map_err(PairError::Parent)?;
         let mut sums = parent.sums();
         sums.add(&child.sums());
-        self.check_pair(&parent.txid, &sums)
+        self.check_pair_limits(&parent.txid, &sums)
             .and_then(|()| self.check_replacement_fee(sums.paid(), &sums, &replaced))
             .and_then(|()| self.check_package_fee(&sums, now))
             .and_then(|()| check_child_pays(&parent.sums(), &sums))
-            .and_then(|()| self.check_better_to_mine(&sums, &replaced))
+            .and_then(|()| self.check_descendant_rates(&sums, &replaced))
             .map_err(PairError::Child)?;
         Ok(Pair {
             parent,
@@ -96,8 +96,8 @@ impl Pool {
         if inputs.any(|input| input.previous_output.txid == parent.txid) {
             child.parents.insert(parent.txid);
         }
-        self.insert_quietly(parent);
-        self.insert_quietly(child);
+        self.link(parent);
+        self.link(child);
     }
 
     pub(super) fn remove_replaced(&mut self, replaced: &Replaced) {
@@ -122,8 +122,8 @@ impl Pool {
     /// Rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
     /// twice.
     fn check_replaced_count(&self, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
-        let families = direct.iter().filter_map(|txid| self.entries.get(txid));
-        let found = families.map(|entry| entry.descendants.count).sum();
+        let conflicts = direct.iter().filter_map(|txid| self.entries.get(txid));
+        let found = conflicts.map(|entry| entry.descendants.count).sum();
         let limit = MAX_REPLACED;
         if found > limit {
             return Err(RejectError::TooManyReplaced { found, limit });
@@ -134,7 +134,7 @@ impl Pool {
     /// Checks that the replacement spends from no transaction it evicts, and adds no new
     /// unconfirmed parent (rule 2). A new low-fee parent could keep the replacement from being
     /// mined.
-    fn check_independent(
+    fn check_parents(
         &self,
         parents: &BTreeSet<Txid>,
         replaced: &Replaced,
@@ -170,12 +170,12 @@ impl Pool {
                 check_rate(sums, txid, &entry.own)?;
             }
         }
-        let gone = replaced
+        let evicted = replaced
             .all
             .iter()
             .filter_map(|txid| self.entries.get(txid));
-        let lost: i128 = gone.map(|entry| entry.own.fee).sum();
-        let required = lost + i128::from(fee_at(self.policy.incremental_fee, sums.size));
+        let evicted_fees: i128 = evicted.map(|entry| entry.own.fee).sum();
+        let required = evicted_fees + i128::from(fee_at(self.policy.incremental_fee, sums.size));
         if sums.fee < required {
             let required = u64::try_from(required)
                 .ok()
@@ -194,23 +194,23 @@ impl Pool {
     ///
     /// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
     /// fails or at best ties that check, but not vice versa.
-    fn check_better_to_mine(&self, sums: &Package, replaced: &Replaced) -> Result<(), RejectError> {
+    fn check_descendant_rates(&self, sums: &Package, replaced: &Replaced) -> Result<(), RejectError> {
         let rate = sums.rate();
         for txid in replaced.all.difference(&replaced.direct) {
             let Some(entry) = self.entries.get(txid) else {
                 continue;
             };
-            let mut whole = entry.own;
-            for needed in self.ancestors_of(&entry.parents) {
+            let mut package = entry.own;
+            for ancestor in self.ancestors_of(&entry.parents) {
                 // Skip a surviving ancestor that pays at least the replacement's rate: it would be
                 // mined first anyway.
-                if let Some(needed) = self.entries.get(&needed)
-                    && (replaced.all.contains(&needed.txid) || needed.own.rate() < rate)
+                if let Some(ancestor) = self.entries.get(&ancestor)
+                    && (replaced.all.contains(&ancestor.txid) || ancestor.own.rate() < rate)
                 {
-                    whole.add(&needed.own);
+                    package.add(&ancestor.own);
                 }
             }
-            check_rate(sums, txid, &whole)?;
+            check_rate(sums, txid, &package)?;
         }
         Ok(())
     }
@@ -232,7 +232,7 @@ fn check_rate(sums: &Package, txid: &Txid, other: &Package) -> Result<(), Reject
 
 /// Checks that a member of a pair has no in-mempool parent, which might pay too little to be mined
 /// with it.
-fn check_needs_nothing(candidate: &Candidate) -> Result<(), RejectError> {
+fn check_no_mempool_parents(candidate: &Candidate) -> Result<(), RejectError> {
     match candidate.parents.first() {
         Some(parent) => Err(RejectError::NewUnconfirmed { parent: *parent }),
         None => Ok(()),

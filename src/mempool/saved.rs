@@ -20,10 +20,10 @@ use crate::os::files::{NewFile, Readers};
 use crate::primitives::{Decode, Encode, Transaction, sha256d};
 
 /// File type and format version.
-const HEAD: &[u8; 16] = b"quarry mempool 2";
+const MAGIC: &[u8; 16] = b"quarry mempool 2";
 /// Length of the record fields that precede the transaction.
-const RECORD_HEAD: usize = 4 + 8 + 8 + 1;
-const CHECKSUM: usize = 4;
+const RECORD_HEADER_LEN: usize = 4 + 8 + 8 + 1;
+const CHECKSUM_LEN: usize = 4;
 /// No valid transaction is larger, so a greater length indicates corruption.
 const MAX_TX_BYTES: u32 = 4_000_000;
 
@@ -58,7 +58,7 @@ pub fn write_saved<'a>(
     out: &mut impl Write,
     saved: impl Iterator<Item = &'a Saved>,
 ) -> io::Result<()> {
-    out.write_all(HEAD)?;
+    out.write_all(MAGIC)?;
     for Saved {
         tx,
         time,
@@ -68,14 +68,14 @@ pub fn write_saved<'a>(
     {
         let bytes = tx.to_bytes();
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-        let mut record = Vec::with_capacity(RECORD_HEAD + bytes.len() + CHECKSUM);
+        let mut record = Vec::with_capacity(RECORD_HEADER_LEN + bytes.len() + CHECKSUM_LEN);
         record.extend_from_slice(&length.to_le_bytes());
         record.extend_from_slice(&time.to_le_bytes());
         record.extend_from_slice(&priority.to_le_bytes());
         record.push(u8::from(*local));
         record.extend_from_slice(&bytes);
         let checksum = sha256d(&record);
-        record.extend_from_slice(&checksum[..CHECKSUM]);
+        record.extend_from_slice(&checksum[..CHECKSUM_LEN]);
         out.write_all(&record)?;
     }
     Ok(())
@@ -101,41 +101,41 @@ pub(super) fn load(path: &Path) -> io::Result<(Vec<Saved>, Option<&'static str>)
 /// Returns any error from `input` except an unexpected end of file, which counts as corruption.
 pub fn read_saved(input: &mut impl Read) -> io::Result<(Vec<Saved>, Option<&'static str>)> {
     let mut saved = Vec::new();
-    let damage = loop {
-        match next(input, saved.is_empty()) {
+    let corruption = loop {
+        match read_record(input, saved.is_empty()) {
             Ok(Some(one)) => saved.push(one),
             Ok(None) => break None,
-            Err(Unreadable::Damaged(what)) => break Some(what),
-            Err(Unreadable::Disk(error)) if error.kind() == ErrorKind::UnexpectedEof => {
+            Err(ReadError::Corrupt(what)) => break Some(what),
+            Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => {
                 break Some("unexpected end of file");
             }
-            Err(Unreadable::Disk(error)) => return Err(error),
+            Err(ReadError::Io(error)) => return Err(error),
         }
     };
-    Ok((saved, damage))
+    Ok((saved, corruption))
 }
 
-enum Unreadable {
-    Damaged(&'static str),
-    Disk(io::Error),
+enum ReadError {
+    Corrupt(&'static str),
+    Io(io::Error),
 }
 
-impl From<io::Error> for Unreadable {
+impl From<io::Error> for ReadError {
     fn from(error: io::Error) -> Self {
-        Self::Disk(error)
+        Self::Io(error)
     }
 }
 
 /// Reads the next record, or returns `None` at the end of the file.
-fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadable> {
+fn read_record(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, ReadError> {
     if is_first {
-        let mut head = [0; HEAD.len()];
-        input.read_exact(&mut head)?;
-        if head != *HEAD {
-            return Err(Unreadable::Damaged("invalid file header"));
+        let mut magic = [0; MAGIC.len()];
+        input.read_exact(&mut magic)?;
+        if magic != *MAGIC {
+            return Err(ReadError::Corrupt("invalid file header"));
         }
     }
-    let mut record = vec![0; RECORD_HEAD];
+    let mut record = vec![0; RECORD_HEADER_LEN];
     if input.read(&mut record[..1])? == 0 {
         return Ok(None);
     }
@@ -150,19 +150,19 @@ fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadab
     let local = match local {
         [0] => false,
         [1] => true,
-        _ => return Err(Unreadable::Damaged("invalid local flag")),
+        _ => return Err(ReadError::Corrupt("invalid local flag")),
     };
     if length > MAX_TX_BYTES {
-        return Err(Unreadable::Damaged("transaction length out of range"));
+        return Err(ReadError::Corrupt("transaction length out of range"));
     }
-    let end = RECORD_HEAD + usize::try_from(length).expect("MAX_TX_BYTES fits in usize");
-    record.resize(end + CHECKSUM, 0);
-    input.read_exact(&mut record[RECORD_HEAD..])?;
-    if sha256d(&record[..end])[..CHECKSUM] != record[end..] {
-        return Err(Unreadable::Damaged("checksum mismatch"));
+    let end = RECORD_HEADER_LEN + usize::try_from(length).expect("MAX_TX_BYTES fits in usize");
+    record.resize(end + CHECKSUM_LEN, 0);
+    input.read_exact(&mut record[RECORD_HEADER_LEN..])?;
+    if sha256d(&record[..end])[..CHECKSUM_LEN] != record[end..] {
+        return Err(ReadError::Corrupt("checksum mismatch"));
     }
-    let tx = Transaction::from_bytes(&record[RECORD_HEAD..end])
-        .map_err(|_| Unreadable::Damaged("malformed transaction"))?;
+    let tx = Transaction::from_bytes(&record[RECORD_HEADER_LEN..end])
+        .map_err(|_| ReadError::Corrupt("malformed transaction"))?;
     Ok(Some(Saved {
         tx: Arc::new(tx),
         time,
@@ -175,13 +175,13 @@ fn next(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, Unreadab
 mod tests {
     use std::fs;
 
-    use super::super::tests::model::{first_coin, payment};
+    use super::super::tests::model::{initial_coin, make_tx};
     use super::*;
 
-    fn some() -> Vec<Saved> {
+    fn sample() -> Vec<Saved> {
         (0..5)
             .map(|number| Saved {
-                tx: Arc::new(payment(&[first_coin(number)], &[u64::from(number) + 1])),
+                tx: Arc::new(make_tx(&[initial_coin(number)], &[u64::from(number) + 1])),
                 time: 1_000 + u64::from(number),
                 priority: i64::from(number) - 2,
                 local: number % 2 == 0,
@@ -190,40 +190,40 @@ mod tests {
     }
 
     #[test]
-    fn t13_what_was_saved_is_loaded() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mempool.dat");
+    fn t13_mempool_file_round_trips() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("mempool.dat");
         assert_eq!(load(&path).unwrap(), (Vec::new(), None));
-        for saved in [some(), Vec::new()] {
+        for saved in [sample(), Vec::new()] {
             save(&path, saved.iter()).unwrap();
             assert_eq!(load(&path).unwrap(), (saved, None));
         }
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
     #[test]
-    fn t13_a_damaged_file_gives_what_is_whole() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mempool.dat");
-        let saved = some();
+    fn t13_corrupt_file_yields_the_intact_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("mempool.dat");
+        let saved = sample();
         save(&path, saved.iter()).unwrap();
         let good = fs::read(&path).unwrap();
         for at in 0..good.len() {
             fs::write(&path, &good[..at]).unwrap();
-            let (cut, damage) = load(&path).unwrap();
+            let (cut, corruption) = load(&path).unwrap();
             assert_eq!(cut, saved[..cut.len()], "cut at {at}");
             let whole = cut.len() == saved.len();
-            let between = (good.len() - HEAD.len()) / saved.len();
-            let is_boundary = at >= HEAD.len() && (at - HEAD.len()).is_multiple_of(between);
-            assert!(!whole && damage.is_none() == is_boundary, "cut at {at}");
+            let between = (good.len() - MAGIC.len()) / saved.len();
+            let is_boundary = at >= MAGIC.len() && (at - MAGIC.len()).is_multiple_of(between);
+            assert!(!whole && corruption.is_none() == is_boundary, "cut at {at}");
 
             let mut flipped = good.clone();
             flipped[at] ^= 1;
             fs::write(&path, &flipped).unwrap();
-            let (kept, damage) = load(&path).unwrap();
+            let (kept, corruption) = load(&path).unwrap();
             assert_eq!(kept, saved[..kept.len()], "flipped at {at}");
             assert!(
-                damage.is_some() && kept.len() < saved.len(),
+                corruption.is_some() && kept.len() < saved.len(),
                 "flipped at {at}"
             );
         }

@@ -8,7 +8,7 @@ mod adoption;
 mod intake;
 mod replacement;
 mod restart;
-mod verdict;
+mod result;
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -23,10 +23,10 @@ use super::admission::ChainView;
 use super::entry::Candidate;
 use super::error::MempoolError;
 use super::handle::{Command, MempoolHandle};
-use super::orphans::Orphans;
+use super::orphans::Orphanage;
 use super::policy::Policy;
 use super::pool::Pool;
-use super::waiting::Waiting;
+use super::waiting::ReadView;
 use crate::chain::{
     ChainEvent, ChainHandle, ChainReader, Clock, Event, EventReader, Lagged, PeerEvent,
     SignatureCache, Tip,
@@ -37,11 +37,11 @@ use crate::primitives::{Coin, OutPoint, Txid};
 use intake::Batch;
 use restart::Restoring;
 
-pub use restart::damaged_files;
+pub use restart::corrupt_files;
 
 /// Maximum batches in script verification at once. Further commands wait, which bounds memory while
 /// keeping the cores busy.
-const MAX_BUSY: usize = 8;
+const MAX_BATCHES_IN_FLIGHT: usize = 8;
 /// Capacity of the command channel. Senders wait when it is full, which bounds memory if
 /// transactions arrive faster than they are validated.
 const COMMAND_QUEUE: usize = 64;
@@ -127,9 +127,9 @@ fn start(
     // Subscribe before reading the tip, so that a block in between is seen twice rather than
     // missed.
     let events = chain.events().subscribe();
-    let waiting = Waiting::default();
+    let read_view = ReadView::default();
     let task = Task {
-        waiting: waiting.clone(),
+        read_view: read_view.clone(),
         pool: Pool::new(policy, chain.reader().tip().hash),
         reader: chain.reader().clone(),
         chain,
@@ -138,10 +138,10 @@ fn start(
         changed,
         restoring: Restoring::default(),
         file,
-        orphans: Orphans::default(),
+        orphans: Orphanage::default(),
         adopting: false,
         verifying: JoinSet::new(),
-        under_way: HashSet::new(),
+        in_flight: HashSet::new(),
         revision: 0,
     };
     let thread = thread::Builder::new()
@@ -154,14 +154,14 @@ fn start(
         commands,
         changed: watch,
         clock,
-        waiting,
+        read_view,
     };
     Ok((handle, MempoolTask { thread, ended }))
 }
 
 struct Task {
     pool: Pool,
-    waiting: Waiting,
+    read_view: ReadView,
     chain: ChainHandle,
     reader: ChainReader,
     clock: Clock,
@@ -169,13 +169,13 @@ struct Task {
     changed: watch::Sender<u64>,
     restoring: Restoring,
     file: Option<PathBuf>,
-    orphans: Orphans,
+    orphans: Orphanage,
     /// Whether some of them are being judged again.
     adopting: bool,
     /// Batches whose scripts are being verified.
     verifying: JoinSet<Batch>,
     /// The transactions in these. What spends from one waits for the verdict on it.
-    under_way: HashSet<Txid>,
+    in_flight: HashSet<Txid>,
     /// A counter of the events of the chain: coins that were read at another count are read again.
     revision: u64,
 }
@@ -190,11 +190,11 @@ impl Task {
                     self.drain()?;
                 }
                 Some(batch) = self.verifying.join_next() => self.on_verified(batch).await?,
-                command = commands.recv(), if self.verifying.len() < MAX_BUSY => match command {
+                command = commands.recv(), if self.verifying.len() < MAX_BATCHES_IN_FLIGHT => match command {
                     None | Some(Command::Stop) => break,
                     Some(command) => self.on_command(command).await?,
                 },
-                () = std::future::ready(()), if self.may_go_on() => self.go_on().await?,
+                () = std::future::ready(()), if self.has_background_work() => self.run_background_work().await?,
             }
             self.publish();
         }
@@ -211,11 +211,11 @@ impl Task {
     }
 
     /// Returns whether orphans or loaded transactions are ready for validation.
-    fn may_go_on(&self) -> bool {
+    fn has_background_work(&self) -> bool {
         (!self.adopting && self.orphans.has_ready()) || self.may_restore()
     }
 
-    async fn go_on(&mut self) -> Result<(), MempoolError> {
+    async fn run_background_work(&mut self) -> Result<(), MempoolError> {
         if !self.adopting && self.orphans.has_ready() {
             self.adopt().await?;
         }
@@ -229,17 +229,17 @@ impl Task {
         // Send errors are ignored, because the caller may have dropped the receiver.
         match command {
             Command::Submit(submission) => self.on_submission(submission).await?,
-            Command::Ask(question) => {
+            Command::Query(query) => {
                 self.catch_up().await?;
                 // Publish first, so that a caller that has the reply also finds every event that
                 // led to it.
                 self.publish();
-                question(&self.pool);
+                query(&self.pool);
             }
             Command::Prioritise(txid, delta, reply) => {
                 let result = self.pool.prioritise(txid, delta);
                 // A fee delta can change the block template.
-                self.tell_of_change();
+                self.notify_changed();
                 let _ = reply.send(result);
             }
             Command::Restore(found, reply) => self.restore_also(found, reply),
@@ -260,7 +260,7 @@ impl Task {
     async fn catch_up(&mut self) -> Result<(), MempoolError> {
         for _ in 0..CATCH_UP_TRIES {
             self.drain()?;
-            if self.pool.tip() == self.reader.tip().hash && !self.pool.is_unsettled() {
+            if self.pool.tip() == self.reader.tip().hash && !self.pool.needs_revalidation() {
                 return Ok(());
             }
             if let Ok(event) = tokio::time::timeout(CATCH_UP_WAIT, self.events.next()).await {
@@ -290,14 +290,14 @@ impl Task {
                 );
                 self.orphans.clear();
                 self.revision += 1;
-                self.pool.unsettle();
-                return self.settle();
+                self.pool.request_full_revalidation();
+                return self.revalidate();
             }
         };
         let event = match &*event {
             Event::Chain(event) => event,
             Event::Peer(PeerEvent::Disconnected { peer, .. }) => {
-                self.orphans.forget_peer(peer);
+                self.orphans.remove_peer(peer);
                 return Ok(());
             }
             Event::Peer(PeerEvent::Connected { .. }) | Event::Mempool(_) => return Ok(()),
@@ -321,9 +321,9 @@ impl Task {
                 // another reorg, and a transaction would be dropped for lacking a coin that later
                 // blocks restore. Another `TipChanged` will follow.
                 let is_latest = *hash == self.reader.tip().hash;
-                if is_latest && self.pool.is_unsettled() {
-                    self.settle()?;
-                } else if is_latest && self.pool.has_more_to_return() {
+                if is_latest && self.pool.needs_revalidation() {
+                    self.revalidate()?;
+                } else if is_latest && self.pool.has_deferred() {
                     self.readmit()?;
                 }
                 let now = (self.clock)();
@@ -337,24 +337,24 @@ impl Task {
         Ok(())
     }
 
-    fn settle(&mut self) -> Result<(), MempoolError> {
+    fn revalidate(&mut self) -> Result<(), MempoolError> {
         let (moves, tip) = (self.reader.moves(), self.reader.tip());
         let spec = self.reader.spec();
         self.pool
-            .doubt(spec, tip.height, tip.median_time_past, (self.clock)());
-        self.let_back(moves, &tip, Pool::settle)
+            .prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
+        self.run_revalidation(moves, &tip, Pool::revalidate)
     }
 
     fn readmit(&mut self) -> Result<(), MempoolError> {
         let (moves, tip) = (self.reader.moves(), self.reader.tip());
-        self.let_back(moves, &tip, Pool::readmit)
+        self.run_revalidation(moves, &tip, Pool::readmit)
     }
 
     /// Runs `step` against `tip`. `moves` is the chain's tip change counter, read before `tip`. If
     /// the tip changes while the coins are read, the transactions stay queued until that change's
     /// `TipChanged` event.
-    fn let_back(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
-        let wanted = self.pool.wanted_coins_to_return();
+    fn run_revalidation(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
+        let wanted = self.pool.outpoints_for_revalidation();
         let coins = self.coins(wanted).map_err(MempoolError::Storage)?;
         // Check the database's tip first: it is updated before the block index, which holds the
         // counter.
@@ -392,11 +392,11 @@ impl Task {
     fn with_view<T>(
         &self,
         coins: &HashMap<OutPoint, Coin>,
-        ask: impl FnOnce(&ChainView<'_>) -> T,
+        f: impl FnOnce(&ChainView<'_>) -> T,
     ) -> T {
         let tip = self.reader.tip();
         let median_time_at = |height| self.reader.median_time_at(height);
-        ask(&view(&self.reader, &tip, coins, &median_time_at))
+        f(&view(&self.reader, &tip, coins, &median_time_at))
     }
 
     fn publish(&mut self) {
@@ -404,13 +404,13 @@ impl Task {
         if events.is_empty() {
             return;
         }
-        self.waiting.follow(&events);
+        self.read_view.apply(&events);
         let events = events.into_iter().map(Event::Mempool);
         self.chain.events().publish_all(events, &mut self.events);
-        self.tell_of_change();
+        self.notify_changed();
     }
 
-    fn tell_of_change(&self) {
+    fn notify_changed(&self) {
         self.changed
             .send_modify(|count| *count = count.wrapping_add(1));
     }

@@ -9,7 +9,7 @@ use super::{MempoolHandle, MempoolTask, Policy, spawn};
 use crate::chain::testing::TestChain;
 
 /// Time allowed for the mempool thread to exit. Only a hang takes this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running mempool that stops on drop. Drop it before its chain.
 pub(crate) struct Running {
@@ -53,12 +53,12 @@ impl MempoolHandle {
     /// Blocks the mempool thread until the returned sender is dropped.
     pub(crate) fn hold_blocking(&self) -> Sender<()> {
         let (release, held) = channel::<()>();
-        let question = Command::Ask(Box::new(move |_| {
+        let query = Command::Query(Box::new(move |_| {
             // Both a message and a dropped sender release the thread.
             let _ = held.recv();
         }));
         assert!(
-            self.commands.blocking_send(question).is_ok(),
+            self.commands.blocking_send(query).is_ok(),
             "the mempool is running"
         );
         release
@@ -66,8 +66,8 @@ impl MempoolHandle {
 
     /// Makes the mempool thread panic, to test panic handling.
     pub(crate) async fn panic_on_its_thread(&self) {
-        let question = Command::Ask(Box::new(|_| panic!("boo in the mempool")));
-        let _ = self.commands.send(question).await;
+        let query = Command::Query(Box::new(|_| panic!("boo in the mempool")));
+        let _ = self.commands.send(query).await;
     }
 }
 
@@ -77,13 +77,13 @@ impl Drop for Running {
             return;
         };
         let handle = self.handle.clone();
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         // Join on a helper thread, so that a hang fails the test instead of blocking it.
         thread::spawn(move || {
             handle.stop_blocking();
-            drop(tell.send(task.join()));
+            drop(sender.send(task.join()));
         });
-        let ended = told.recv_timeout(PATIENCE);
+        let ended = receiver.recv_timeout(SHUTDOWN_TIMEOUT);
         assert!(
             matches!(ended, Ok(Ok(()))) || thread::panicking(),
             "the mempool did not shut down cleanly: {ended:?}"

@@ -9,9 +9,9 @@ use crate::primitives::{Transaction, Txid};
 
 /// The mempool's transactions as of the last published event. Clones share the same data.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Waiting(Arc<RwLock<HashMap<Txid, Arc<Transaction>>>>);
+pub(super) struct ReadView(Arc<RwLock<HashMap<Txid, Arc<Transaction>>>>);
 
-impl Waiting {
+impl ReadView {
     pub(super) fn get(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         // Ignoring poison is safe: each insertion or removal leaves the map consistent.
         let all = self.0.read().unwrap_or_else(PoisonError::into_inner);
@@ -19,7 +19,7 @@ impl Waiting {
     }
 
     /// Applies mempool events in order.
-    pub(super) fn follow(&self, events: &[MempoolEvent]) {
+    pub(super) fn apply(&self, events: &[MempoolEvent]) {
         let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
         for event in events {
             match event {

@@ -165,7 +165,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn refused_texts_say_why() {
+    fn invalid_strings_return_specific_errors() {
         for (text, error) in [
             ("-1", AmountError::Negative("-1".into())),
             (
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_trimmed() {
+    fn display_trims_trailing_zeros() {
         assert_eq!(Amount(50 * COIN).to_string(), "50");
         assert_eq!(Amount(COIN / 2).to_string(), "0.5");
         assert_eq!(Amount::ZERO.to_string(), "0");
@@ -197,7 +197,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_and_back_is_the_same(units in 0..=MAX_MONEY) {
+        fn formatting_and_parsing_round_trip(units in 0..=MAX_MONEY) {
             let amount = Amount(units);
             prop_assert_eq!(amount.to_string().parse::<Amount>().unwrap(), amount);
             prop_assert_eq!(amount.to_decimal_string8().parse::<Amount>().unwrap(), amount);

@@ -93,12 +93,12 @@ impl Block {
     pub fn from_bytes_hashed(bytes: &[u8]) -> Result<(Self, Vec<Txid>), DecodeError> {
         let mut reader = Reader::new(bytes);
         let header = BlockHeader::decode(&mut reader)?;
-        let mut places = Vec::new();
-        let transactions = reader.list_at(&mut |left| places.push(bytes.len() - left))?;
+        let mut offsets = Vec::new();
+        let transactions = reader.list_at(&mut |left| offsets.push(bytes.len() - left))?;
         if reader.remaining() > 0 {
             return Err(DecodeError::TrailingBytes(reader.remaining()));
         }
-        let starts = places.iter().copied();
+        let starts = offsets.iter().copied();
         let ends = starts.clone().skip(1).chain(std::iter::once(bytes.len()));
         let txids = starts
             .zip(ends)
@@ -118,15 +118,15 @@ impl Block {
     /// # Errors
     /// As [`Decode::from_bytes`], for the bytes up to the end of that transaction. Later bytes are
     /// not checked.
-    pub fn transaction_at(bytes: &[u8], place: usize) -> Result<Option<Transaction>, DecodeError> {
+    pub fn transaction_at(bytes: &[u8], index: usize) -> Result<Option<Transaction>, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.take(HEADER_LEN)?;
         let count = reader.count::<Transaction>()?;
-        if place >= count {
+        if index >= count {
             return Ok(None);
         }
-        for _ in 0..place {
-            Transaction::step_over(&mut reader)?;
+        for _ in 0..index {
+            Transaction::skip(&mut reader)?;
         }
         Transaction::decode(&mut reader).map(Some)
     }
@@ -189,7 +189,7 @@ mod tests {
         /// `transaction_at` returns the block's transaction, and truncated input never yields a
         /// wrong one or a panic.
         #[test]
-        fn one_transaction_is_read_as_with_all(
+        fn transaction_at_matches_the_full_block(
             sizes in prop::collection::vec((1..4_usize, 0..4_usize, 0..600_usize), 0..6),
             cut in 0..4_000_usize,
         ) {
@@ -199,10 +199,10 @@ mod tests {
                 transactions: all.collect(),
             };
             let bytes = block.to_bytes();
-            for (place, tx) in block.transactions.iter().enumerate() {
-                prop_assert_eq!(Block::transaction_at(&bytes, place), Ok(Some(tx.clone())));
+            for (index, tx) in block.transactions.iter().enumerate() {
+                prop_assert_eq!(Block::transaction_at(&bytes, index), Ok(Some(tx.clone())));
                 let short = &bytes[..cut.min(bytes.len())];
-                if let Ok(Some(found)) = Block::transaction_at(short, place) {
+                if let Ok(Some(found)) = Block::transaction_at(short, index) {
                     prop_assert_eq!(&found, tx);
                 }
             }

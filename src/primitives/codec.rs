@@ -282,7 +282,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn lengths_in_a_longer_form_are_refused() {
+    fn non_canonical_compact_size_is_rejected() {
         for bytes in [
             &[0xfd, 0xfc, 0x00][..],
             &[0xfe, 0xff, 0xff, 0, 0],

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_text_is_named() {
+    fn parse_error_quotes_the_input() {
         let error = "xyz".parse::<Txid>().unwrap_err();
         assert_eq!(
             error.to_string(),

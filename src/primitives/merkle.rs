@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_tail_keeps_the_root_and_is_seen() {
+    fn duplicated_tail_keeps_the_root_and_is_detected() {
         for (count, repeat) in [(3, 1), (5, 1), (6, 2), (7, 1), (12, 4)] {
             let honest = ids(count);
             let mut altered = honest.clone();

@@ -51,19 +51,19 @@ impl MerkleProof {
             hashes: Vec::new(),
             bits: Vec::new(),
         };
-        proof.describe(&levels, levels.len() - 1, 0);
+        proof.build(&levels, levels.len() - 1, 0);
         proof
     }
 
-    fn describe(&mut self, levels: &[Vec<([u8; 32], bool)>], level: usize, at: usize) {
-        let Some((hash, leads)) = levels.get(level).and_then(|nodes| nodes.get(at)) else {
+    fn build(&mut self, levels: &[Vec<([u8; 32], bool)>], level: usize, at: usize) {
+        let Some((hash, has_match)) = levels.get(level).and_then(|nodes| nodes.get(at)) else {
             return;
         };
-        self.bits.push(*leads);
-        match (leads, level.checked_sub(1)) {
+        self.bits.push(*has_match);
+        match (has_match, level.checked_sub(1)) {
             (true, Some(below)) => {
-                self.describe(levels, below, 2 * at);
-                self.describe(levels, below, 2 * at + 1);
+                self.build(levels, below, 2 * at);
+                self.build(levels, below, 2 * at + 1);
             }
             (true, None) | (false, _) => self.hashes.push(*hash),
         }
@@ -82,16 +82,17 @@ impl MerkleProof {
             return None;
         }
         let height = u32::BITS - (self.count - 1).leading_zeros();
-        let mut walk = Walk {
+        let mut traversal = Traversal {
             count: self.count,
             bits: self.bits.iter(),
             hashes: self.hashes.iter(),
             found: Vec::new(),
         };
-        let root = walk.node(height, 0)?;
+        let root = traversal.node(height, 0)?;
         // All hashes and bits must be consumed, except the last byte's padding.
-        let all_used = walk.hashes.next().is_none() && walk.bits.len() < 8;
-        (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root).then_some(walk.found)
+        let all_used = traversal.hashes.next().is_none() && traversal.bits.len() < 8;
+        (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root)
+            .then_some(traversal.found)
     }
 }
 
@@ -100,21 +101,21 @@ fn parent(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 }
 
 /// State of the depth-first traversal that verifies a proof.
-struct Walk<'a> {
+struct Traversal<'a> {
     count: u32,
     bits: std::slice::Iter<'a, bool>,
     hashes: std::slice::Iter<'a, [u8; 32]>,
     found: Vec<Txid>,
 }
 
-impl Walk<'_> {
+impl Traversal<'_> {
     /// Computes the hash of the node at `height` above the leaves, or returns `None` if the proof
     /// is malformed.
     fn node(&mut self, height: u32, at: u32) -> Option<[u8; 32]> {
-        let leads = *self.bits.next()?;
-        let Some(below) = height.checked_sub(1).filter(|_| leads) else {
+        let has_match = *self.bits.next()?;
+        let Some(below) = height.checked_sub(1).filter(|_| has_match) else {
             let hash = *self.hashes.next()?;
-            if leads {
+            if has_match {
                 self.found.push(Txid::from_bytes(hash));
             }
             return Some(hash);
@@ -203,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_proof_shows_what_it_was_made_for(count in 1_u32..200, seed in any::<u64>()) {
+        fn proof_round_trips_and_yields_the_matched_txids(count in 1_u32..200, seed in any::<u64>()) {
             let all = txids(count);
             let is_wanted = |txid: &Txid| seed >> (txid.as_bytes()[0] % 64) & 1 == 1;
             let wanted: Vec<Txid> = all.iter().copied().filter(|txid| is_wanted(txid)).collect();
@@ -217,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn a_changed_proof_shows_nothing_that_is_not_there(count in 1_u32..40, at in any::<prop::sample::Index>(), bit in 0_u8..8) {
+        fn corrupted_proof_never_yields_a_foreign_txid(count in 1_u32..40, at in any::<prop::sample::Index>(), bit in 0_u8..8) {
             let all = txids(count);
             let wanted = [all[0]];
             let proof = MerkleProof::new(header(&all), &all, |txid| wanted.contains(txid));
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn more_transactions_than_a_block_can_have_are_refused() {
+    fn impossible_transaction_count_is_rejected() {
         let all = txids(1);
         let mut proof = MerkleProof::new(header(&all), &all, |_| true);
         assert_eq!(proof.txids(), Some(all));
@@ -246,7 +247,7 @@ mod tests {
     // B25 (CVE-2017-12842): a 64-byte transaction can pose as an inner node, and an inner node as a
     // transaction. Such a proof matches the root, and only its transaction count exposes it.
     #[test]
-    fn b25_a_proof_of_another_depth_has_another_count() {
+    fn b25_proof_with_wrong_depth_has_wrong_transaction_count() {
         // The block's only transaction has 64 bytes and poses as the parent of two txids.
         let halves = txids(2);
         let whole = [halves[0].as_bytes().as_slice(), halves[1].as_bytes()].concat();

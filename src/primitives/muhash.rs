@@ -12,7 +12,7 @@ use crypto_bigint::{Limb, U3072};
 use super::hash::sha256;
 
 /// The modulus is 2^3072 minus this value: the largest 3072-bit safe prime.
-const BELOW: Limb = Limb(1_103_717);
+const MODULUS_OFFSET: Limb = Limb(1_103_717);
 
 /// Length of a 3072-bit number in bytes.
 const LEN: usize = 3072 / 8;
@@ -36,7 +36,7 @@ impl Default for MuHash {
 impl MuHash {
     /// Adds an element. Duplicates count separately.
     pub fn insert(&mut self, element: &[u8]) {
-        self.0 = self.0.mul_mod_special(&number(element), BELOW);
+        self.0 = self.0.mul_mod_special(&number(element), MODULUS_OFFSET);
     }
 
     /// Returns the digest: the SHA-256 of the product.
@@ -85,9 +85,9 @@ mod tests {
         let exponent = U3072::MAX.wrapping_sub(&U3072::from_u32(1_103_718));
         let mut power = U3072::ONE;
         for bit in (0..3072).rev() {
-            power = power.mul_mod_special(&power, BELOW);
+            power = power.mul_mod_special(&power, MODULUS_OFFSET);
             if exponent.bit_vartime(bit) {
-                power = power.mul_mod_special(number, BELOW);
+                power = power.mul_mod_special(number, MODULUS_OFFSET);
             }
         }
         power
@@ -99,7 +99,7 @@ mod tests {
     fn bitcoin_cores_vectors() {
         let mut quotient = of(&[element(0), element(1)]);
         let divisor = inverse(&number(&element(2)));
-        quotient.0 = quotient.0.mul_mod_special(&divisor, BELOW);
+        quotient.0 = quotient.0.mul_mod_special(&divisor, MODULUS_OFFSET);
         assert_eq!(
             shown(quotient.finish()),
             "10d312b100cbd32ada024a6646e40d3482fcff103668d2625f10002a607d5863"
@@ -117,7 +117,7 @@ mod tests {
         );
 
         // A value above the modulus must be reduced.
-        let reduced = MuHash(U3072::MAX.mul_mod_special(&U3072::ONE, BELOW));
+        let reduced = MuHash(U3072::MAX.mul_mod_special(&U3072::ONE, MODULUS_OFFSET));
         assert_eq!(
             hex::encode(reduced.finish()),
             "3a31e6903aff0de9f62f9a9f7f8b861de76ce2cda09822b90014319ae5dc2271"
@@ -125,10 +125,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_out_again_leaves_nothing() {
+    fn dividing_out_an_element_gives_the_empty_set() {
         let divisor = inverse(&number(&element(7)));
         let mut digest = of(&[element(7)]);
-        digest.0 = digest.0.mul_mod_special(&divisor, BELOW);
+        digest.0 = digest.0.mul_mod_special(&divisor, MODULUS_OFFSET);
         assert_eq!(digest.finish(), MuHash::default().finish());
     }
 
@@ -136,7 +136,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_order_does_not_matter_and_the_product_is_that_of_another_library(
+        fn digest_is_order_independent_and_matches_ruint(
             bytes in prop::collection::vec(any::<[u8; 32]>(), 0..6),
         ) {
             let modulus = Number::MAX - Number::from(1_103_716_u64);

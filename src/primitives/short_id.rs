@@ -75,7 +75,7 @@ mod tests {
 
     /// Compares the short IDs with rust-bitcoin's.
     #[test]
-    fn short_ids_are_those_of_bip152() {
+    fn short_ids_match_bip152() {
         use bitcoin::hashes::Hash as _;
         for number in 0..100_u8 {
             let header = BlockHeader {

@@ -135,8 +135,8 @@ impl Target {
 
     /// Multiplies the target by 2^`bits`, capping the result at `limit`.
     pub fn double(self, bits: u32, limit: Self) -> Self {
-        let room = usize::try_from(bits).ok();
-        match room {
+        let shift = usize::try_from(bits).ok();
+        match shift {
             Some(bits) if self.0.bit_len() + bits <= 256 => Self(self.0 << bits).min(limit),
             _ => limit,
         }
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn work_is_read_as_it_is_shown() {
+    fn work_display_and_parse_round_trip() {
         let work = CompactTarget(0x1d00_ffff).to_target().unwrap().work();
         assert_eq!(work.to_string().parse(), Ok(work));
         assert_eq!("100010001".parse(), Ok(work));

@@ -73,7 +73,7 @@ impl Transaction {
     }
 
     /// Advances `reader` past a transaction without allocating.
-    pub(super) fn step_over(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    pub(super) fn skip(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         reader.take(4)?;
         for _ in 0..reader.count::<TxIn>()? {
             reader.take(OUTPOINT_LEN)?;

@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::{
     error::WireError,
-    fields::{at_most, check_count},
+    fields::{check_count, check_limit},
     limits::{MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_PEER_ID_BYTES},
     proto,
 };
@@ -29,7 +29,7 @@ pub(super) fn decode_request(bytes: &[u8]) -> Result<u32, WireError> {
     Ok(proto::AddressesRequest::decode(bytes)?.most)
 }
 
-pub(super) fn encode_answer(list: &[PeerAddress]) -> Vec<u8> {
+pub(super) fn encode_response(list: &[PeerAddress]) -> Vec<u8> {
     let addresses = list.iter().map(|one| proto::PeerAddress {
         peer: one.peer.clone(),
         address: one.address.clone(),
@@ -43,15 +43,15 @@ pub(super) fn encode_answer(list: &[PeerAddress]) -> Vec<u8> {
 }
 
 /// Returns `None` if the peer rate-limited the request.
-pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<Vec<PeerAddress>>, WireError> {
+pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<Vec<PeerAddress>>, WireError> {
     check_count(bytes, 1, "addresses", MAX_ADDRESSES)?;
     let message = proto::AddressesResponse::decode(bytes)?;
     if message.rate_limited {
         return Ok(None);
     }
     let addresses = message.addresses.into_iter().map(|one| {
-        at_most("peer", one.peer.len(), MAX_PEER_ID_BYTES)?;
-        at_most("address", one.address.len(), MAX_ADDRESS_BYTES)?;
+        check_limit("peer", one.peer.len(), MAX_PEER_ID_BYTES)?;
+        check_limit("address", one.address.len(), MAX_ADDRESS_BYTES)?;
         Ok(PeerAddress {
             peer: one.peer,
             address: one.address,
@@ -75,20 +75,20 @@ mod tests {
     }
 
     #[test]
-    fn p14_the_longest_answer_fits_and_one_more_is_refused() {
+    fn p14_address_response_limits_are_enforced() {
         let mut list = vec![largest(); MAX_ADDRESSES];
         let bytes = Response::Addresses(list.clone()).encode(Protocol::Addresses);
         assert!(bytes.len() <= Protocol::Addresses.max_response());
-        assert_eq!(decode_answer(&bytes).unwrap().unwrap(), list);
+        assert_eq!(decode_response(&bytes).unwrap().unwrap(), list);
         list.push(largest());
-        assert!(decode_answer(&encode_answer(&list)).is_err());
+        assert!(decode_response(&encode_response(&list)).is_err());
         for (peer, address) in [(MAX_PEER_ID_BYTES + 1, 1), (1, MAX_ADDRESS_BYTES + 1)] {
             let one = PeerAddress {
                 peer: vec![1; peer],
                 address: vec![2; address],
                 last_seen: 0,
             };
-            assert!(decode_answer(&encode_answer(&[one])).is_err());
+            assert!(decode_response(&encode_response(&[one])).is_err());
         }
     }
 

@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::{
     error::WireError,
-    fields::{array32, at_most, check_count, consensus},
+    fields::{array32, check_count, check_limit, consensus},
     limits::MAX_BLOCK_TRANSACTIONS,
     proto,
 };
@@ -15,16 +15,16 @@ use crate::primitives::{BlockHash, Encode, Transaction};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockTransactionsRequest {
     block: BlockHash,
-    places: Vec<u32>,
+    indexes: Vec<u32>,
 }
 
 impl BlockTransactionsRequest {
     /// Creates a request for the transactions of `block` at `indexes`, where 0 is the coinbase.
     /// Returns `None` if `indexes` is empty, not strictly ascending, or too long for one request.
-    pub fn new(block: BlockHash, places: Vec<u32>) -> Option<Self> {
-        let request = Self { block, places };
-        let is_ascending = request.places.is_sorted_by(|a, b| a < b);
-        let count = request.places.len();
+    pub fn new(block: BlockHash, indexes: Vec<u32>) -> Option<Self> {
+        let request = Self { block, indexes };
+        let is_ascending = request.indexes.is_sorted_by(|a, b| a < b);
+        let count = request.indexes.len();
         let fits = request.encode().len() <= super::Protocol::BlockTransactions.max_request();
         (is_ascending && (1..=MAX_BLOCK_TRANSACTIONS).contains(&count) && fits).then_some(request)
     }
@@ -35,21 +35,21 @@ impl BlockTransactionsRequest {
     }
 
     /// Returns the transaction indexes, which are ascending and non-empty.
-    pub fn places(&self) -> &[u32] {
-        &self.places
+    pub fn indexes(&self) -> &[u32] {
+        &self.indexes
     }
 
     /// Encodes the indexes differentially, each as the number of indexes skipped before it.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut next = 0;
-        let gap = |place: &u32| {
-            let gap = place.saturating_sub(next);
-            next = place.saturating_add(1);
+        let gap = |index: &u32| {
+            let gap = index.saturating_sub(next);
+            next = index.saturating_add(1);
             gap
         };
         proto::BlockTransactionsRequest {
             block: self.block.to_bytes().to_vec(),
-            gaps: self.places.iter().map(gap).collect(),
+            gaps: self.indexes.iter().map(gap).collect(),
         }
         .encode_to_vec()
     }
@@ -60,24 +60,24 @@ impl BlockTransactionsRequest {
         if message.gaps.is_empty() {
             return Err(WireError::Missing("gaps"));
         }
-        at_most("gaps", message.gaps.len(), MAX_BLOCK_TRANSACTIONS)?;
+        check_limit("gaps", message.gaps.len(), MAX_BLOCK_TRANSACTIONS)?;
         let mut next = 0_u32;
-        let place = |gap: &u32| {
-            let place = next.checked_add(*gap)?;
-            next = place.checked_add(1)?;
-            Some(place)
+        let index = |gap: &u32| {
+            let index = next.checked_add(*gap)?;
+            next = index.checked_add(1)?;
+            Some(index)
         };
-        let places: Option<Vec<u32>> = message.gaps.iter().map(place).collect();
-        let places = places.ok_or(WireError::TooLarge {
+        let indexes: Option<Vec<u32>> = message.gaps.iter().map(index).collect();
+        let indexes = indexes.ok_or(WireError::TooLarge {
             field: "transaction index",
             limit: u32::MAX as usize - 1,
             found: usize::MAX,
         })?;
-        Ok(Self { block, places })
+        Ok(Self { block, indexes })
     }
 }
 
-pub(super) fn encode_answer(transactions: &[Transaction]) -> Vec<u8> {
+pub(super) fn encode_response(transactions: &[Transaction]) -> Vec<u8> {
     proto::BlockTransactionsResponse {
         transactions: transactions.iter().map(Encode::to_bytes).collect(),
         rate_limited: false,
@@ -86,7 +86,7 @@ pub(super) fn encode_answer(transactions: &[Transaction]) -> Vec<u8> {
 }
 
 /// Returns `None` if the peer rate-limited the request.
-pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<Vec<Transaction>>, WireError> {
+pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<Vec<Transaction>>, WireError> {
     check_count(bytes, 1, "transactions", MAX_BLOCK_TRANSACTIONS)?;
     let message = proto::BlockTransactionsResponse::decode(bytes)?;
     if message.rate_limited {
@@ -106,15 +106,15 @@ mod tests {
     use crate::primitives::{OutPoint, Script, TxIn};
     use crate::wire::{Protocol, Request, Response};
 
-    fn request(places: &[u32]) -> Option<BlockTransactionsRequest> {
-        BlockTransactionsRequest::new(BlockHash::from_bytes([3; 32]), places.to_vec())
+    fn request(indexes: &[u32]) -> Option<BlockTransactionsRequest> {
+        BlockTransactionsRequest::new(BlockHash::from_bytes([3; 32]), indexes.to_vec())
     }
 
     #[test]
     fn requests_survive_a_round_trip() {
         let all: Vec<u32> = (0..65_000).collect();
-        for places in [&[0][..], &[5], &[0, 1, 2], &[1, 700, 70_000], &all] {
-            let request = Request::BlockTransactions(request(places).unwrap());
+        for indexes in [&[0][..], &[5], &[0, 1, 2], &[1, 700, 70_000], &all] {
+            let request = Request::BlockTransactions(request(indexes).unwrap());
             let bytes = request.encode();
             let again = Request::decode(Protocol::BlockTransactions, &bytes).unwrap();
             assert_eq!(again, request);
@@ -122,15 +122,15 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_asked_is_no_request() {
-        let every_second: Vec<u32> = (0..70_000).map(|place| place * 200).collect();
-        for places in [&[][..], &[3, 3], &[4, 2], &every_second] {
-            assert_eq!(request(places), None);
+    fn invalid_index_lists_are_rejected() {
+        let every_second: Vec<u32> = (0..70_000).map(|index| index * 200).collect();
+        for indexes in [&[][..], &[3, 3], &[4, 2], &every_second] {
+            assert_eq!(request(indexes), None);
         }
     }
 
     #[test]
-    fn places_beyond_the_largest_are_refused() {
+    fn overflowing_indexes_are_rejected() {
         let bytes = |gaps: Vec<u32>| {
             proto::BlockTransactionsRequest {
                 block: vec![3; 32],
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_survive_a_round_trip() {
+    fn responses_survive_a_round_trip() {
         let transaction = Transaction {
             version: 2,
             inputs: vec![TxIn {

@@ -21,14 +21,18 @@ pub(super) fn check_count(
         skip_field(wire_type, key, &mut bytes, DecodeContext::default())?;
         if key == tag {
             found += 1;
-            at_most(field, found, limit)?;
+            check_limit(field, found, limit)?;
         }
     }
     Ok(())
 }
 
 /// Checks that `found` does not exceed `limit`.
-pub(super) fn at_most(field: &'static str, found: usize, limit: usize) -> Result<(), WireError> {
+pub(super) fn check_limit(
+    field: &'static str,
+    found: usize,
+    limit: usize,
+) -> Result<(), WireError> {
     if found > limit {
         return Err(WireError::TooLarge {
             field,

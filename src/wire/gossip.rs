@@ -4,7 +4,7 @@ use prost::Message;
 
 use super::{
     error::WireError,
-    fields::{at_most, check_count, consensus},
+    fields::{check_count, check_limit, consensus},
     limits::{HEADER_BYTES, MAX_BATCH_TRANSACTIONS, MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK},
     proto,
 };
@@ -101,7 +101,7 @@ impl BlockGossip {
         let message = proto::BlockGossip::decode(bytes)?;
         // Unknown or duplicate fields would let an attacker create many distinct messages with the
         // same content.
-        only_encoding(&message, bytes)?;
+        check_canonical(&message, bytes)?;
         let forms = (
             &message.block[..],
             &message.header[..],
@@ -110,14 +110,14 @@ impl BlockGossip {
         let is_plain = message.short_ids.is_empty() && message.nonce == 0;
         match forms {
             (block @ [_, ..], [], []) if is_plain => {
-                at_most("block", block.len(), MAX_GOSSIP_BLOCK)?;
+                check_limit("block", block.len(), MAX_GOSSIP_BLOCK)?;
                 consensus("block", block).map(Self::Whole)
             }
             ([], header @ [_, ..], []) if is_plain => decode_header(header).map(Self::Header),
             ([], header @ [_, ..], coinbase @ [_, ..]) => {
                 let ids = &message.short_ids;
                 let size = HEADER_BYTES + coinbase.len() + ids.len();
-                at_most("compact block", size, MAX_COMPACT_BLOCK)?;
+                check_limit("compact block", size, MAX_COMPACT_BLOCK)?;
                 let (short_ids, rest) = ids.as_chunks::<SHORT_ID_LEN>();
                 if !rest.is_empty() {
                     length("last short id", rest.len(), SHORT_ID_LEN)?;
@@ -151,7 +151,7 @@ fn length(field: &'static str, found: usize, expected: usize) -> Result<(), Wire
 }
 
 /// Rejects `bytes` unless they are the canonical encoding of `message`.
-fn only_encoding(message: &impl Message, bytes: &[u8]) -> Result<(), WireError> {
+fn check_canonical(message: &impl Message, bytes: &[u8]) -> Result<(), WireError> {
     if message.encoded_len() == bytes.len() && message.encode_to_vec() == bytes {
         Ok(())
     } else {
@@ -180,7 +180,7 @@ pub fn encode_transaction_batch<'a>(
 pub fn decode_transaction_batch(bytes: &[u8]) -> Result<Vec<Transaction>, WireError> {
     check_count(bytes, 1, "transactions", MAX_BATCH_TRANSACTIONS)?;
     let message = proto::TransactionBatch::decode(bytes)?;
-    only_encoding(&message, bytes)?;
+    check_canonical(&message, bytes)?;
     if message.transactions.is_empty() {
         return Err(WireError::Missing("transactions"));
     }
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn mixed_and_empty_forms_are_refused() {
+    fn mixed_and_empty_forms_are_rejected() {
         assert!(BlockGossip::decode(&[]).is_err());
         let full = proto::BlockGossip {
             block: block(&[100]).to_bytes(),
@@ -275,34 +275,34 @@ mod tests {
             short_ids: vec![1; 2 * SHORT_ID_LEN],
             nonce: 3,
         };
-        let refused = |change: fn(&mut proto::BlockGossip)| {
+        let rejected = |change: fn(&mut proto::BlockGossip)| {
             let mut message = full.clone();
             change(&mut message);
             BlockGossip::decode(&message.encode_to_vec()).unwrap_err()
         };
-        refused(|_| {});
-        refused(|message| message.header.clear());
-        refused(|message| {
+        rejected(|_| {});
+        rejected(|message| message.header.clear());
+        rejected(|message| {
             message.block.clear();
             message.coinbase.clear();
         });
-        refused(|message| {
+        rejected(|message| {
             message.block.clear();
             message.header.clear();
         });
-        refused(|message| {
+        rejected(|message| {
             message.block.clear();
             message.header.truncate(79);
         });
-        refused(|message| {
+        rejected(|message| {
             message.block.clear();
             message.short_ids.truncate(11);
         });
-        refused(|message| {
+        rejected(|message| {
             message.block.clear();
             message.coinbase.push(0);
         });
-        let large = refused(|message| {
+        let large = rejected(|message| {
             message.block.clear();
             message.short_ids = vec![1; MAX_COMPACT_BLOCK - MAX_COMPACT_BLOCK % SHORT_ID_LEN];
         });
@@ -312,7 +312,7 @@ mod tests {
     /// Otherwise an attacker could pad one message into any number of distinct ones, and every node
     /// would relay each of them.
     #[test]
-    fn one_content_has_one_encoding() {
+    fn non_canonical_encodings_are_rejected() {
         let batch = encode_transaction_batch(&[transaction(9)], 3);
         // Cases: an unknown field, a duplicate field, an explicit default value and an overlong
         // varint.

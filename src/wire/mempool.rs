@@ -7,64 +7,64 @@ use prost::Message;
 use super::{
     error::WireError,
     fields::{array32, check_count, consensus},
-    limits::MAX_WAITING,
+    limits::MAX_MEMPOOL_PAGE_TRANSACTIONS,
     proto,
 };
 use crate::primitives::{Encode, Transaction};
 
 /// An opaque pagination cursor, meaningful only to the peer that issued it.
-pub type Bookmark = [u8; 32];
+pub type MempoolCursor = [u8; 32];
 
 /// One page of a peer's mempool.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WaitingTransactions {
+pub struct MempoolPage {
     /// The transactions, parents before children. A page can be empty even if more follow.
     pub transactions: Vec<Arc<Transaction>>,
     /// The cursor for the next page, or `None` on the last page.
-    pub next: Option<Bookmark>,
+    pub next: Option<MempoolCursor>,
 }
 
-pub(super) fn encode_request(after: Option<&Bookmark>) -> Vec<u8> {
+pub(super) fn encode_request(after: Option<&MempoolCursor>) -> Vec<u8> {
     proto::MempoolRequest {
-        after: bookmark_bytes(after),
+        after: cursor_bytes(after),
     }
     .encode_to_vec()
 }
 
-pub(super) fn decode_request(bytes: &[u8]) -> Result<Option<Bookmark>, WireError> {
-    bookmark("after", &proto::MempoolRequest::decode(bytes)?.after)
+pub(super) fn decode_request(bytes: &[u8]) -> Result<Option<MempoolCursor>, WireError> {
+    cursor("after", &proto::MempoolRequest::decode(bytes)?.after)
 }
 
-pub(super) fn encode_answer(answer: &WaitingTransactions) -> Vec<u8> {
-    let transactions = answer.transactions.iter();
+pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
+    let transactions = page.transactions.iter();
     proto::MempoolResponse {
         transactions: transactions.map(|one| one.to_bytes()).collect(),
-        next: bookmark_bytes(answer.next.as_ref()),
+        next: cursor_bytes(page.next.as_ref()),
         rate_limited: false,
     }
     .encode_to_vec()
 }
 
 /// Returns `None` if the peer rate-limited the request.
-pub(super) fn decode_answer(bytes: &[u8]) -> Result<Option<WaitingTransactions>, WireError> {
-    check_count(bytes, 1, "transactions", MAX_WAITING)?;
+pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<MempoolPage>, WireError> {
+    check_count(bytes, 1, "transactions", MAX_MEMPOOL_PAGE_TRANSACTIONS)?;
     let message = proto::MempoolResponse::decode(bytes)?;
     if message.rate_limited {
         return Ok(None);
     }
     let transactions = message.transactions.iter();
     let transactions = transactions.map(|bytes| consensus("transaction", bytes).map(Arc::new));
-    Ok(Some(WaitingTransactions {
+    Ok(Some(MempoolPage {
         transactions: transactions.collect::<Result<_, _>>()?,
-        next: bookmark("next", &message.next)?,
+        next: cursor("next", &message.next)?,
     }))
 }
 
-fn bookmark_bytes(bookmark: Option<&Bookmark>) -> Vec<u8> {
-    bookmark.map_or_else(Vec::new, |bytes| bytes.to_vec())
+fn cursor_bytes(cursor: Option<&MempoolCursor>) -> Vec<u8> {
+    cursor.map_or_else(Vec::new, |bytes| bytes.to_vec())
 }
 
-fn bookmark(field: &'static str, bytes: &[u8]) -> Result<Option<Bookmark>, WireError> {
+fn cursor(field: &'static str, bytes: &[u8]) -> Result<Option<MempoolCursor>, WireError> {
     if bytes.is_empty() {
         return Ok(None);
     }
@@ -78,7 +78,7 @@ mod tests {
     use crate::wire::{Protocol, Request, Response};
 
     #[test]
-    fn requests_and_answers_survive_a_round_trip() {
+    fn requests_and_responses_survive_a_round_trip() {
         let transaction = Arc::new(Transaction {
             version: 2,
             inputs: vec![TxIn {
@@ -96,15 +96,15 @@ mod tests {
             let again = Request::decode(Protocol::Mempool, &bytes);
             assert_eq!(again.expect("an encoded request decodes"), request);
             for count in [0, 1, 300] {
-                let answer = WaitingTransactions {
+                let page = MempoolPage {
                     transactions: vec![Arc::clone(&transaction); count],
                     next,
                 };
-                let bytes = Response::Mempool(answer.clone()).encode(Protocol::Mempool);
+                let bytes = Response::Mempool(page.clone()).encode(Protocol::Mempool);
                 match Response::decode(Protocol::Mempool, &bytes)
                     .expect("an encoded response decodes")
                 {
-                    Response::Mempool(again) => assert_eq!(again, answer),
+                    Response::Mempool(again) => assert_eq!(again, page),
                     other => panic!("decoded as {other:?}"),
                 }
             }

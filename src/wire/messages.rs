@@ -11,9 +11,9 @@ use super::{
     addresses::{self, PeerAddress},
     block_transactions::{self, BlockTransactionsRequest},
     error::WireError,
-    fields::{array32, at_most, check_count, consensus},
+    fields::{array32, check_count, check_limit, consensus},
     limits::{HEADER_BYTES, MAX_AGENT, MAX_BLOCK_BYTES, MAX_BLOCKS, MAX_HEADERS, MAX_LOCATOR},
-    mempool::{self, Bookmark, WaitingTransactions},
+    mempool::{self, MempoolCursor, MempoolPage},
     proto,
 };
 use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction, Work};
@@ -123,7 +123,7 @@ pub enum Request {
     /// Requests transactions of a block.
     BlockTransactions(BlockTransactionsRequest),
     /// Requests the mempool page after a cursor, or the first page.
-    Mempool(Option<Bookmark>),
+    Mempool(Option<MempoolCursor>),
     /// Requests up to this many peer addresses.
     Addresses(u32),
 }
@@ -142,7 +142,7 @@ pub enum Response {
     /// The requested transactions in order, or none if the peer lacks any of them.
     BlockTransactions(Vec<Transaction>),
     /// One page of the mempool.
-    Mempool(WaitingTransactions),
+    Mempool(MempoolPage),
     /// Addresses of other peers.
     Addresses(Vec<PeerAddress>),
     /// The server declined the request for now. This is not misbehavior by either side.
@@ -186,7 +186,7 @@ impl Request {
     /// # Errors
     /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
-        at_most("request", bytes.len(), protocol.max_request())?;
+        check_limit("request", bytes.len(), protocol.max_request())?;
         match protocol {
             Protocol::Status => decode_status(proto::Status::decode(bytes)?).map(Self::Status),
             Protocol::Headers => {
@@ -239,9 +239,9 @@ impl Response {
                 encode_blocks(blocks.iter().map(|block| block.to_bytes()).collect())
             }
             Self::RawBlocks(blocks) => encode_blocks(blocks.clone()),
-            Self::BlockTransactions(list) => block_transactions::encode_answer(list),
-            Self::Mempool(answer) => mempool::encode_answer(answer),
-            Self::Addresses(list) => addresses::encode_answer(list),
+            Self::BlockTransactions(list) => block_transactions::encode_response(list),
+            Self::Mempool(page) => mempool::encode_response(page),
+            Self::Addresses(list) => addresses::encode_response(list),
             Self::RateLimited => match protocol {
                 Protocol::Status => proto::Status {
                     rate_limited: true,
@@ -301,7 +301,7 @@ impl Response {
     /// # Errors
     /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
-        at_most("response", bytes.len(), protocol.max_response())?;
+        check_limit("response", bytes.len(), protocol.max_response())?;
         match protocol {
             Protocol::Status => {
                 let message = proto::Status::decode(bytes)?;
@@ -315,7 +315,7 @@ impl Response {
                 if message.rate_limited {
                     return Ok(Self::RateLimited);
                 }
-                at_most("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
+                check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
                 let (headers, rest) = message.headers.as_chunks::<HEADER_BYTES>();
                 if !rest.is_empty() {
                     return Err(WireError::Length {
@@ -340,21 +340,21 @@ impl Response {
                     .blocks
                     .iter()
                     .map(|block| {
-                        at_most("block", block.len(), MAX_BLOCK_BYTES)?;
+                        check_limit("block", block.len(), MAX_BLOCK_BYTES)?;
                         consensus("block", block).map(Arc::new)
                     })
                     .collect::<Result<_, _>>()
                     .map(Self::Blocks)
             }
-            Protocol::BlockTransactions => Ok(match block_transactions::decode_answer(bytes)? {
+            Protocol::BlockTransactions => Ok(match block_transactions::decode_response(bytes)? {
                 Some(transactions) => Self::BlockTransactions(transactions),
                 None => Self::RateLimited,
             }),
-            Protocol::Mempool => Ok(match mempool::decode_answer(bytes)? {
-                Some(answer) => Self::Mempool(answer),
+            Protocol::Mempool => Ok(match mempool::decode_response(bytes)? {
+                Some(page) => Self::Mempool(page),
                 None => Self::RateLimited,
             }),
-            Protocol::Addresses => Ok(match addresses::decode_answer(bytes)? {
+            Protocol::Addresses => Ok(match addresses::decode_response(bytes)? {
                 Some(list) => Self::Addresses(list),
                 None => Self::RateLimited,
             }),
@@ -383,7 +383,7 @@ fn encode_status(status: &Status) -> proto::Status {
 }
 
 fn decode_status(message: proto::Status) -> Result<Status, WireError> {
-    at_most("agent", message.agent.len(), MAX_AGENT)?;
+    check_limit("agent", message.agent.len(), MAX_AGENT)?;
     Ok(Status {
         chain_id: ChainId::from_bytes(array32("chain_id", &message.chain_id)?),
         genesis: BlockHash::from_bytes(array32("genesis", &message.genesis)?),

@@ -13,6 +13,7 @@ pub mod limits;
 
 mod addresses;
 mod block_transactions;
+mod compat;
 mod error;
 mod fields;
 mod gossip;
@@ -24,5 +25,8 @@ pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
 pub use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
-pub use mempool::{Bookmark, WaitingTransactions};
+pub use mempool::{MempoolCursor, MempoolPage};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
+
+#[allow(deprecated)]
+pub use compat::*;

@@ -18,10 +18,10 @@ use crate::os::files::{Readers, write_whole};
 use crate::primitives::sha256d;
 
 /// File type and format version. Changing the buckets or the decay requires a new version.
-const HEAD: &[u8; 16] = b"quarry fees    1";
-const CHECKSUM: usize = 4;
+const MAGIC: &[u8; 16] = b"quarry fees    1";
+const CHECKSUM_LEN: usize = 4;
 /// The exact file size.
-const BYTES: usize = HEAD.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM;
+const FILE_LEN: usize = MAGIC.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM_LEN;
 
 impl Estimator {
     /// Writes the statistics to `path` atomically.
@@ -46,26 +46,26 @@ impl Estimator {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(BYTES);
-        bytes.extend_from_slice(HEAD);
+        let mut bytes = Vec::with_capacity(FILE_LEN);
+        bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&self.height.to_le_bytes());
         bytes.extend_from_slice(&self.blocks.to_le_bytes());
         for bucket in &self.buckets {
-            for number in [bucket.left, bucket.rates].iter().chain(&bucket.confirmed) {
+            for number in [bucket.total, bucket.rate_sum].iter().chain(&bucket.confirmed) {
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
         }
         let checksum = sha256d(&bytes);
-        bytes.extend_from_slice(&checksum[..CHECKSUM]);
+        bytes.extend_from_slice(&checksum[..CHECKSUM_LEN]);
         bytes
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (content, checksum) = bytes.split_at_checked(BYTES - CHECKSUM)?;
-        if sha256d(content)[..CHECKSUM] != *checksum {
+        let (content, checksum) = bytes.split_at_checked(FILE_LEN - CHECKSUM_LEN)?;
+        if sha256d(content)[..CHECKSUM_LEN] != *checksum {
             return None;
         }
-        let content = content.strip_prefix(HEAD)?;
+        let content = content.strip_prefix(MAGIC)?;
         let (height, content) = content.split_first_chunk()?;
         let (blocks, content) = content.split_first_chunk()?;
         let mut numbers = content
@@ -79,7 +79,7 @@ impl Estimator {
             ..Self::default()
         };
         for bucket in &mut estimator.buckets {
-            let rest = [&mut bucket.left, &mut bucket.rates].into_iter();
+            let rest = [&mut bucket.total, &mut bucket.rate_sum].into_iter();
             for number in rest.chain(&mut bucket.confirmed) {
                 *number = numbers.next()?;
             }
@@ -94,15 +94,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn t13_statistics_of_fees_outlive_the_node_and_a_damaged_file_does_no_harm() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("fees.dat");
-        assert_eq!(Estimator::load(&path).unwrap().by_history(1), None);
+    fn t13_fee_statistics_round_trip_and_corruption_is_detected() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("fees.dat");
+        assert_eq!(Estimator::load(&path).unwrap().estimate_from_history(1), None);
         let before = run(20, &[3_000, 9_000], &|_| 1);
         before.save(&path).unwrap();
         let after = Estimator::load(&path).unwrap();
         assert_eq!(after.to_bytes(), before.to_bytes());
-        assert_eq!(after.by_history(1), before.by_history(1));
+        assert_eq!(after.estimate_from_history(1), before.estimate_from_history(1));
         let good = fs::read(&path).unwrap();
         for at in (0..good.len()).step_by(997).chain(0..40) {
             fs::write(&path, &good[..at]).unwrap();

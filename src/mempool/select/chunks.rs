@@ -4,12 +4,12 @@
 use std::cmp::Reverse;
 
 use super::closure;
-use super::items::{Item, Room};
+use super::items::{Item, Capacity};
 use crate::mempool::rate::FeeRate;
 
 /// Work budget of [`closure`] per template, a few milliseconds. Once it is spent, the remaining
 /// clusters keep their window order.
-const WORK: u32 = 20_000;
+const WORK_BUDGET: u32 = 20_000;
 
 /// Transactions selected as a unit: no subset that could be mined alone has a higher fee rate.
 pub(super) struct Chunk {
@@ -56,11 +56,11 @@ impl Chunk {
 
 /// Groups all items into chunks, highest fee rate first and parents before children.
 pub(super) fn by_rate(items: &[Item<'_>]) -> Vec<Chunk> {
-    let mut work = WORK;
+    let mut work = WORK_BUDGET;
     let clusters = clusters(items);
     let mut chunks: Vec<Chunk> = Vec::with_capacity(items.len());
     for cluster in clusters {
-        chunks.extend(linearise(cluster, items, &mut work));
+        chunks.extend(linearize(cluster, items, &mut work));
     }
     // The sort is stable, so on equal rates a chunk stays after the chunks that hold its ancestors.
     chunks.sort_by_key(|chunk| Reverse(chunk.rate()));
@@ -70,34 +70,34 @@ pub(super) fn by_rate(items: &[Item<'_>]) -> Vec<Chunk> {
 /// Finds the connected components by union-find. Each is in window order, and they are ordered by
 /// their first item.
 fn clusters(items: &[Item<'_>]) -> Vec<Vec<usize>> {
-    let mut heads: Vec<usize> = (0..items.len()).collect();
-    for (place, item) in items.iter().enumerate() {
+    let mut roots: Vec<usize> = (0..items.len()).collect();
+    for (index, item) in items.iter().enumerate() {
         for parent in &item.parents {
-            let (one, other) = (head(&mut heads, place), head(&mut heads, *parent));
-            heads[one.max(other)] = one.min(other);
+            let (one, other) = (find_root(&mut roots, index), find_root(&mut roots, *parent));
+            roots[one.max(other)] = one.min(other);
         }
     }
     let mut clusters: Vec<Vec<usize>> = vec![Vec::new(); items.len()];
-    for place in 0..items.len() {
-        clusters[head(&mut heads, place)].push(place);
+    for index in 0..items.len() {
+        clusters[find_root(&mut roots, index)].push(index);
     }
     clusters.retain(|cluster| !cluster.is_empty());
     clusters
 }
 
 /// Returns the union-find root of an item: the lowest index known to be in its cluster.
-fn head(heads: &mut [usize], place: usize) -> usize {
-    let mut at = place;
-    while heads[at] != at {
-        heads[at] = heads[heads[at]];
-        at = heads[at];
+fn find_root(roots: &mut [usize], index: usize) -> usize {
+    let mut at = index;
+    while roots[at] != at {
+        roots[at] = roots[roots[at]];
+        at = roots[at];
     }
     at
 }
 
 /// Splits a cluster into chunks of non-increasing fee rate. The order matters because chunks are
 /// then sorted by fee rate, and ancestors must stay before their descendants.
-fn linearise(cluster: Vec<usize>, items: &[Item<'_>], work: &mut u32) -> Vec<Chunk> {
+fn linearize(cluster: Vec<usize>, items: &[Item<'_>], work: &mut u32) -> Vec<Chunk> {
     let has_best_order = cluster.len() > 1
         && cluster.len() <= closure::MAX_ITEMS
         && !is_chain(&cluster, items)
@@ -132,7 +132,7 @@ fn is_chain(cluster: &[usize], items: &[Item<'_>]) -> bool {
         .all(|pair| items[pair[1]].parents == [pair[0]])
 }
 
-pub(super) fn take(chunk: &Chunk, taken: &mut [bool], used: &mut Room) {
+pub(super) fn take(chunk: &Chunk, taken: &mut [bool], used: &mut Capacity) {
     for item in &chunk.items {
         taken[*item] = true;
     }
@@ -144,11 +144,11 @@ pub(super) fn fill(
     chunks: &[Chunk],
     items: &[Item<'_>],
     taken: &mut [bool],
-    used: &mut Room,
-    room: Room,
+    used: &mut Capacity,
+    capacity: Capacity,
 ) {
     for chunk in chunks {
-        let fits = used.with(chunk.bytes, chunk.sigops).fits_in(room);
+        let fits = used.with(chunk.bytes, chunk.sigops).fits_in(capacity);
         let has_parents = || {
             let mut parents = chunk.items.iter().flat_map(|item| &items[*item].parents);
             parents.all(|parent| taken[*parent] || chunk.items.contains(parent))
@@ -163,8 +163,8 @@ pub(super) fn fill(
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::select::items::{self, Measure};
-    use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, output, payment};
+    use crate::mempool::select::items::{self, CostModel};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
 
     /// If the work budget runs out within a cluster, the remainder can have a higher fee rate than
     /// its ancestors. Sorting it ahead of them would make the block invalid.
@@ -175,35 +175,35 @@ mod tests {
     /// parent (0) ─┴─ child (300)
     /// ```
     #[test]
-    fn no_child_goes_before_its_parents_wherever_the_work_ends() {
+    fn linearization_is_topological_for_any_work_budget() {
         let mut model = Model::new(Policy::default(), 2);
-        let parents = [0, 1].map(|coin| payment(&[first_coin(coin)], &[COIN_VALUE / 2; 2]));
+        let parents = [0, 1].map(|coin| make_tx(&[initial_coin(coin)], &[COIN_VALUE / 2; 2]));
         let children = [0, 1].map(|vout| {
             let coins = parents.each_ref().map(|parent| output(parent, vout));
-            payment(&coins, &[COIN_VALUE - 300])
+            make_tx(&coins, &[COIN_VALUE - 300])
         });
         for tx in parents.iter().chain(&children) {
             model.submit(tx).unwrap();
         }
         let window = model.pool.window(u64::MAX, u64::MAX);
-        let whole = Room {
+        let whole = Capacity {
             bytes: model.pool.total.size,
             sigops: model.pool.total.sigops,
         };
-        let room = Room {
+        let capacity = Capacity {
             bytes: whole.bytes - 1,
             ..whole
         };
-        let items = items::of(&window, &Measure::new(whole, room));
+        let items = items::of(&window, &CostModel::new(whole, capacity));
         for work in 0..10 {
             let mut left = work;
-            let chunks = linearise((0..items.len()).collect(), &items, &mut left);
+            let chunks = linearize((0..items.len()).collect(), &items, &mut left);
             assert!(chunks.is_sorted_by_key(|chunk| Reverse(chunk.rate())));
             let order: Vec<usize> = chunks.into_iter().flat_map(|chunk| chunk.items).collect();
             assert_eq!(order.len(), items.len());
-            for (place, item) in order.iter().enumerate() {
+            for (index, item) in order.iter().enumerate() {
                 let mut parents = items[*item].parents.iter();
-                assert!(parents.all(|parent| order[..place].contains(parent)));
+                assert!(parents.all(|parent| order[..index].contains(parent)));
             }
         }
     }

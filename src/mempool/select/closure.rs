@@ -28,8 +28,8 @@ pub(super) fn best_chunks(
     work: &mut u32,
 ) -> Vec<Vec<usize>> {
     let mut ancestors = Vec::with_capacity(cluster.len());
-    for (place, item) in cluster.iter().enumerate() {
-        let mut needed = 1_u64 << place;
+    for (index, item) in cluster.iter().enumerate() {
+        let mut needed = 1_u64 << index;
         for parent in &items[*item].parents {
             // The cluster is sorted by window index and contains every parent.
             if let Ok(parent) = cluster.binary_search(parent) {
@@ -50,7 +50,7 @@ pub(super) fn best_chunks(
     let mut chunks = Vec::new();
     while left != 0 {
         let best = numbers.highest_rate(left, work);
-        chunks.push(bits(best).map(|place| cluster[place]).collect());
+        chunks.push(bits(best).map(|index| cluster[index]).collect());
         left &= !best;
     }
     chunks
@@ -58,14 +58,14 @@ pub(super) fn best_chunks(
 
 impl Cluster {
     fn sums(&self, set: u64) -> (i128, i128) {
-        bits(set).fold((0, 0), |(fee, cost), place| {
-            (fee + self.fees[place], cost + self.costs[place])
+        bits(set).fold((0, 0), |(fee, cost), index| {
+            (fee + self.fees[index], cost + self.costs[index])
         })
     }
 
     /// Returns the non-empty, ancestor-closed subset of `left` with the highest fee rate.
     fn highest_rate(&self, left: u64, work: &mut u32) -> u64 {
-        let packages = bits(left).map(|place| self.ancestors[place] & left);
+        let packages = bits(left).map(|index| self.ancestors[index] & left);
         let by_rate = |set: &u64| {
             let (fee, cost) = self.sums(*set);
             FeeRate::new(fee, u64::try_from(cost).unwrap_or(u64::MAX))
@@ -74,9 +74,9 @@ impl Cluster {
         loop {
             let (fee, cost) = self.sums(best);
             let weights: Vec<i128> = (0..self.fees.len())
-                .map(|place| self.fees[place] * cost - fee * self.costs[place])
+                .map(|index| self.fees[index] * cost - fee * self.costs[index])
                 .collect();
-            match self.heaviest(&weights, left, work) {
+            match self.max_weight_closure(&weights, left, work) {
                 Some(better) => best = better,
                 None => return best,
             }
@@ -88,14 +88,14 @@ impl Cluster {
     /// Computes a maximum flow from positive-weight items to their negative-weight ancestors. The
     /// result is the positive-weight items still reachable in the residual graph, with their
     /// ancestors.
-    fn heaviest(&self, weights: &[i128], left: u64, work: &mut u32) -> Option<u64> {
+    fn max_weight_closure(&self, weights: &[i128], left: u64, work: &mut u32) -> Option<u64> {
         let mut flow = Flow::new(weights, left, &self.ancestors);
-        while let Some(path) = flow.next_path() {
-            flow.send(&path);
+        while let Some(path) = flow.augmenting_path() {
+            flow.augment(&path);
             *work = work.checked_sub(1)?;
         }
-        let givers = flow.reached & flow.givers;
-        let set = bits(givers).fold(0, |set, place| set | self.ancestors[place] & left);
+        let sources = flow.reached & flow.sources;
+        let set = bits(sources).fold(0, |set, index| set | self.ancestors[index] & left);
         (set != 0).then_some(set)
     }
 }
@@ -104,11 +104,11 @@ impl Cluster {
 /// (sinks).
 struct Flow {
     /// Bitset of the items with positive weight.
-    givers: u64,
+    sources: u64,
     /// Remaining supply of each source, or remaining capacity of each sink.
     rest: Vec<i128>,
     /// For each source, the bitset of its sinks.
-    takers: Vec<u64>,
+    sinks: Vec<u64>,
     /// Flow from each source to each sink.
     sent: Vec<Vec<i128>>,
     /// For each sink, the bitset of sources that send flow to it.
@@ -121,15 +121,15 @@ impl Flow {
     fn new(weights: &[i128], left: u64, ancestors: &[u64]) -> Self {
         let select = |condition: &dyn Fn(i128) -> bool| {
             bits(left)
-                .filter(|place| condition(weights[*place]))
-                .fold(0, |set, place| set | 1 << place)
+                .filter(|index| condition(weights[*index]))
+                .fold(0, |set, index| set | 1 << index)
         };
-        let givers: u64 = select(&|weight| weight > 0);
+        let sources: u64 = select(&|weight| weight > 0);
         let below: u64 = select(&|weight| weight < 0);
         Self {
-            givers,
+            sources,
             rest: weights.iter().map(|weight| weight.abs()).collect(),
-            takers: ancestors.iter().map(|needed| needed & below).collect(),
+            sinks: ancestors.iter().map(|needed| needed & below).collect(),
             sent: vec![vec![0; weights.len()]; weights.len()],
             senders: vec![0; weights.len()],
             reached: 0,
@@ -138,18 +138,18 @@ impl Flow {
 
     /// Finds an augmenting path by breadth-first search. It alternates between sources and sinks,
     /// from a source with supply left to a sink with capacity left.
-    fn next_path(&mut self) -> Option<Vec<usize>> {
-        let sources = bits(self.givers).filter(|place| self.rest[*place] > 0);
-        let mut queue: Vec<usize> = sources.collect();
+    fn augmenting_path(&mut self) -> Option<Vec<usize>> {
+        let with_supply = bits(self.sources).filter(|index| self.rest[*index] > 0);
+        let mut queue: Vec<usize> = with_supply.collect();
         let mut from = vec![usize::MAX; self.rest.len()];
-        self.reached = queue.iter().fold(0, |set, place| set | 1 << place);
+        self.reached = queue.iter().fold(0, |set, index| set | 1 << index);
         let mut at = 0;
-        while let Some(place) = queue.get(at).copied() {
+        while let Some(index) = queue.get(at).copied() {
             at += 1;
-            let is_giver = self.givers >> place & 1 == 1;
-            if !is_giver && self.rest[place] > 0 {
-                let mut path = vec![place];
-                let mut back = from[place];
+            let is_source = self.sources >> index & 1 == 1;
+            if !is_source && self.rest[index] > 0 {
+                let mut path = vec![index];
+                let mut back = from[index];
                 while back != usize::MAX {
                     path.push(back);
                     back = from[back];
@@ -157,13 +157,13 @@ impl Flow {
                 path.reverse();
                 return Some(path);
             }
-            let next = if is_giver {
-                self.takers[place]
+            let next = if is_source {
+                self.sinks[index]
             } else {
-                self.senders[place]
+                self.senders[index]
             };
             for next in bits(next & !self.reached) {
-                from[next] = place;
+                from[next] = index;
                 queue.push(next);
             }
             self.reached |= next;
@@ -172,17 +172,17 @@ impl Flow {
     }
 
     /// Augments the flow along `path` by its bottleneck capacity.
-    fn send(&mut self, path: &[usize]) {
+    fn augment(&mut self, path: &[usize]) {
         let (first, last) = (path[0], path[path.len() - 1]);
         let steps = path.windows(2);
         // A step from a sink to a source cancels flow on that edge.
         let most = steps
             .clone()
-            .filter(|step| self.givers >> step[0] & 1 == 0)
+            .filter(|step| self.sources >> step[0] & 1 == 0)
             .map(|step| self.sent[step[1]][step[0]])
             .fold(self.rest[first].min(self.rest[last]), i128::min);
         for step in steps {
-            if self.givers >> step[0] & 1 == 1 {
+            if self.sources >> step[0] & 1 == 1 {
                 self.sent[step[0]][step[1]] += most;
                 self.senders[step[1]] |= 1 << step[0];
             } else {
@@ -201,8 +201,8 @@ impl Flow {
 /// Iterates over the indexes of the set bits, lowest first.
 pub(super) fn bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
-        let place = set.trailing_zeros();
+        let index = set.trailing_zeros();
         set &= set.wrapping_sub(1);
-        (place < u64::BITS).then_some(place as usize)
+        (index < u64::BITS).then_some(index as usize)
     })
 }

@@ -7,12 +7,12 @@ use crate::primitives::Txid;
 
 /// An amount of block capacity, available or used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Room {
+pub(super) struct Capacity {
     pub(super) bytes: u64,
     pub(super) sigops: u64,
 }
 
-impl Room {
+impl Capacity {
     pub(super) const fn with(self, bytes: u64, sigops: u64) -> Self {
         Self {
             bytes: self.bytes + bytes,
@@ -26,7 +26,7 @@ impl Room {
 }
 
 /// Combines size and sigops into a single cost, according to which limits are binding.
-pub(super) struct Measure {
+pub(super) struct CostModel {
     /// Cost per byte.
     byte: u64,
     /// Cost per signature operation.
@@ -35,15 +35,15 @@ pub(super) struct Measure {
     pub(super) limit: u64,
 }
 
-impl Measure {
+impl CostModel {
     /// Creates the cost model for transactions totalling `whole`, which exceeds `capacity`. If both
     /// limits are exceeded, size and sigops each count as a fraction of their limit.
-    pub(super) fn new(whole: Room, room: Room) -> Self {
+    pub(super) fn new(whole: Capacity, capacity: Capacity) -> Self {
         let (bytes, sigops) = (
-            whole.bytes.min(room.bytes).max(1),
-            whole.sigops.min(room.sigops).max(1),
+            whole.bytes.min(capacity.bytes).max(1),
+            whole.sigops.min(capacity.sigops).max(1),
         );
-        match (whole.bytes > room.bytes, whole.sigops > room.sigops) {
+        match (whole.bytes > capacity.bytes, whole.sigops > capacity.sigops) {
             (true, true) => Self {
                 byte: sigops,
                 sigop: bytes,
@@ -52,12 +52,12 @@ impl Measure {
             (false, true) => Self {
                 byte: 0,
                 sigop: 1,
-                limit: room.sigops,
+                limit: capacity.sigops,
             },
             (true | false, false) => Self {
                 byte: 1,
                 sigop: 0,
-                limit: room.bytes,
+                limit: capacity.bytes,
             },
         }
     }
@@ -78,20 +78,20 @@ pub(super) struct Item<'a> {
 }
 
 /// Converts the window's entries into items.
-pub(super) fn of<'a>(window: &[&'a Entry], measure: &Measure) -> Vec<Item<'a>> {
+pub(super) fn of<'a>(window: &[&'a Entry], cost_model: &CostModel) -> Vec<Item<'a>> {
     let with_children = window.iter().enumerate();
-    let places: HashMap<&Txid, usize> = with_children
+    let indexes: HashMap<&Txid, usize> = with_children
         .filter(|(_, entry)| !entry.children.is_empty())
-        .map(|(place, entry)| (&entry.txid, place))
+        .map(|(index, entry)| (&entry.txid, index))
         .collect();
     let item = |&entry: &&'a Entry| Item {
         entry,
         fee: entry.own.fee,
-        cost: measure.cost(entry),
+        cost: cost_model.cost(entry),
         parents: entry
             .parents
             .iter()
-            .filter_map(|txid| places.get(txid).copied())
+            .filter_map(|txid| indexes.get(txid).copied())
             .collect(),
     };
     window.iter().map(item).collect()

@@ -25,7 +25,7 @@ use super::entry::Entry;
 use super::pool::Pool;
 use crate::primitives::{Amount, BlockHash, Transaction, Txid};
 use chunks::{fill, take};
-use items::{Measure, Room};
+use items::{CostModel, Capacity};
 
 /// A transaction selected for a block template.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,12 +55,12 @@ impl Pool {
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
     /// children. Packages with a negative modified fee are excluded.
     pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
-        let room = Room {
+        let capacity = Capacity {
             bytes: max_bytes,
             sigops: max_sigops,
         };
         let window = self.window(max_bytes.saturating_mul(2), max_bytes);
-        let chosen = choose(window, room);
+        let chosen = choose(window, capacity);
         let transactions = chosen.into_iter().map(|entry| TemplateTx {
             tx: Arc::clone(&entry.tx),
             txid: entry.txid,
@@ -76,34 +76,34 @@ impl Pool {
 }
 
 /// Selects the most profitable transactions of `window` that fit, parents before children.
-fn choose(window: Vec<&Entry>, room: Room) -> Vec<&Entry> {
-    let whole = window.iter().fold(Room::default(), |used, entry| {
+fn choose(window: Vec<&Entry>, capacity: Capacity) -> Vec<&Entry> {
+    let whole = window.iter().fold(Capacity::default(), |used, entry| {
         used.with(entry.own.size, entry.own.sigops)
     });
-    if whole.fits_in(room) {
+    if whole.fits_in(capacity) {
         return window;
     }
-    let measure = Measure::new(whole, room);
-    let items = items::of(&window, &measure);
+    let cost_model = CostModel::new(whole, capacity);
+    let items = items::of(&window, &cost_model);
     let chunks = chunks::by_rate(&items);
     let mut taken = vec![false; items.len()];
-    let mut used = Room::default();
-    let mut edge = chunks.len();
-    for (place, chunk) in chunks.iter().enumerate() {
-        if !used.with(chunk.bytes, chunk.sigops).fits_in(room) {
-            edge = place;
+    let mut used = Capacity::default();
+    let mut cutoff = chunks.len();
+    for (index, chunk) in chunks.iter().enumerate() {
+        if !used.with(chunk.bytes, chunk.sigops).fits_in(capacity) {
+            cutoff = index;
             break;
         }
         take(chunk, &mut taken, &mut used);
     }
     let prefix = (taken.clone(), used);
-    fill(&chunks[edge..], &items, &mut taken, &mut used, room);
-    let better = search::improve(&search::Edge {
+    fill(&chunks[cutoff..], &items, &mut taken, &mut used, capacity);
+    let better = search::improve(&search::GreedySelection {
         items: &items,
         chunks: &chunks,
-        edge,
-        room,
-        measure: &measure,
+        cutoff,
+        capacity,
+        cost_model: &cost_model,
         filled: &taken,
         prefix,
     });

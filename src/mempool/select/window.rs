@@ -10,7 +10,7 @@ use crate::mempool::rate::Rank;
 use crate::primitives::Txid;
 
 /// Minimum number of transactions in the window, so that a small mempool is considered in full.
-const LEAST: usize = 1_000;
+const MIN_TRANSACTIONS: usize = 1_000;
 
 /// State of the preselection.
 #[derive(Default)]
@@ -19,7 +19,7 @@ struct Selection<'a> {
     /// Selected transactions that have in-mempool relatives. Others cannot be encountered twice.
     taken: HashSet<Txid>,
     /// Transactions whose package can never fit.
-    misfits: HashSet<Txid>,
+    too_large: HashSet<Txid>,
     /// Updated ancestor totals of transactions that have a selected ancestor (Core's
     /// `mapModifiedTx`). `order` ranks them.
     needed: HashMap<Txid, Package>,
@@ -33,10 +33,10 @@ impl Pool {
     /// fee are excluded.
     pub(super) fn window(&self, bytes: u64, max_package: u64) -> Vec<&Entry> {
         let mut selection = Selection::default();
-        let mut untouched = self.for_mining.iter().rev().peekable();
-        while selection.size < bytes || selection.chosen.len() < LEAST {
+        let mut untouched = self.by_ancestor_score.iter().rev().peekable();
+        while selection.size < bytes || selection.chosen.len() < MIN_TRANSACTIONS {
             while untouched
-                .next_if(|rank| selection.is_settled(&rank.txid))
+                .next_if(|rank| selection.should_skip(&rank.txid))
                 .is_some()
             {}
             let touched = selection.order.last();
@@ -59,7 +59,7 @@ impl Pool {
             let needed = selection.needed.get(&best.txid);
             let package = needed.copied().unwrap_or(entry.ancestors);
             if package.size > max_package {
-                selection.misfits.insert(best.txid);
+                selection.too_large.insert(best.txid);
                 continue;
             }
             selection.take(self, entry, &package);
@@ -71,8 +71,8 @@ impl Pool {
 impl<'a> Selection<'a> {
     /// Returns whether to skip a transaction in the mempool's own index, because it is selected,
     /// too large or has a modified score.
-    fn is_settled(&self, txid: &Txid) -> bool {
-        self.taken.contains(txid) || self.misfits.contains(txid) || self.needed.contains_key(txid)
+    fn should_skip(&self, txid: &Txid) -> bool {
+        self.taken.contains(txid) || self.too_large.contains(txid) || self.needed.contains_key(txid)
     }
 
     /// Selects a package, parents first, and updates the scores of its descendants.
@@ -106,7 +106,7 @@ impl<'a> Selection<'a> {
     /// Subtracts a selected transaction from its descendants' ancestor totals.
     fn release_descendants(&mut self, pool: &'a Pool, taken: &Entry) {
         for descendant in pool.descendants_of(&taken.txid) {
-            if self.taken.contains(&descendant) || self.misfits.contains(&descendant) {
+            if self.taken.contains(&descendant) || self.too_large.contains(&descendant) {
                 continue;
             }
             let Some(entry) = pool.entries.get(&descendant) else {

@@ -1,8 +1,8 @@
 //! Orphans: kept when they come, judged again when what they spend from has come.
 
 use super::Task;
-use super::intake::{Arriving, Batch, Purpose};
-use crate::mempool::entry::{Arrival, Occasion};
+use super::intake::{BatchItem, Batch, Origin};
+use crate::mempool::entry::{Arrival, AdmissionKind};
 use crate::mempool::error::{MempoolError, RejectError};
 use crate::mempool::handle::{Accepted, Mode, TxSource};
 use crate::primitives::Block;
@@ -19,29 +19,29 @@ impl Task {
             return;
         }
         let now = (self.clock)();
-        for (item, answer) in batch.items.iter().zip(answers) {
-            match (answer, &batch.purpose) {
-                (Ok(accepted), _) => self.orphans.taken(&item.txid, accepted.newly),
+        for (item, result) in batch.items.iter().zip(answers) {
+            match (result, &batch.origin) {
+                (Ok(accepted), _) => self.orphans.on_accepted(&item.txid, accepted.newly),
                 (
                     Err(RejectError::MissingInputs { .. }),
-                    Purpose::Answer(TxSource::Peer(peer), _),
+                    Origin::Submitted(TxSource::Peer(peer), _),
                 ) => {
                     let tx = std::sync::Arc::clone(&item.tx);
-                    self.orphans.keep(item.txid, tx, peer, now);
+                    self.orphans.insert(item.txid, tx, peer, now);
                 }
                 // Another parent is still missing, so keep the orphan.
-                (Err(RejectError::MissingInputs { .. }), Purpose::Adopt) => {}
-                (Err(error), Purpose::Adopt) => {
+                (Err(RejectError::MissingInputs { .. }), Origin::Orphans) => {}
+                (Err(error), Origin::Orphans) => {
                     // An honest peer validates what it relays, so spend no more signature checks on
                     // this peer's orphans.
                     let peer = self.orphans.peer_of(&item.txid);
-                    if let Some(peer) = peer.filter(|_| error.is_senders_fault()) {
+                    if let Some(peer) = peer.filter(|_| error.is_misbehavior()) {
                         tracing::debug!(%peer, %error, "invalid orphan; dropping all orphans from this peer");
-                        self.orphans.forget_peer(&peer);
+                        self.orphans.remove_peer(&peer);
                     }
                     self.orphans.remove(&item.txid);
                 }
-                (Err(_), Purpose::Answer(..) | Purpose::Restore) => {}
+                (Err(_), Origin::Submitted(..) | Origin::Restore) => {}
             }
         }
     }
@@ -52,14 +52,14 @@ impl Task {
             return;
         }
         for tx in &block.transactions {
-            self.orphans.taken(&tx.txid(), true);
+            self.orphans.on_accepted(&tx.txid(), true);
         }
     }
 
     /// Dequeues the next batch of orphans to revalidate, and marks it as in flight.
     pub(super) async fn adopt(&mut self) -> Result<(), MempoolError> {
         let now = (self.clock)();
-        let arriving = |(txid, tx)| Arriving {
+        let to_item = |(txid, tx)| BatchItem {
             txid,
             tx,
             arrival: Arrival {
@@ -68,20 +68,20 @@ impl Task {
                 // Gossip did not forward the batch that carried the orphan, because not all of it
                 // was accepted.
                 relay: true,
-                occasion: Occasion::New,
+                kind: AdmissionKind::New,
                 max_fee_rate: None,
             },
         };
-        let items: Vec<Arriving> = self
+        let items: Vec<BatchItem> = self
             .orphans
-            .next_portion()
+            .next_batch()
             .into_iter()
-            .map(arriving)
+            .map(to_item)
             .collect();
         if items.is_empty() {
             return Ok(());
         }
         self.adopting = true;
-        self.begin(items, Mode::Each, Purpose::Adopt).await
+        self.begin(items, Mode::Each, Origin::Orphans).await
     }
 }

@@ -14,37 +14,37 @@ use tokio::task::{JoinError, spawn_blocking};
 use super::{Task, verify_once, view};
 use crate::chain::SignatureCache;
 use crate::consensus::{RuleError, ScriptChecks};
-use crate::mempool::entry::{Arrival, Occasion};
+use crate::mempool::entry::{Arrival, AdmissionKind};
 use crate::mempool::error::MempoolError;
-use crate::mempool::handle::{Mode, Offer, PackageAnswer, Submission, TxSource};
+use crate::mempool::handle::{Mode, TxSubmission, PackageResult, BatchRequest, TxSource};
 use crate::mempool::pool::Pool;
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
 /// Inputs per script verification job, about a millisecond of work.
-const PIECE: usize = 16;
+const INPUTS_PER_JOB: usize = 16;
 
 /// A transaction in a batch.
-pub(super) struct Arriving {
+pub(super) struct BatchItem {
     pub(super) txid: Txid,
     pub(super) tx: Arc<Transaction>,
     pub(super) arrival: Arrival,
 }
 
 /// The origin of a batch, which determines what happens with its results.
-pub(super) enum Purpose {
+pub(super) enum Origin {
     /// A submission whose sender awaits the results. A peer's transactions may be kept as orphans.
-    Answer(TxSource, oneshot::Sender<PackageAnswer>),
+    Submitted(TxSource, oneshot::Sender<PackageResult>),
     /// Transactions loaded from a mempool file.
     Restore,
     /// Orphans being revalidated.
-    Adopt,
+    Orphans,
 }
 
 /// A batch of transactions being validated.
 pub(super) struct Batch {
-    pub(super) items: Vec<Arriving>,
+    pub(super) items: Vec<BatchItem>,
     pub(super) mode: Mode,
-    pub(super) purpose: Purpose,
+    pub(super) origin: Origin,
     /// Indexes into `items`, parents before children.
     pub(super) order: Vec<usize>,
     /// The UTXOs fetched for the batch. `revision` is the chain event count at which they were
@@ -56,8 +56,8 @@ pub(super) struct Batch {
 }
 
 /// The data needed to verify one transaction's scripts on another thread.
-struct Scripts {
-    place: usize,
+struct ScriptInput {
+    index: usize,
     txid: Txid,
     tx: Arc<Transaction>,
     key_hashes: Vec<PubkeyHash>,
@@ -66,29 +66,29 @@ struct Scripts {
 impl Task {
     pub(super) async fn on_submission(
         &mut self,
-        submission: Submission,
+        submission: BatchRequest,
     ) -> Result<(), MempoolError> {
-        let Submission {
-            offers,
+        let BatchRequest {
+            submissions,
             source,
             mode,
             reply,
         } = submission;
         let now = (self.clock)();
         let local = source == TxSource::Local;
-        let arriving = |(txid, Offer { tx, max_fee_rate })| Arriving {
+        let to_item = |(txid, TxSubmission { tx, max_fee_rate })| BatchItem {
             txid,
             tx,
             arrival: Arrival {
                 time: now,
                 local,
                 relay: local,
-                occasion: Occasion::New,
+                kind: AdmissionKind::New,
                 max_fee_rate,
             },
         };
-        let items = offers.into_iter().map(arriving).collect();
-        self.begin(items, mode, Purpose::Answer(source, reply))
+        let items = submissions.into_iter().map(to_item).collect();
+        self.begin(items, mode, Origin::Submitted(source, reply))
             .await
     }
 
@@ -96,9 +96,9 @@ impl Task {
     /// [`Task::on_verified`] continues from there.
     pub(super) async fn begin(
         &mut self,
-        items: Vec<Arriving>,
+        items: Vec<BatchItem>,
         mode: Mode,
-        purpose: Purpose,
+        origin: Origin,
     ) -> Result<(), MempoolError> {
         self.finish_parents(&items).await?;
         self.catch_up().await?;
@@ -107,28 +107,28 @@ impl Task {
             scripts: vec![None; items.len()],
             items,
             mode,
-            purpose,
+            origin,
             coins: HashMap::new(),
             revision: self.revision,
         };
         batch.coins = self.coins_of_batch(&batch.items)?;
-        let scripts = self.worth_verifying(&mut batch);
+        let scripts = self.first_pass(&mut batch);
         if scripts.is_empty() {
             return self.finish(batch).await;
         }
-        let pieces: Vec<_> = pieces(scripts)
+        let jobs: Vec<_> = jobs(scripts)
             .into_iter()
-            .map(|piece| {
+            .map(|job| {
                 let cache = Arc::clone(self.chain.signature_cache());
-                spawn_blocking(move || verify_piece(&cache, piece))
+                spawn_blocking(move || verify_job(&cache, job))
             })
             .collect();
         let txids = batch.items.iter().map(|item| item.txid);
-        self.under_way.extend(txids);
+        self.in_flight.extend(txids);
         self.verifying.spawn(async move {
-            for piece in pieces {
-                for (place, verdict) in join(piece.await) {
-                    batch.scripts[place] = Some(verdict);
+            for job in jobs {
+                for (index, result) in join(job.await) {
+                    batch.scripts[index] = Some(result);
                 }
             }
             batch
@@ -142,19 +142,19 @@ impl Task {
     ) -> Result<(), MempoolError> {
         let batch = join(batch);
         for item in &batch.items {
-            self.under_way.remove(&item.txid);
+            self.in_flight.remove(&item.txid);
         }
         self.finish(batch).await
     }
 
     /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
     /// rejected for missing inputs.
-    async fn finish_parents(&mut self, items: &[Arriving]) -> Result<(), MempoolError> {
-        let spends_from = |under_way: &HashSet<Txid>| {
+    async fn finish_parents(&mut self, items: &[BatchItem]) -> Result<(), MempoolError> {
+        let spends_from = |in_flight: &HashSet<Txid>| {
             let mut inputs = items.iter().flat_map(|item| &item.tx.inputs);
-            inputs.any(|input| under_way.contains(&input.previous_output.txid))
+            inputs.any(|input| in_flight.contains(&input.previous_output.txid))
         };
-        while spends_from(&self.under_way)
+        while spends_from(&self.in_flight)
             && let Some(batch) = self.verifying.join_next().await
         {
             self.on_verified(batch).await?;
@@ -166,20 +166,20 @@ impl Task {
     /// its outputs, which reveal whether it is already confirmed.
     pub(super) fn coins_of_batch(
         &self,
-        items: &[Arriving],
+        items: &[BatchItem],
     ) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
-        let waits = |outpoint: &OutPoint| self.pool.entries.contains_key(&outpoint.txid);
+        let in_mempool = |outpoint: &OutPoint| self.pool.entries.contains_key(&outpoint.txid);
         let spent = items.iter().flat_map(|item| &item.tx.inputs);
         let spent = spent.map(|input| input.previous_output);
         let mut coins = self
-            .coins(spent.filter(|outpoint| !waits(outpoint)))
+            .coins(spent.filter(|outpoint| !in_mempool(outpoint)))
             .map_err(MempoolError::Storage)?;
-        let suspects = items.iter().filter(|item| {
+        let missing_inputs = items.iter().filter(|item| {
             let mut spent = item.tx.inputs.iter().map(|input| input.previous_output);
-            spent.any(|outpoint| !coins.contains_key(&outpoint) && !waits(&outpoint))
+            spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
         });
-        let made: Vec<OutPoint> = suspects
-            .flat_map(|item| Pool::wanted_coins(&item.tx, item.txid))
+        let made: Vec<OutPoint> = missing_inputs
+            .flat_map(|item| Pool::required_outpoints(&item.tx, item.txid))
             .filter(|outpoint| !coins.contains_key(outpoint))
             .collect();
         coins.extend(self.coins(made).map_err(MempoolError::Storage)?);
@@ -189,7 +189,7 @@ impl Task {
     /// First validation pass: returns script jobs for the items that currently pass the other
     /// checks. Outputs within the batch count as coins, so that children are verified along with
     /// their parents.
-    fn worth_verifying(&self, batch: &mut Batch) -> Vec<Scripts> {
+    fn first_pass(&self, batch: &mut Batch) -> Vec<ScriptInput> {
         let now = (self.clock)();
         let tip = self.reader.tip();
         let reader = &self.reader;
@@ -202,9 +202,9 @@ impl Task {
             .map(|input| input.previous_output.txid)
             .collect();
         let mut made: HashMap<OutPoint, Coin> = HashMap::new();
-        let mut worth = Vec::new();
-        for place in &batch.order {
-            let Arriving { txid, tx, arrival } = &batch.items[*place];
+        let mut to_verify = Vec::new();
+        for index in &batch.order {
+            let BatchItem { txid, tx, arrival } = &batch.items[*index];
             let is_child = tx
                 .inputs
                 .iter()
@@ -212,11 +212,11 @@ impl Task {
             let together = is_child || batch.mode == Mode::Package;
             let candidate = if together {
                 let tx = Arc::clone(tx);
-                let examined = self.pool.examine(tx, *txid, &view, Some(&made), *arrival);
+                let examined = self.pool.pre_checks(tx, *txid, &view, Some(&made), *arrival);
                 // In a package, fees are checked later for the package as a whole.
-                let asks_fee = batch.mode != Mode::Package;
+                let checks_fee = batch.mode != Mode::Package;
                 examined.and_then(|candidate| {
-                    if asks_fee {
+                    if checks_fee {
                         self.pool.check_own_fee(&candidate, now)?;
                     }
                     Ok(candidate)
@@ -232,11 +232,11 @@ impl Task {
                 made.extend(coins_of(tx, *txid, tip.height.saturating_add(1), false));
             }
             if self.chain.signature_cache().contains(txid) {
-                batch.scripts[*place] = Some(Ok(()));
+                batch.scripts[*index] = Some(Ok(()));
                 continue;
             }
-            worth.push(Scripts {
-                place: *place,
+            to_verify.push(ScriptInput {
+                index: *index,
                 txid: *txid,
                 tx: Arc::clone(tx),
                 key_hashes: candidate
@@ -246,7 +246,7 @@ impl Task {
                     .collect(),
             });
         }
-        worth
+        to_verify
     }
 }
 
@@ -258,57 +258,57 @@ fn join<T>(result: Result<T, JoinError>) -> T {
     }
 }
 
-fn pieces(scripts: Vec<Scripts>) -> Vec<Vec<Scripts>> {
-    let mut pieces = Vec::new();
-    let (mut piece, mut inputs) = (Vec::new(), 0);
+fn jobs(scripts: Vec<ScriptInput>) -> Vec<Vec<ScriptInput>> {
+    let mut jobs = Vec::new();
+    let (mut job, mut inputs) = (Vec::new(), 0);
     for one in scripts {
         inputs += one.key_hashes.len();
-        piece.push(one);
-        if inputs >= PIECE {
-            pieces.push(std::mem::take(&mut piece));
+        job.push(one);
+        if inputs >= INPUTS_PER_JOB {
+            jobs.push(std::mem::take(&mut job));
             inputs = 0;
         }
     }
-    pieces.push(piece);
-    pieces
+    jobs.push(job);
+    jobs
 }
 
-fn verify_piece(
+fn verify_job(
     cache: &SignatureCache,
-    piece: Vec<Scripts>,
+    job: Vec<ScriptInput>,
 ) -> Vec<(usize, Result<(), RuleError>)> {
-    let verdict = |scripts: Scripts| {
+    let result = |scripts: ScriptInput| {
         let checks = ScriptChecks {
             tx: &scripts.tx,
             key_hashes: scripts.key_hashes,
         };
-        (scripts.place, verify_once(cache, scripts.txid, &checks))
+        (scripts.index, verify_once(cache, scripts.txid, &checks))
     };
-    piece.into_iter().map(verdict).collect()
+    job.into_iter().map(result).collect()
 }
 
 /// Returns the transactions' indexes, parents before children and otherwise in the given order.
-fn parents_first(transactions: &[Arriving]) -> Vec<usize> {
-    let places: HashMap<Txid, usize> = transactions
+fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
+    let indexes: HashMap<Txid, usize> = transactions
         .iter()
         .enumerate()
-        .map(|(place, item)| (item.txid, place))
+        .map(|(index, item)| (item.txid, index))
         .collect();
     let mut order = Vec::with_capacity(transactions.len());
     let mut seen = vec![false; transactions.len()];
     let mut stack: Vec<(usize, bool)> = (0..transactions.len())
         .rev()
-        .map(|place| (place, false))
+        .map(|index| (index, false))
         .collect();
-    while let Some((place, parents_done)) = stack.pop() {
+    while let Some((index, parents_done)) = stack.pop() {
         if parents_done {
-            order.push(place);
-        } else if !std::mem::replace(&mut seen[place], true) {
-            stack.push((place, true));
-            let inputs = &transactions[place].tx.inputs;
+            order.push(index);
+        } else if !std::mem::replace(&mut seen[index], true) {
+            stack.push((index, true));
+            let inputs = &transactions[index].tx.inputs;
             let parents = inputs
                 .iter()
-                .filter_map(|input| places.get(&input.previous_output.txid));
+                .filter_map(|input| indexes.get(&input.previous_output.txid));
             stack.extend(
                 parents
                     .filter(|parent| !seen[**parent])
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
     use crate::primitives::{Script, TxIn};
 
-    fn spending(number: i32, parents: &[Txid]) -> Arriving {
+    fn spending(number: i32, parents: &[Txid]) -> BatchItem {
         let inputs = parents.iter().map(|txid| TxIn {
             previous_output: OutPoint {
                 txid: *txid,
@@ -339,21 +339,21 @@ mod tests {
             outputs: Vec::new(),
             lock_time: 0,
         };
-        Arriving {
+        BatchItem {
             txid: tx.txid(),
             tx: Arc::new(tx),
             arrival: Arrival {
                 time: 0,
                 local: true,
                 relay: true,
-                occasion: Occasion::New,
+                kind: AdmissionKind::New,
                 max_fee_rate: None,
             },
         }
     }
 
     #[test]
-    fn a_batch_is_judged_parents_first_and_otherwise_as_given() {
+    fn batch_order_is_parents_first_and_otherwise_stable() {
         let a = spending(1, &[]);
         let b = spending(2, &[a.txid]);
         let c = spending(3, &[a.txid, b.txid]);

@@ -10,52 +10,52 @@ use super::Task;
 use super::intake::Batch;
 use crate::mempool::entry::Candidate;
 use crate::mempool::error::RejectError;
-use crate::mempool::handle::{Accepted, PackageAnswer};
+use crate::mempool::handle::{Accepted, PackageResult};
 use crate::mempool::replace::{Pair, PairError};
 use crate::primitives::{Coin, OutPoint, coins_of};
 
 impl Task {
     /// Returns whether an item spends a coin that a mempool transaction also spends.
-    pub(super) fn replaces(&self, batch: &Batch, place: usize) -> bool {
-        let mut inputs = batch.items[place].tx.inputs.iter();
+    pub(super) fn replaces(&self, batch: &Batch, index: usize) -> bool {
+        let mut inputs = batch.items[index].tx.inputs.iter();
         inputs.any(|input| self.pool.spends.contains_key(&input.previous_output))
     }
 
     /// Package RBF: accepts a parent and child in place of their conflicts, or accepts neither. All
     /// checks run before the mempool changes (Bitcoin Core, `PackageMempoolChecks`).
-    pub(super) fn replace_together(
+    pub(super) fn replace_with_pair(
         &mut self,
         batch: &Batch,
-        places: [usize; 2],
-        outcome: &mut PackageAnswer,
+        indexes: [usize; 2],
+        outcome: &mut PackageResult,
     ) {
-        let pair = match self.judge_pair(batch, places) {
+        let pair = match self.validate_pair(batch, indexes) {
             Ok(pair) => pair,
-            Err((place, error)) => {
-                outcome.answers[place] = Err(error);
+            Err((index, error)) => {
+                outcome.answers[index] = Err(error);
                 return;
             }
         };
-        let taken = vec![Accepted::of(&pair.parent), Accepted::of(&pair.child)];
+        let members = vec![Accepted::of(&pair.parent), Accepted::of(&pair.child)];
         outcome.replaced.extend(&pair.replaced.all);
         outcome.rate = Some(pair.sums.rate());
         self.pool.insert_pair(pair);
-        self.welcome_together(&places, taken, outcome);
+        self.finish_package(&indexes, members, outcome);
     }
 
     /// Validates a parent and child for package RBF. An error includes the index of the rejected
     /// item.
-    fn judge_pair(
+    fn validate_pair(
         &self,
         batch: &Batch,
         [first, second]: [usize; 2],
     ) -> Result<Pair, (usize, RejectError)> {
-        let parent = self.examine(batch, first, &HashMap::new());
+        let parent = self.pre_checks(batch, first, &HashMap::new());
         let parent = parent.map_err(|error| (first, error))?;
         let height = parent.height.saturating_add(1);
-        let made: HashMap<OutPoint, Coin> =
+        let package_coins: HashMap<OutPoint, Coin> =
             coins_of(&parent.tx, parent.txid, height, false).collect();
-        let child = self.examine(batch, second, &made);
+        let child = self.pre_checks(batch, second, &package_coins);
         let child = child.map_err(|error| (second, error))?;
         let pair = self
             .pool
@@ -67,19 +67,19 @@ impl Task {
     }
 
     /// Runs every check, including scripts, except minimum fees, chain limits and conflicts.
-    fn examine(
+    fn pre_checks(
         &self,
         batch: &Batch,
-        place: usize,
-        made: &HashMap<OutPoint, Coin>,
+        index: usize,
+        package_coins: &HashMap<OutPoint, Coin>,
     ) -> Result<Candidate, RejectError> {
-        let item = &batch.items[place];
+        let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
             let tx = Arc::clone(&item.tx);
             self.pool
-                .examine(tx, item.txid, view, Some(made), item.arrival)
+                .pre_checks(tx, item.txid, view, Some(package_coins), item.arrival)
         })?;
-        self.verify(batch, place, &candidate)?;
+        self.verify(batch, index, &candidate)?;
         Ok(candidate)
     }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::Task;
-use super::intake::{Arriving, Purpose};
-use crate::mempool::entry::{Arrival, Occasion};
+use super::intake::{BatchItem, Origin};
+use crate::mempool::entry::{Arrival, AdmissionKind};
 use crate::mempool::error::MempoolError;
 use crate::mempool::estimate::Estimator;
 use crate::mempool::handle::Mode;
@@ -16,24 +16,24 @@ use crate::mempool::saved::{self, Saved};
 
 /// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
 /// commands.
-const PORTION: usize = 256;
+const BATCH_SIZE: usize = 256;
 
 /// Returns the path of `fees.dat`, next to the mempool file at `path`.
-fn fees_beside(path: &Path) -> PathBuf {
+fn fees_path(path: &Path) -> PathBuf {
     path.with_file_name("fees.dat")
 }
 
 /// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
 /// corrupt or unreadable file with a description of the problem.
-pub fn damaged_files(path: &Path) -> Vec<(PathBuf, String)> {
-    let waiting = match saved::load(path) {
-        Ok((_, damage)) => damage.map(str::to_owned),
+pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
+    let mempool = match saved::load(path) {
+        Ok((_, corruption)) => corruption.map(str::to_owned),
         Err(error) => Some(error.to_string()),
     };
-    let fees = fees_beside(path);
-    let damage = Estimator::load(&fees).err();
-    let both = [(path.to_owned(), waiting), (fees, damage)].into_iter();
-    both.filter_map(|(path, damage)| Some((path, damage?)))
+    let fees = fees_path(path);
+    let corruption = Estimator::load(&fees).err();
+    let both = [(path.to_owned(), mempool), (fees, corruption)].into_iter();
+    both.filter_map(|(path, corruption)| Some((path, corruption?)))
         .collect()
 }
 
@@ -42,32 +42,32 @@ pub fn damaged_files(path: &Path) -> Vec<(PathBuf, String)> {
 pub(super) struct Restoring {
     queue: VecDeque<Saved>,
     /// Those that are being judged.
-    in_work: Vec<Saved>,
+    in_flight: Vec<Saved>,
     /// Whoever waits for the end.
-    waiting: Vec<oneshot::Sender<()>>,
+    waiters: Vec<oneshot::Sender<()>>,
 }
 
 impl Restoring {
     /// Returns whether any transactions are queued or any importer awaits a reply.
     fn has_more(&self) -> bool {
-        !self.queue.is_empty() || !self.waiting.is_empty()
+        !self.queue.is_empty() || !self.waiters.is_empty()
     }
 
-    pub(super) fn judged(&mut self) {
-        self.in_work.clear();
+    pub(super) fn validated(&mut self) {
+        self.in_flight.clear();
     }
 }
 
 impl Task {
     pub(super) fn may_restore(&self) -> bool {
-        self.restoring.in_work.is_empty() && (!self.pool.is_loaded || self.restoring.has_more())
+        self.restoring.in_flight.is_empty() && (!self.pool.is_loaded || self.restoring.has_more())
     }
 
     pub(super) fn load(&mut self) {
         let Some(path) = &self.file else {
             return;
         };
-        let fees = fees_beside(path);
+        let fees = fees_path(path);
         match Estimator::load(&fees) {
             Ok(mut estimator) => {
                 estimator.resume_at(self.reader.tip().height);
@@ -79,10 +79,10 @@ impl Task {
             }
         }
         match saved::load(path) {
-            Ok((found, damage)) => {
-                if let Some(damage) = damage {
+            Ok((found, corruption)) => {
+                if let Some(corruption) = corruption {
                     let file = path.display();
-                    tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {damage}");
+                    tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {corruption}");
                 }
                 self.pool.is_loaded = found.is_empty();
                 self.restoring.queue = found.into();
@@ -97,7 +97,7 @@ impl Task {
     /// Queues the transactions of an imported file. `reply` is signalled once the queue is empty.
     pub(super) fn restore_also(&mut self, found: Vec<Saved>, reply: oneshot::Sender<()>) {
         self.restoring.queue.extend(found);
-        self.restoring.waiting.push(reply);
+        self.restoring.waiters.push(reply);
     }
 
     /// Dequeues the next batch to validate, skipping expired transactions. If none are left, marks
@@ -106,7 +106,7 @@ impl Task {
         let now = (self.clock)();
         let oldest = now.saturating_sub(self.pool.policy.expiry);
         let mut items = Vec::new();
-        while items.len() < PORTION {
+        while items.len() < BATCH_SIZE {
             let Some(saved) = self.restoring.queue.pop_front() else {
                 break;
             };
@@ -122,33 +122,33 @@ impl Task {
             // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
             // so that a replacement can win again.
             let mut inputs = saved.tx.inputs.iter();
-            let has_rival = inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
-            let occasion = match self.pool.is_loaded || has_rival {
-                true => Occasion::New,
-                false => Occasion::Returning,
+            let has_conflict = inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
+            let kind = match self.pool.is_loaded || has_conflict {
+                true => AdmissionKind::New,
+                false => AdmissionKind::Readded,
             };
-            items.push(Arriving {
+            items.push(BatchItem {
                 txid,
                 tx: Arc::clone(&saved.tx),
                 arrival: Arrival {
                     time: saved.time,
                     local: saved.local,
                     relay: saved.local,
-                    occasion,
+                    kind,
                     max_fee_rate: None,
                 },
             });
-            self.restoring.in_work.push(saved);
+            self.restoring.in_flight.push(saved);
         }
         if !items.is_empty() {
-            return self.begin(items, Mode::Each, Purpose::Restore).await;
+            return self.begin(items, Mode::Each, Origin::Restore).await;
         }
         if !self.pool.is_loaded {
             self.pool.is_loaded = true;
             let count = self.pool.len();
             tracing::info!(count, "loaded the saved mempool");
         }
-        for reply in self.restoring.waiting.drain(..) {
+        for reply in self.restoring.waiters.drain(..) {
             // The caller may have dropped the receiver.
             let _ = reply.send(());
         }
@@ -159,10 +159,10 @@ impl Task {
     /// failure to write `fees.dat` is only logged, because the estimates are dispensable.
     pub(super) fn save(&self) -> Result<PathBuf, String> {
         let path = self.file.as_ref().ok_or("no mempool file is configured")?;
-        let waiting = self.pool.to_save((self.clock)());
-        let Restoring { queue, in_work, .. } = &self.restoring;
-        let saved = saved::save(path, waiting.iter().chain(in_work).chain(queue));
-        let fees = fees_beside(path);
+        let entries = self.pool.to_save((self.clock)());
+        let Restoring { queue, in_flight, .. } = &self.restoring;
+        let saved = saved::save(path, entries.iter().chain(in_flight).chain(queue));
+        let fees = fees_path(path);
         if let Err(error) = self.pool.estimator.save(&fees) {
             let file = fees.display();
             tracing::warn!(%file, "cannot save fee estimates; the next start will use the previous file: {error}");

@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::intake::{Batch, Purpose};
+use super::intake::{Batch, Origin};
 use super::{Task, verify_once};
-use crate::mempool::entry::{Arrival, Candidate, Occasion};
+use crate::mempool::entry::{Arrival, Candidate, AdmissionKind};
 use crate::mempool::error::{MempoolError, RejectError};
-use crate::mempool::handle::{Accepted, Mode, PackageAnswer};
+use crate::mempool::handle::{Accepted, Mode, PackageResult};
 use crate::primitives::{OutPoint, Txid};
 
 impl Task {
@@ -19,37 +19,37 @@ impl Task {
             batch.coins = self.coins_of_batch(&batch.items)?;
         }
         let outcome = match batch.mode {
-            Mode::Each => self.take_each(&batch),
-            Mode::Package => self.take_package(&batch),
-            Mode::DryRun => self.try_out(&batch),
+            Mode::Each => self.accept_each(&batch),
+            Mode::Package => self.accept_package(&batch),
+            Mode::DryRun => self.test_accept(&batch),
         };
         self.orphans_after_batch(&batch, &outcome.answers);
         self.publish();
-        match batch.purpose {
-            Purpose::Answer(_, reply) => {
+        match batch.origin {
+            Origin::Submitted(_, reply) => {
                 // The caller may have dropped the receiver.
                 let _ = reply.send(outcome);
             }
-            Purpose::Restore => self.restoring.judged(),
-            Purpose::Adopt => self.adopting = false,
+            Origin::Restore => self.restoring.validated(),
+            Origin::Orphans => self.adopting = false,
         }
         Ok(())
     }
 
-    fn take_each(&mut self, batch: &Batch) -> PackageAnswer {
-        let mut outcome = PackageAnswer::refused(batch.items.len());
-        for place in &batch.order {
-            outcome.answers[*place] = self.take(batch, *place);
+    fn accept_each(&mut self, batch: &Batch) -> PackageResult {
+        let mut outcome = PackageResult::stopped(batch.items.len());
+        for index in &batch.order {
+            outcome.answers[*index] = self.accept(batch, *index);
         }
         outcome
     }
 
-    fn take(&mut self, batch: &Batch, place: usize) -> Result<Accepted, RejectError> {
-        let item = &batch.items[place];
+    fn accept(&mut self, batch: &Batch, index: usize) -> Result<Accepted, RejectError> {
+        let item = &batch.items[index];
         if let Some(known) = self.known(&item.txid) {
             return Ok(known);
         }
-        let candidate = self.judge(batch, place, item.arrival)?;
+        let candidate = self.validate(batch, index, item.arrival)?;
         let accepted = Accepted::of(&candidate);
         self.pool.insert(candidate, (self.clock)())?;
         Ok(accepted)
@@ -67,18 +67,18 @@ impl Task {
     }
 
     /// Runs every admission check, including scripts.
-    pub(super) fn judge(
+    pub(super) fn validate(
         &self,
         batch: &Batch,
-        place: usize,
+        index: usize,
         arrival: Arrival,
     ) -> Result<Candidate, RejectError> {
-        let item = &batch.items[place];
+        let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
             let (tx, now) = (Arc::clone(&item.tx), (self.clock)());
             self.pool.check_arrival(tx, item.txid, view, arrival, now)
         })?;
-        self.verify(batch, place, &candidate)?;
+        self.verify(batch, index, &candidate)?;
         Ok(candidate)
     }
 
@@ -86,11 +86,11 @@ impl Task {
     pub(super) fn verify(
         &self,
         batch: &Batch,
-        place: usize,
+        index: usize,
         candidate: &Candidate,
     ) -> Result<(), RejectError> {
-        match &batch.scripts[place] {
-            Some(verdict) => verdict.clone()?,
+        match &batch.scripts[index] {
+            Some(result) => result.clone()?,
             // The first pass rejected this transaction, but the mempool or chain has changed since.
             None => verify_once(
                 self.chain.signature_cache(),
@@ -98,27 +98,27 @@ impl Task {
                 &candidate.script_checks(),
             )?,
         }
-        candidate.check_highest_fee(batch.items[place].arrival.max_fee_rate)
+        candidate.check_max_fee_rate(batch.items[index].arrival.max_fee_rate)
     }
 
     /// Validates each transaction with the earlier ones temporarily linked, then unlinks them.
-    fn try_out(&mut self, batch: &Batch) -> PackageAnswer {
-        let mut outcome = PackageAnswer::refused(batch.items.len());
+    fn test_accept(&mut self, batch: &Batch) -> PackageResult {
+        let mut outcome = PackageResult::stopped(batch.items.len());
         let mut tried = Vec::new();
-        for place in &batch.order {
-            let item = &batch.items[*place];
-            let judged = self.judge(batch, *place, item.arrival);
-            let judged = judged.and_then(|candidate| {
+        for index in &batch.order {
+            let item = &batch.items[*index];
+            let validated = self.validate(batch, *index, item.arrival);
+            let validated = validated.and_then(|candidate| {
                 if batch.items.len() > 1 {
-                    candidate.replaces_nothing()?;
+                    candidate.check_no_replacement()?;
                 }
                 Ok(candidate)
             });
-            outcome.answers[*place] = judged.map(|candidate| {
+            outcome.answers[*index] = validated.map(|candidate| {
                 let accepted = Accepted::of(&candidate);
                 if batch.items.len() > 1 {
                     tried.push(item.txid);
-                    self.pool.insert_quietly(candidate);
+                    self.pool.link(candidate);
                 }
                 accepted
             });
@@ -132,16 +132,16 @@ impl Task {
     /// Accepts individually the transactions that pass alone. Those that pay too little are
     /// accepted with the child if their combined fee is sufficient, and otherwise all rejected
     /// (Bitcoin Core, `AcceptPackage`).
-    fn take_package(&mut self, batch: &Batch) -> PackageAnswer {
-        let mut outcome = PackageAnswer::refused(batch.items.len());
-        let mut poor: Vec<usize> = Vec::new();
+    fn accept_package(&mut self, batch: &Batch) -> PackageResult {
+        let mut outcome = PackageResult::stopped(batch.items.len());
+        let mut low_fee: Vec<usize> = Vec::new();
         let mut replaced = HashSet::new();
-        for place in &batch.order {
-            let item = &batch.items[*place];
-            let answer = match self.known(&item.txid) {
+        for index in &batch.order {
+            let item = &batch.items[*index];
+            let result = match self.known(&item.txid) {
                 Some(known) => Ok(known),
                 None => self
-                    .judge(batch, *place, item.arrival)
+                    .validate(batch, *index, item.arrival)
                     .and_then(|candidate| {
                         let accepted = Accepted::of(&candidate);
                         let all = candidate.replaced.all.clone();
@@ -150,99 +150,99 @@ impl Task {
                         Ok(accepted)
                     }),
             };
-            let waits = |outpoint: &OutPoint| {
-                let mut waiting = poor.iter().map(|place| batch.items[*place].txid);
-                waiting.any(|txid| txid == outpoint.txid)
+            let spends_low_fee = |outpoint: &OutPoint| {
+                let mut txids = low_fee.iter().map(|index| batch.items[*index].txid);
+                txids.any(|txid| txid == outpoint.txid)
             };
-            match &answer {
+            match &result {
                 Err(RejectError::FeeTooLow { .. } | RejectError::BelowFloor { .. }) => {
-                    poor.push(*place);
+                    low_fee.push(*index);
                 }
-                Err(RejectError::MissingInputs { outpoint }) if waits(outpoint) => {
-                    poor.push(*place);
+                Err(RejectError::MissingInputs { outpoint }) if spends_low_fee(outpoint) => {
+                    low_fee.push(*index);
                 }
                 Err(RejectError::ReplacementRate { .. } | RejectError::ReplacementFee { .. })
                     if batch.items.len() == 2 =>
                 {
-                    poor.push(*place);
+                    low_fee.push(*index);
                 }
                 Ok(_) | Err(_) => {}
             }
-            outcome.answers[*place] = answer;
+            outcome.answers[*index] = result;
         }
         outcome.replaced = replaced.into_iter().collect();
-        match poor[..] {
+        match low_fee[..] {
             [parent, child] if [parent, child].iter().any(|at| self.replaces(batch, *at)) => {
-                self.replace_together(batch, [parent, child], &mut outcome);
+                self.replace_with_pair(batch, [parent, child], &mut outcome);
             }
-            [_, _, ..] => self.take_together(batch, &poor, &mut outcome),
+            [_, _, ..] => self.accept_together(batch, &low_fee, &mut outcome),
             [] | [_] => {}
         }
         outcome
     }
 
-    fn take_together(&mut self, batch: &Batch, poor: &[usize], outcome: &mut PackageAnswer) {
+    fn accept_together(&mut self, batch: &Batch, low_fee: &[usize], outcome: &mut PackageResult) {
         let now = (self.clock)();
-        let mut taken: Vec<Accepted> = Vec::new();
+        let mut members: Vec<Accepted> = Vec::new();
         let mut failure = None;
-        for place in poor {
+        for index in low_fee {
             let arrival = Arrival {
-                occasion: Occasion::InPackage,
-                ..batch.items[*place].arrival
+                kind: AdmissionKind::InPackage,
+                ..batch.items[*index].arrival
             };
-            match self.judge(batch, *place, arrival) {
+            match self.validate(batch, *index, arrival) {
                 Ok(candidate) => {
-                    taken.push(Accepted::of(&candidate));
-                    self.pool.insert_quietly(candidate);
+                    members.push(Accepted::of(&candidate));
+                    self.pool.link(candidate);
                 }
                 Err(error) => {
-                    failure = Some((*place, error));
+                    failure = Some((*index, error));
                     break;
                 }
             }
         }
-        let txids: Vec<Txid> = taken.iter().map(|accepted| accepted.txid).collect();
+        let txids: Vec<Txid> = members.iter().map(|accepted| accepted.txid).collect();
         let sums = self.pool.sums(&txids);
         let result = match failure {
             Some(failure) => Err(failure),
             None => {
-                let last = poor[poor.len() - 1];
+                let last = low_fee[low_fee.len() - 1];
                 let enough = self.pool.check_package_fee(&sums, now);
                 enough.map_err(|error| (last, error))
             }
         };
         match result {
-            Err((place, error)) => {
+            Err((index, error)) => {
                 for txid in txids.iter().rev() {
                     self.pool.unlink(txid);
                 }
-                outcome.answers[place] = Err(error);
+                outcome.answers[index] = Err(error);
             }
             Ok(()) => {
                 outcome.rate = Some(sums.rate());
-                self.welcome_together(poor, taken, outcome);
+                self.finish_package(low_fee, members, outcome);
             }
         }
     }
 
     /// Completes the insertion of a linked package, and records which members survived trimming.
-    pub(super) fn welcome_together(
+    pub(super) fn finish_package(
         &mut self,
-        places: &[usize],
-        taken: Vec<Accepted>,
-        outcome: &mut PackageAnswer,
+        indexes: &[usize],
+        members: Vec<Accepted>,
+        outcome: &mut PackageResult,
     ) {
-        outcome.together = taken.iter().map(|accepted| accepted.txid).collect();
-        self.pool.welcome(&outcome.together, (self.clock)());
+        outcome.together = members.iter().map(|accepted| accepted.txid).collect();
+        self.pool.finish_insert(&outcome.together, (self.clock)());
         for txid in &outcome.together {
             // With CPFP, a member's own fee rate says nothing about its confirmation time (Bitcoin
             // Core, `m_submitted_in_package`).
             self.pool.estimator.forget(txid);
         }
-        for (place, accepted) in places.iter().zip(taken) {
+        for (index, accepted) in indexes.iter().zip(members) {
             let kept = self.pool.entries.contains_key(&accepted.txid);
             let full = Err(RejectError::Full);
-            outcome.answers[*place] = if kept { Ok(accepted) } else { full };
+            outcome.answers[*index] = if kept { Ok(accepted) } else { full };
         }
     }
 }

@@ -19,7 +19,7 @@ fn table(first: &str) -> Vec<Vec<&'static str>> {
 }
 
 #[test]
-fn the_table_of_limits_has_the_defaults() {
+fn limits_table_matches_the_default_policy() {
     let policy = Policy::default();
     let found: BTreeMap<&str, &str> = table("limit")
         .iter()
@@ -153,7 +153,7 @@ fn one_of_each() -> Vec<RejectError> {
 }
 
 #[test]
-fn the_table_of_reasons_has_every_reason_once() {
+fn reasons_table_lists_every_reject_reason_once() {
     let mut listed: Vec<&str> = table("reason")
         .iter()
         .map(|row| row[0].trim_matches('`'))

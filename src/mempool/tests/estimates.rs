@@ -1,6 +1,6 @@
 //! Fee estimation in a simulated fee market: paying the estimate gets a transaction confirmed.
 
-use super::model::{COIN_VALUE, Model, payment};
+use super::model::{COIN_VALUE, Model, make_tx};
 use crate::mempool::Policy;
 use crate::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Transaction, Txid};
 
@@ -8,18 +8,18 @@ use crate::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Transaction,
 struct Market {
     model: Model,
     made: u64,
-    room: u64,
+    capacity: u64,
     /// The lowest fee rate in the latest block, in sat/kvB.
     lowest: u64,
 }
 
 impl Market {
-    fn new(payments_in_block: u64) -> Self {
-        let size = payment(&[OutPoint::NULL], &[1]).encoded_len() as u64;
+    fn new(txs_per_block: u64) -> Self {
+        let size = make_tx(&[OutPoint::NULL], &[1]).encoded_len() as u64;
         Self {
             model: Model::new(Policy::default(), 0),
             made: 0,
-            room: size * payments_in_block,
+            capacity: size * txs_per_block,
             lowest: 0,
         }
     }
@@ -39,7 +39,7 @@ impl Market {
             is_coinbase: false,
         };
         self.model.coins.insert(outpoint, coin);
-        let tx = payment(&[outpoint], &[COIN_VALUE - fee]);
+        let tx = make_tx(&[outpoint], &[COIN_VALUE - fee]);
         self.model.submit(&tx).unwrap();
         tx
     }
@@ -49,7 +49,7 @@ impl Market {
         for step in 0..20 {
             self.pay(200 + (step * 7 % 20) * 200);
         }
-        let best = self.model.pool.template(self.room, u64::MAX).transactions;
+        let best = self.model.pool.template(self.capacity, u64::MAX).transactions;
         let rates = best.iter().map(|tx| tx.fee.units() * 1000 / tx.size);
         self.lowest = rates.min().unwrap();
         let block = best.iter().map(|tx| (*tx.tx).clone()).collect();
@@ -58,26 +58,26 @@ impl Market {
     }
 
     fn estimate(&self, target: u32) -> Option<u64> {
-        let room = u32::try_from(self.room).unwrap();
-        let found = self.model.pool.estimate_fee(target, room, self.model.now);
+        let capacity = u32::try_from(self.capacity).unwrap();
+        let found = self.model.pool.estimate_fee(target, capacity, self.model.now);
         found.map(|found| found.rate)
     }
 
     /// Submits a transaction at `rate`, and returns the number of blocks it takes to confirm.
-    fn wait_of_payment(&mut self, rate: u64) -> u32 {
-        let size = payment(&[OutPoint::NULL], &[1]).encoded_len() as u64;
+    fn blocks_to_confirm(&mut self, rate: u64) -> u32 {
+        let size = make_tx(&[OutPoint::NULL], &[1]).encoded_len() as u64;
         let txid = self.pay((rate * size).div_ceil(1000)).txid();
         (1..100).find(|_| self.block().contains(&txid)).unwrap()
     }
 }
 
 #[test]
-fn from_the_tenth_block_on_estimates_get_in_and_are_not_wasteful() {
+fn estimates_confirm_without_overpaying_after_ten_blocks() {
     let mut market = Market::new(12);
     for _ in 0..10 {
         market.block();
     }
-    let mut waits = Vec::new();
+    let mut delays = Vec::new();
     for _ in 0..20 {
         let next = market.estimate(1).unwrap();
         let lowest = market.lowest;
@@ -85,21 +85,21 @@ fn from_the_tenth_block_on_estimates_get_in_and_are_not_wasteful() {
             next <= 2 * lowest,
             "estimated {next}, but {lowest} was confirmed"
         );
-        let patient = market.estimate(48).unwrap();
-        assert!(patient <= next, "{patient} for 48 blocks, {next} for one");
-        waits.push(market.wait_of_payment(next));
+        let economical = market.estimate(48).unwrap();
+        assert!(economical <= next, "{economical} for 48 blocks, {next} for one");
+        delays.push(market.blocks_to_confirm(next));
     }
     // A transaction at the marginal fee rate can miss a block before the estimator adapts. The
     // estimator aims for 85% success.
-    let at_once = waits.iter().filter(|blocks| **blocks == 1).count();
+    let at_once = delays.iter().filter(|blocks| **blocks == 1).count();
     assert!(
-        at_once >= 15 && waits.iter().all(|blocks| *blocks <= 5),
-        "{waits:?}"
+        at_once >= 15 && delays.iter().all(|blocks| *blocks <= 5),
+        "{delays:?}"
     );
 }
 
 #[test]
-fn where_there_is_room_for_all_the_least_is_enough() {
+fn estimate_is_low_when_blocks_are_not_full() {
     let mut market = Market::new(40);
     for _ in 0..10 {
         market.block();
@@ -109,14 +109,14 @@ fn where_there_is_room_for_all_the_least_is_enough() {
         let rate = market.estimate(target).unwrap();
         // Even the lowest fees always confirmed, so the estimate is near the lowest bucket's mean.
         assert!((step..=6_000).contains(&rate), "{rate}");
-        assert_eq!(market.wait_of_payment(rate), 1);
+        assert_eq!(market.blocks_to_confirm(rate), 1);
     }
 }
 
 /// After a burst of high-fee transactions that exceeds a block, the next-block estimate immediately
 /// outbids the burst's marginal fee rate.
 #[test]
-fn a_backlog_counts_before_any_of_it_is_mined() {
+fn backlog_raises_the_estimate_immediately() {
     let mut market = Market::new(12);
     for _ in 0..10 {
         market.block();
@@ -130,5 +130,5 @@ fn a_backlog_counts_before_any_of_it_is_mined() {
         after > 200_000 && after > 3 * before,
         "{before}, then {after}"
     );
-    assert_eq!(market.wait_of_payment(after), 1);
+    assert_eq!(market.blocks_to_confirm(after), 1);
 }

@@ -7,8 +7,8 @@ use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::chain::{Event, PeerEvent};
 use crate::consensus::RuleError;
-use crate::mempool::orphans::PORTION;
-use crate::mempool::{MempoolEvent, Offer, Policy, RejectError, TxSource};
+use crate::mempool::orphans::BATCH_SIZE;
+use crate::mempool::{MempoolEvent, TxSubmission, Policy, RejectError, TxSource};
 use crate::primitives::{Block, COIN, OutPoint, Transaction};
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
@@ -18,9 +18,9 @@ fn output(tx: &Transaction, vout: u32) -> OutPoint {
     }
 }
 
-fn offers(transactions: &[&Transaction]) -> Vec<Offer> {
-    let offer = |tx: &&Transaction| Offer::new(Arc::new((*tx).clone()));
-    transactions.iter().map(offer).collect()
+fn submissions(transactions: &[&Transaction]) -> Vec<TxSubmission> {
+    let submission = |tx: &&Transaction| TxSubmission::new(Arc::new((*tx).clone()));
+    transactions.iter().map(submission).collect()
 }
 
 fn peer(name: &str) -> TxSource {
@@ -46,30 +46,30 @@ fn wait_for(node: &Node, count: usize) {
 }
 
 #[test]
-fn a_batch_is_judged_one_by_one() {
+fn batch_members_are_validated_individually() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let parent = split(&blocks[0], 2);
     let child = pay(2, &[output(&parent, 0)], &[(3, COIN)]);
     // A transaction signed with the wrong key, and its child.
     let forged = pay(3, &[output(&parent, 1)], &[(3, COIN)]);
-    let heir = pay(3, &[output(&forged, 0)], &[(4, COIN)]);
-    let batch = [&heir, &forged, &child, &parent].map(Clone::clone).to_vec();
-    let answers = node.mempool().submit_many_blocking(batch, peer("a"));
-    assert!(matches!(answers[0], Err(RejectError::MissingInputs { .. })));
+    let forged_child = pay(3, &[output(&forged, 0)], &[(4, COIN)]);
+    let batch = [&forged_child, &forged, &child, &parent].map(Clone::clone).to_vec();
+    let results = node.mempool().submit_many_blocking(batch, peer("a"));
+    assert!(matches!(results[0], Err(RejectError::MissingInputs { .. })));
     assert!(matches!(
-        answers[1],
+        results[1],
         Err(RejectError::Rule(RuleError::WrongKey { .. }))
     ));
-    assert!(answers[2].is_ok() && answers[3].is_ok());
-    node.waits(&[&parent, &child]);
+    assert!(results[2].is_ok() && results[3].is_ok());
+    node.assert_mempool(&[&parent, &child]);
 }
 
 /// A peer's two batches arrive together, and the second spends from the first. If the second were
 /// validated while the first is in script verification, its transactions would become orphans, and
 /// those beyond the peer's quota of 100 would be lost.
 #[test]
-fn a_batch_waits_for_the_one_that_it_spends_from() {
+fn batch_waits_for_the_in_flight_batch_with_its_parents() {
     let node = Node::new();
     let blocks = node.chain.extend(121);
     let coins = blocks[..120].iter().map(coinbase_coin);
@@ -85,48 +85,48 @@ fn a_batch_waits_for_the_one_that_it_spends_from() {
             node.mempool().submit_many(children, peer("a")),
         )
     });
-    let refused = first.iter().chain(&second).find(|answer| answer.is_err());
-    assert_eq!(refused, None);
+    let rejected = first.iter().chain(&second).find(|result| result.is_err());
+    assert_eq!(rejected, None);
 }
 
 #[test]
-fn a_fee_above_what_is_meant_is_not_sent() {
+fn fee_above_maxfeerate_is_rejected() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
-    let dear = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
+    let high_fee_tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
     let send = |max_fee_rate| {
-        let tx = Arc::new(dear.clone());
-        let offer = Offer { tx, max_fee_rate };
-        node.mempool().offer_blocking(vec![offer], TxSource::Local)
+        let tx = Arc::new(high_fee_tx.clone());
+        let submission = TxSubmission { tx, max_fee_rate };
+        node.mempool().submit_with_fee_limits_blocking(vec![submission], TxSource::Local)
     };
     let error = send(Some(10_000_000)).remove(0).unwrap_err();
     assert_eq!(error.reject_reason(), "max-fee-exceeded");
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     send(None).remove(0).unwrap();
-    node.waits(&[&dear]);
+    node.assert_mempool(&[&high_fee_tx]);
 }
 
 #[test]
-fn trying_out_changes_nothing() {
+fn test_accept_leaves_the_mempool_unchanged() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let parent = split(&blocks[0], 2);
     let child = pay(2, &[output(&parent, 0)], &[(3, COIN)]);
     let other = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN)]);
-    let rival = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN / 2)]);
-    node.take(&other);
+    let replacement = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN / 2)]);
+    node.submit(&other);
     let before = node.mempool().entries_blocking();
     let sequence = node.mempool().ids_at_blocking().1;
-    let try_out = |all: &[&Transaction]| node.mempool().test_accept_blocking(offers(all));
-    let answers = try_out(&[&parent, &child]);
+    let test_accept = |all: &[&Transaction]| node.mempool().test_accept_blocking(submissions(all));
+    let results = test_accept(&[&parent, &child]);
     assert!(
-        answers
+        results
             .iter()
-            .all(|answer| answer.as_ref().is_ok_and(|accepted| accepted.newly))
+            .all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly))
     );
-    assert_eq!(try_out(&[&other]), [Err(RejectError::AlreadyInMempool)]);
-    assert!(try_out(&[&rival])[0].is_ok());
-    let error = try_out(&[&rival, &parent]).remove(0).unwrap_err();
+    assert_eq!(test_accept(&[&other]), [Err(RejectError::AlreadyInMempool)]);
+    assert!(test_accept(&[&replacement])[0].is_ok());
+    let error = test_accept(&[&replacement, &parent]).remove(0).unwrap_err();
     assert_eq!(error.reject_reason(), "bip125-replacement-disallowed");
     assert_eq!(node.mempool().entries_blocking(), before);
     assert_eq!(node.mempool().ids_at_blocking().1, sequence);
@@ -137,51 +137,51 @@ fn trying_out_changes_nothing() {
 /// fair ───────────┘
 /// ```
 #[test]
-fn a_child_brings_in_a_parent_that_pays_too_little() {
+fn package_child_pays_for_a_low_fee_parent() {
     let node = Node::with(Policy {
         min_relay_fee: 1_000,
         ..Policy::default()
     });
     let blocks = node.chain.extend(3);
-    let poor = split(&blocks[0], 1);
+    let zero_fee = split(&blocks[0], 1);
     let fair = pay(1, &[coinbase_coin(&blocks[1])], &[(2, 50 * COIN - 1_000)]);
     let child = |fee: u64| {
-        let both = [output(&poor, 0), output(&fair, 0)];
+        let both = [output(&zero_fee, 0), output(&fair, 0)];
         pay(2, &both, &[(3, 100 * COIN - 1_000 - fee)])
     };
-    let (mean, rich) = (child(350), child(5_000));
+    let (low_fee, high_fee) = (child(350), child(5_000));
     let mempool = node.mempool();
-    let refused = mempool.submit_package_blocking(offers(&[&poor, &fair, &mean]));
-    let reason = |place: usize| {
-        let answer: &Result<_, RejectError> = &refused.answers[place];
-        answer.as_ref().unwrap_err().reject_reason()
+    let rejected = mempool.submit_package_blocking(submissions(&[&zero_fee, &fair, &low_fee]));
+    let reason = |index: usize| {
+        let result: &Result<_, RejectError> = &rejected.answers[index];
+        result.as_ref().unwrap_err().reject_reason()
     };
     assert_eq!(
         (reason(0), reason(2)),
         ("min relay fee not met", "min relay fee not met")
     );
-    assert!(refused.answers[1].is_ok() && refused.together.is_empty());
-    node.waits(&[&fair]);
+    assert!(rejected.answers[1].is_ok() && rejected.together.is_empty());
+    node.assert_mempool(&[&fair]);
     let mut events = node.chain.handle().subscribe();
-    let taken = mempool.submit_package_blocking(offers(&[&poor, &fair, &rich]));
-    assert!(taken.answers.iter().all(Result::is_ok), "{taken:?}");
-    assert!(!taken.answers[1].as_ref().unwrap().newly);
-    assert_eq!(taken.together, [poor.txid(), rich.txid()]);
-    assert!(taken.rate.unwrap().per_kilobyte() > 1_000);
-    node.waits(&[&poor, &fair, &rich]);
-    let mut told = Vec::new();
+    let accepted = mempool.submit_package_blocking(submissions(&[&zero_fee, &fair, &high_fee]));
+    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    assert!(!accepted.answers[1].as_ref().unwrap().newly);
+    assert_eq!(accepted.together, [zero_fee.txid(), high_fee.txid()]);
+    assert!(accepted.rate.unwrap().per_kilobyte() > 1_000);
+    node.assert_mempool(&[&zero_fee, &fair, &high_fee]);
+    let mut announced = Vec::new();
     while let Some(Ok((_, event))) = events.try_next() {
         if let Event::Mempool(MempoolEvent::Added { txid, .. }) = &*event {
-            told.push(*txid);
+            announced.push(*txid);
         }
     }
-    assert_eq!(told, [poor.txid(), rich.txid()]);
+    assert_eq!(announced, [zero_fee.txid(), high_fee.txid()]);
 }
 
 /// Zero-fee parents that confirm through CPFP must not teach the estimator that a zero fee
 /// suffices.
 #[test]
-fn a_parent_that_its_child_paid_for_teaches_no_rate() {
+fn cpfp_parents_are_excluded_from_fee_estimates() {
     let node = Node::with(Policy {
         min_relay_fee: 1_000,
         ..Policy::default()
@@ -190,19 +190,19 @@ fn a_parent_that_its_child_paid_for_teaches_no_rate() {
     let mut mined = Vec::new();
     for reward in &blocks[..4] {
         let alone = pay(1, &[coinbase_coin(reward)], &[(2, 50 * COIN - 2_000)]);
-        node.take(&alone);
+        node.submit(&alone);
         mined.push(alone);
     }
     for reward in &blocks[4..8] {
         let parent = split(reward, 1);
         let child = pay(2, &[output(&parent, 0)], &[(3, 50 * COIN - 5_000)]);
-        let package = offers(&[&parent, &child]);
-        let taken = node.mempool().submit_package_blocking(package);
-        assert_eq!(taken.together, [parent.txid(), child.txid()]);
+        let package = submissions(&[&parent, &child]);
+        let accepted = node.mempool().submit_package_blocking(package);
+        assert_eq!(accepted.together, [parent.txid(), child.txid()]);
         mined.extend([parent, child]);
     }
     node.block(&blocks[8], &mined.iter().collect::<Vec<_>>(), 0);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     // Expect the rate of the standalone transactions: 2,000 satoshis for about 190 bytes.
     let found = node.mempool().estimate_fee_blocking(1, 1_000_000);
     assert!(found.is_some_and(|found| found.rate > 9_000), "{found:?}");
@@ -212,7 +212,7 @@ fn a_parent_that_its_child_paid_for_teaches_no_rate() {
 /// batches, up to the descendant limit, and the thread publishes events and serves commands between
 /// batches.
 #[test]
-fn t11_costly_orphans_wait_for_their_parent() {
+fn t11_expensive_orphans_are_accepted_in_batches() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let parent = split(&blocks[0], 500);
@@ -224,25 +224,25 @@ fn t11_costly_orphans_wait_for_their_parent() {
             pay(2, &inputs, &[(3, COIN / 10)])
         })
         .collect();
-    let answers = node
+    let results = node
         .mempool()
         .submit_many_blocking(orphans.clone(), peer("a"));
     let misses =
-        |answer: &Result<_, RejectError>| matches!(answer, Err(RejectError::MissingInputs { .. }));
-    assert!(answers.iter().all(misses));
-    node.waits(&[]);
+        |result: &Result<_, RejectError>| matches!(result, Err(RejectError::MissingInputs { .. }));
+    assert!(results.iter().all(misses));
+    node.assert_mempool(&[]);
     let mut events = node.chain.handle().subscribe();
     let policy = Policy::default().max_descendants;
-    let turns = node.mempool().changed();
-    let before = *turns.borrow();
+    let changes = node.mempool().changed();
+    let before = *changes.borrow();
     node.mempool()
         .submit_blocking(parent.clone(), peer("b"))
         .unwrap();
     // The descendant limit includes the parent itself.
     let count = usize::try_from(policy).unwrap();
     wait_for(&node, count);
-    let portions = (count - 1).div_ceil(PORTION) as u64;
-    assert_eq!(*turns.borrow() - before, 1 + portions);
+    let batches = (count - 1).div_ceil(BATCH_SIZE) as u64;
+    assert_eq!(*changes.borrow() - before, 1 + batches);
     let mut relayed = 0;
     while let Some(Ok((_, event))) = events.try_next() {
         if let Event::Mempool(MempoolEvent::Added { relay, local, .. }) = &*event {
@@ -261,7 +261,7 @@ fn t11_costly_orphans_wait_for_their_parent() {
 /// block: grandparent        peer: child ── grandchild, sent in reverse order
 /// ```
 #[test]
-fn t11_orphans_follow_blocks_and_each_other() {
+fn t11_orphan_chain_is_accepted_when_its_parent_confirms() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let grandparent = split(&blocks[0], 1);
@@ -273,7 +273,7 @@ fn t11_orphans_follow_blocks_and_each_other() {
     }
     node.block(&blocks[2], &[&grandparent], 1);
     wait_for(&node, 2);
-    node.waits(&[&child, &grandchild]);
+    node.assert_mempool(&[&child, &grandchild]);
 }
 
 /// A peer's orphans are dropped when it disconnects or sends an invalid orphan. Other peers'
@@ -285,7 +285,7 @@ fn t11_orphans_follow_blocks_and_each_other() {
 ///         └─ forged (dishonest peer)
 /// ```
 #[test]
-fn t11_orphans_go_with_their_peer() {
+fn t11_orphans_are_dropped_on_disconnect_or_misbehavior() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let (parent, late) = (split(&blocks[0], 3), split(&blocks[1], 2));
@@ -297,26 +297,26 @@ fn t11_orphans_go_with_their_peer() {
     );
     let (beside, fence) = (orphan(&late, 0, 2), orphan(&late, 1, 2));
     let send = |tx: &Transaction, from| {
-        let answer = node.mempool().submit_blocking(tx.clone(), peer(from));
-        assert!(matches!(answer, Err(RejectError::MissingInputs { .. })));
+        let result = node.mempool().submit_blocking(tx.clone(), peer(from));
+        assert!(matches!(result, Err(RejectError::MissingInputs { .. })));
     };
     send(&left, "gone");
     send(&good, "honest");
     send(&fence, "honest");
-    send(&forged, "liar");
-    send(&beside, "liar");
+    send(&forged, "dishonest");
+    send(&beside, "dishonest");
     let gone = PeerEvent::Disconnected {
         peer: "gone".into(),
         reason: "it left".into(),
     };
     node.chain.handle().events().publish(Event::Peer(gone));
-    node.take(&parent);
+    node.submit(&parent);
     wait_for(&node, 2);
-    node.waits(&[&parent, &good]);
+    node.assert_mempool(&[&parent, &good]);
     // Orphans of one parent share a batch, so `beside` would arrive with `fence` had it been kept.
-    node.take(&late);
+    node.submit(&late);
     wait_for(&node, 4);
-    node.waits(&[&parent, &good, &late, &fence]);
+    node.assert_mempool(&[&parent, &good, &late, &fence]);
 }
 
 /// Package RBF: a zero-fee transaction replaces a mempool transaction if its child pays for both.
@@ -326,7 +326,7 @@ fn t11_orphans_go_with_their_peer() {
 /// p (conflicts with a, 0) ── c
 /// ```
 #[test]
-fn t07_a_child_pays_for_its_parents_replacement() {
+fn t07_package_rbf_child_pays_for_the_replacement() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
@@ -334,85 +334,85 @@ fn t07_a_child_pays_for_its_parents_replacement() {
     let b = pay(2, &[output(&a, 0)], &[(3, 50 * COIN - 3_000)]);
     let p = pay(1, &[coin], &[(3, 50 * COIN)]);
     let child = |fee: u64| pay(3, &[output(&p, 0)], &[(2, 50 * COIN - fee)]);
-    node.take(&a);
-    node.take(&b);
+    node.submit(&a);
+    node.submit(&b);
     // Each fee is below the evicted fees plus the incremental relay fee for the package.
     for fee in [0, 2_000, 3_000, 3_100] {
-        let refused = node
+        let rejected = node
             .mempool()
-            .submit_package_blocking(offers(&[&p, &child(fee)]));
+            .submit_package_blocking(submissions(&[&p, &child(fee)]));
         assert!(
-            refused.answers.iter().any(Result::is_err),
-            "{fee}: {refused:?}"
+            rejected.answers.iter().any(Result::is_err),
+            "{fee}: {rejected:?}"
         );
-        node.waits(&[&a, &b]);
+        node.assert_mempool(&[&a, &b]);
     }
     let enough = child(10_000);
-    let answer = node
+    let result = node
         .mempool()
-        .submit_package_blocking(offers(&[&p, &enough]));
-    assert!(answer.answers.iter().all(Result::is_ok), "{answer:?}");
-    let mut replaced = answer.replaced.clone();
+        .submit_package_blocking(submissions(&[&p, &enough]));
+    assert!(result.answers.iter().all(Result::is_ok), "{result:?}");
+    let mut replaced = result.replaced.clone();
     replaced.sort();
     let mut expected = vec![a.txid(), b.txid()];
     expected.sort();
     assert_eq!(replaced, expected);
-    assert_eq!(answer.together, [p.txid(), enough.txid()]);
-    node.waits(&[&p, &enough]);
+    assert_eq!(result.together, [p.txid(), enough.txid()]);
+    node.assert_mempool(&[&p, &enough]);
 }
 
 /// Parent and child each fit the size limit, but not together. Both are rejected and the original
 /// stays.
 #[test]
-fn t07_a_pair_that_is_too_large_together_replaces_nothing() {
+fn t07_package_rbf_enforces_the_size_limit() {
     let node = Node::with(Policy {
         max_package_size: 300,
         ..Policy::default()
     });
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
-    let waiting = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
+    let original = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
     let parent = pay(1, &[coin], &[(3, 50 * COIN)]);
     let child = pay(3, &[output(&parent, 0)], &[(2, 50 * COIN - 10_000)]);
-    node.take(&waiting);
-    let package = offers(&[&parent, &child]);
-    let refused = node.mempool().submit_package_blocking(package);
+    node.submit(&original);
+    let package = submissions(&[&parent, &child]);
+    let rejected = node.mempool().submit_package_blocking(package);
     assert!(
         matches!(
-            refused.answers[1],
+            rejected.answers[1],
             Err(RejectError::PackageTooLarge { limit: 300, .. })
         ),
-        "{refused:?}"
+        "{rejected:?}"
     );
-    assert!(refused.answers[0].is_err() && refused.replaced.is_empty());
-    node.waits(&[&waiting]);
+    assert!(rejected.answers[0].is_err() && rejected.replaced.is_empty());
+    node.assert_mempool(&[&original]);
 }
 
 /// The child funds the replacement but has a lower fee rate than its parent, so it lowers the
 /// package's rate.
 #[test]
-fn t07_a_child_that_pays_less_than_its_parent_replaces_nothing() {
+fn t07_package_rbf_child_must_raise_the_fee_rate() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
-    let waiting = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
+    let original = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
     let parent = pay(1, &[coin], &[(3, 50 * COIN - 1_100)]);
     let child = |fee: u64| pay(3, &[output(&parent, 0)], &[(2, 50 * COIN - 1_100 - fee)]);
-    node.take(&waiting);
+    node.submit(&original);
     let send = |child: &Transaction| {
-        let package = offers(&[&parent, child]);
+        let package = submissions(&[&parent, child]);
         node.mempool().submit_package_blocking(package)
     };
-    let refused = send(&child(1_000));
+    let rejected = send(&child(1_000));
     assert!(
-        matches!(refused.answers[1], Err(RejectError::ChildRate { .. })),
-        "{refused:?}"
+        matches!(rejected.answers[1], Err(RejectError::ChildRate { .. })),
+        "{rejected:?}"
     );
-    node.waits(&[&waiting]);
+    node.assert_mempool(&[&original]);
     let more = child(1_300);
-    let taken = send(&more);
-    assert!(taken.answers.iter().all(Result::is_ok), "{taken:?}");
-    node.waits(&[&parent, &more]);
+    let accepted = send(&more);
+    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    node.assert_mempool(&[&parent, &more]);
 }
 
 /// The child is the replacement, and its parent pays too little to be accepted alone.
@@ -422,27 +422,27 @@ fn t07_a_child_that_pays_less_than_its_parent_replaces_nothing() {
 /// zero_fee (0) ── child (also conflicts with original)
 /// ```
 #[test]
-fn t07_a_child_may_replace_for_itself_and_a_poor_parent() {
+fn t07_package_rbf_allows_the_child_to_conflict() {
     let node = Node::with(Policy {
         min_relay_fee: 1_000,
         ..Policy::default()
     });
     let blocks = node.chain.extend(3);
     let coins = [&blocks[0], &blocks[1]].map(coinbase_coin);
-    let waiting = pay(1, &coins[1..], &[(2, 50 * COIN - 1_000)]);
-    let poor = pay(1, &coins[..1], &[(1, 50 * COIN)]);
-    let both = [output(&poor, 0), coins[1]];
+    let original = pay(1, &coins[1..], &[(2, 50 * COIN - 1_000)]);
+    let zero_fee = pay(1, &coins[..1], &[(1, 50 * COIN)]);
+    let both = [output(&zero_fee, 0), coins[1]];
     let child = pay(1, &both, &[(2, 100 * COIN - 20_000)]);
-    node.take(&waiting);
-    let package = offers(&[&poor, &child]);
-    let taken = node.mempool().submit_package_blocking(package);
-    assert!(taken.answers.iter().all(Result::is_ok), "{taken:?}");
-    assert_eq!(taken.replaced, [waiting.txid()]);
-    assert_eq!(taken.together, [poor.txid(), child.txid()]);
+    node.submit(&original);
+    let package = submissions(&[&zero_fee, &child]);
+    let accepted = node.mempool().submit_package_blocking(package);
+    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    assert_eq!(accepted.replaced, [original.txid()]);
+    assert_eq!(accepted.together, [zero_fee.txid(), child.txid()]);
     let child = node.mempool().entry_blocking(child.txid()).unwrap();
     assert_eq!(
         (child.depends, child.ancestors.count),
-        (vec![poor.txid()], 2)
+        (vec![zero_fee.txid()], 2)
     );
 }
 
@@ -454,31 +454,31 @@ fn t07_a_child_may_replace_for_itself_and_a_poor_parent() {
 /// parent (conflicts with w, 0) ── child (150,000)
 /// ```
 #[test]
-fn t07_a_pair_is_better_to_mine_than_what_goes_along() {
+fn t07_package_rbf_must_outbid_evicted_descendants() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
     let w = pay(1, &[coin], &[(3, 50 * COIN)]);
     let c = pay(3, &[output(&w, 0)], &[(2, 50 * COIN - 50_000)]);
-    node.take(&w);
-    node.take(&c);
+    node.submit(&w);
+    node.submit(&c);
     let send = |outputs: u64| {
         let parent = split(&blocks[0], outputs);
         let value = parent.outputs[0].value.0 - 150_000;
         let child = pay(2, &[output(&parent, 0)], &[(3, value)]);
-        let package = offers(&[&parent, &child]);
-        let answer = node.mempool().submit_package_blocking(package);
-        (parent, child, answer)
+        let package = submissions(&[&parent, &child]);
+        let result = node.mempool().submit_package_blocking(package);
+        (parent, child, result)
     };
-    let (_, _, refused) = send(2_000);
+    let (_, _, rejected) = send(2_000);
     assert!(
-        matches!(refused.answers[1], Err(RejectError::ReplacementRate { other, .. }) if other == c.txid()),
-        "{refused:?}"
+        matches!(rejected.answers[1], Err(RejectError::ReplacementRate { other, .. }) if other == c.txid()),
+        "{rejected:?}"
     );
-    node.waits(&[&w, &c]);
-    let (parent, child, taken) = send(1);
-    assert!(taken.answers.iter().all(Result::is_ok), "{taken:?}");
-    node.waits(&[&parent, &child]);
+    node.assert_mempool(&[&w, &c]);
+    let (parent, child, accepted) = send(1);
+    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    node.assert_mempool(&[&parent, &child]);
 }
 
 /// ```text
@@ -486,25 +486,25 @@ fn t07_a_pair_is_better_to_mine_than_what_goes_along() {
 /// parent (conflicts with original, 0) ── child ───────────┘
 /// ```
 #[test]
-fn t07_what_a_child_needs_beside_its_parent_is_told_of_the_child() {
+fn t07_package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let coin = coinbase_coin(&blocks[0]);
-    let waiting = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
+    let original = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
     let (parent, other) = (split(&blocks[0], 1), split(&blocks[1], 1));
     let both = [output(&parent, 0), output(&other, 0)];
     let child = pay(2, &both, &[(3, 100 * COIN - 10_000)]);
-    node.take(&waiting);
-    node.take(&other);
-    let package = offers(&[&parent, &child]);
-    let refused = node.mempool().submit_package_blocking(package);
-    let told = RejectError::NewUnconfirmed {
+    node.submit(&original);
+    node.submit(&other);
+    let package = submissions(&[&parent, &child]);
+    let rejected = node.mempool().submit_package_blocking(package);
+    let expected = RejectError::NewUnconfirmed {
         parent: other.txid(),
     };
-    assert_eq!(refused.answers[1], Err(told));
+    assert_eq!(rejected.answers[1], Err(expected));
     assert!(
-        matches!(refused.answers[0], Err(RejectError::ReplacementRate { .. })),
-        "{refused:?}"
+        matches!(rejected.answers[0], Err(RejectError::ReplacementRate { .. })),
+        "{rejected:?}"
     );
-    node.waits(&[&waiting, &other]);
+    node.assert_mempool(&[&original, &other]);
 }

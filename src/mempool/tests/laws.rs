@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::model::{COIN_VALUE, Model, first_coin, output, payment};
+use super::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
@@ -21,7 +21,7 @@ enum Step {
     /// Mine a block with this many of the mempool's best transactions.
     Mine(usize),
     /// Mine a block with a transaction that was never in the mempool.
-    Surprise(usize),
+    MineUnseen(usize),
     /// Reorg: the numbers of blocks to disconnect and to connect.
     Reorg(usize, usize),
     /// Advance the clock by this many hours.
@@ -54,7 +54,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => (prop::collection::vec(any::<usize>(), 1..4), 1..4_u64, 0..5000_u64, lock())
             .prop_map(|(sources, outputs, fee, lock)| Step::Arrive { sources, outputs, fee, lock }),
         2 => (0..6_usize).prop_map(Step::Mine),
-        1 => any::<usize>().prop_map(Step::Surprise),
+        1 => any::<usize>().prop_map(Step::MineUnseen),
         1 => (1..4_usize, 0..4_usize).prop_map(|(down, up)| Step::Reorg(down, up)),
         1 => (0..200_u64).prop_map(Step::Wait),
     ]
@@ -64,7 +64,7 @@ fn step() -> impl Strategy<Value = Step> {
 /// set and the mempool's outputs.
 fn known(model: &Model) -> Vec<(OutPoint, u64)> {
     let mut known: Vec<(OutPoint, u64)> = (0..COINS)
-        .map(|number| (first_coin(number), COIN_VALUE))
+        .map(|number| (initial_coin(number), COIN_VALUE))
         .collect();
     known.extend(
         model
@@ -92,7 +92,7 @@ fn arrival(model: &Model, sources: &[usize], outputs: u64, fee: u64, lock: Lock)
     let value: u64 = chosen.iter().map(|(_, value)| value).sum();
     let each = value.saturating_sub(fee) / outputs;
     let inputs: Vec<OutPoint> = chosen.iter().map(|(outpoint, _)| *outpoint).collect();
-    let mut tx = payment(
+    let mut tx = make_tx(
         &inputs,
         &vec![each.max(1); usize::try_from(outputs).unwrap()],
     );
@@ -106,7 +106,7 @@ fn arrival(model: &Model, sources: &[usize], outputs: u64, fee: u64, lock: Lock)
     tx
 }
 
-fn take(model: &mut Model, step: &Step) {
+fn apply(model: &mut Model, step: &Step) {
     match step {
         Step::Arrive {
             sources,
@@ -128,10 +128,10 @@ fn take(model: &mut Model, step: &Step) {
             }
         }
         Step::Mine(count) => mine(model, *count),
-        Step::Surprise(which) => surprise(model, *which),
+        Step::MineUnseen(which) => mine_unseen(model, *which),
         Step::Reorg(down, up) => {
             reorganise(model, *down, *up);
-            model.settle();
+            model.revalidate();
         }
         Step::Wait(hours) => {
             model.now += hours * 3600;
@@ -146,7 +146,7 @@ fn reorganise(model: &mut Model, down: usize, up: usize) {
         model.disconnect();
     }
     for which in 0..up {
-        surprise(model, which * 7);
+        mine_unseen(model, which * 7);
     }
 }
 
@@ -156,12 +156,12 @@ fn mine(model: &mut Model, count: usize) {
     model.connect(chosen.collect());
 }
 
-fn surprise(model: &mut Model, which: usize) {
+fn mine_unseen(model: &mut Model, which: usize) {
     let mut coins: Vec<OutPoint> = model.coins.keys().copied().collect();
     coins.sort();
     let coin = coins[which % coins.len()];
     let value = model.coins[&coin].value.units();
-    model.connect(vec![payment(&[coin], &[value])]);
+    model.connect(vec![make_tx(&[coin], &[value])]);
 }
 
 /// Creates a model with a short coinbase maturity, so that some coinbase outputs get spent.
@@ -183,34 +183,34 @@ proptest! {
     fn invariants_hold_after_every_step(steps in prop::collection::vec(step(), 1..60), limited: bool) {
         let mut model = new_model(limited);
         for step in &steps {
-            take(&mut model, step);
+            apply(&mut model, step);
             model.check();
         }
     }
 
     // Revalidating only the entries a reorg may affect gives the same result as revalidating all.
     #[test]
-    fn t10_a_reorganisation_comes_to_the_same_as_judging_everything(
+    fn t10_partial_revalidation_equals_full_revalidation(
         steps in prop::collection::vec(step(), 1..60),
         (down, up) in (1..5_usize, 0..5_usize),
         limited: bool,
     ) {
-        let [some, all] = [false, true].map(|judges_all| {
+        let [some, all] = [false, true].map(|revalidate_all| {
             let mut model = new_model(limited);
             for step in &steps {
-                take(&mut model, step);
+                apply(&mut model, step);
             }
             model.check();
             let before = model.pool.ids().collect::<Vec<_>>();
             reorganise(&mut model, down, up);
-            if judges_all {
-                model.pool.unsettle();
+            if revalidate_all {
+                model.pool.request_full_revalidation();
             }
-            model.settle();
+            model.revalidate();
             let events = format!("{:?}", model.pool.take_events());
             let estimate = model.pool.estimate_fee(1, 1_000, model.now);
             let entries = model.pool.entries();
-            (before, events, entries, estimate, model.pool.has_more_to_return())
+            (before, events, entries, estimate, model.pool.has_deferred())
         });
         prop_assert_eq!(some, all);
     }
@@ -220,7 +220,7 @@ proptest! {
     #[test]
     fn the_order_of_arrival_does_not_matter(order in Just((0..COINS).collect::<Vec<_>>()).prop_shuffle()) {
         let transactions: Vec<Transaction> = (0..COINS)
-            .map(|number| payment(&[first_coin(number)], &[COIN_VALUE - 100 * u64::from(number)]))
+            .map(|number| make_tx(&[initial_coin(number)], &[COIN_VALUE - 100 * u64::from(number)]))
             .collect();
         let mut model = Model::new(Policy::default(), COINS);
         for number in order {
@@ -234,16 +234,16 @@ proptest! {
 
     // Mining mempool transactions and then disconnecting that block restores the mempool.
     #[test]
-    fn a_block_and_its_undoing_change_nothing(steps in prop::collection::vec(step(), 1..30), count in 1..8_usize) {
+    fn connecting_and_disconnecting_a_block_restores_the_mempool(steps in prop::collection::vec(step(), 1..30), count in 1..8_usize) {
         let mut model = Model::new(Policy::default(), COINS);
         for step in &steps {
-            take(&mut model, step);
+            apply(&mut model, step);
         }
         let before = model.ids();
         mine(&mut model, count);
         model.check();
         prop_assert!(model.disconnect());
-        model.settle();
+        model.revalidate();
         model.check();
         prop_assert_eq!(model.ids(), before);
     }

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::process::Command;
 use std::sync::Arc;
 
-use super::model::{COIN_VALUE, NOW, payment};
+use super::model::{COIN_VALUE, NOW, make_tx};
 use crate::consensus::ChainSpec;
-use crate::mempool::waiting::Waiting;
+use crate::mempool::waiting::ReadView;
 use crate::mempool::{ChainView, Policy, Pool};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script, Txid};
 
@@ -23,7 +23,7 @@ fn resident() -> u64 {
 
 /// Submits one transaction per number, paying `fee`. Each has one input and two outputs, with
 /// distinct coins and addresses.
-fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee: u64) {
+fn submit(pool: &mut Pool, read_view: &ReadView, numbers: std::ops::Range<u64>, fee: u64) {
     let spec = ChainSpec::regtest();
     for number in numbers {
         let mut id = [0; 32];
@@ -43,7 +43,7 @@ fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee:
             height: 1,
             is_coinbase: false,
         };
-        let mut tx = payment(&[outpoint], &[1_000, COIN_VALUE - 1_000 - fee]);
+        let mut tx = make_tx(&[outpoint], &[1_000, COIN_VALUE - 1_000 - fee]);
         // The length of a signature and a public key.
         tx.inputs[0].script_sig = Script::from(vec![0; 107]);
         for (of, output) in (1..).zip(&mut tx.outputs) {
@@ -62,7 +62,7 @@ fn offer(pool: &mut Pool, waiting: &Waiting, numbers: std::ops::Range<u64>, fee:
         if let Ok(candidate) = pool.check(Arc::new(tx), txid, &view, NOW, false) {
             let _ = pool.insert(candidate, NOW);
         }
-        waiting.follow(&pool.take_events());
+        read_view.apply(&pool.take_events());
     }
 }
 
@@ -81,10 +81,10 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
             .env(MEASURED, "1")
             .output()
             .unwrap();
-        let told = String::from_utf8_lossy(&child.stdout);
+        let stdout = String::from_utf8_lossy(&child.stdout);
         assert!(
-            child.status.success() && told.contains("1 passed"),
-            "{told}"
+            child.status.success() && stdout.contains("1 passed"),
+            "{stdout}"
         );
         return;
     }
@@ -94,24 +94,24 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
         ..Policy::default()
     };
     let mut pool = Pool::new(policy, BlockHash::ZERO);
-    let waiting = Waiting::default();
+    let read_view = ReadView::default();
     let before = resident();
     for (round, fee) in (0..4).zip([1_000, 2_000, 4_000, 8_000]) {
         // Each round overfills the mempool, so from the second round on, insertions cause
         // evictions.
-        offer(
+        submit(
             &mut pool,
-            &waiting,
+            &read_view,
             round * 50_000..(round + 1) * 50_000,
             fee,
         );
-        let taken = resident() - before;
-        println!("{taken} bytes for {} estimated, {}", pool.usage, pool.len());
+        let used = resident() - before;
+        println!("{used} bytes for {} estimated, {}", pool.usage, pool.len());
         assert!(pool.usage <= limit && pool.usage > limit - 3_000);
         // Allow 10% for differences between allocators.
         assert!(
-            taken <= limit + limit / 10,
-            "{taken} bytes, {limit} allowed"
+            used <= limit + limit / 10,
+            "{used} bytes, {limit} allowed"
         );
     }
 }

@@ -22,7 +22,7 @@ pub fn key_of(units: u64) -> PubkeyHash {
 }
 
 /// Builds a transaction with empty input scripts, which the model does not verify.
-pub fn payment(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
+pub fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
     Transaction {
         version: 2,
         inputs: inputs
@@ -52,7 +52,7 @@ pub fn output(tx: &Transaction, vout: u32) -> OutPoint {
 }
 
 /// Returns the outpoint of the initial coin with this number.
-pub fn first_coin(number: u8) -> OutPoint {
+pub fn initial_coin(number: u8) -> OutPoint {
     OutPoint {
         txid: Txid::from_bytes([number; 32]),
         vout: 7,
@@ -75,7 +75,7 @@ pub struct Model {
     pub now: u64,
     blocks: Vec<Connected>,
     /// The mempool's txids, reconstructed from its events.
-    told: HashSet<Txid>,
+    from_events: HashSet<Txid>,
     made: u32,
 }
 
@@ -92,12 +92,12 @@ impl Model {
             spec: ChainSpec::regtest(),
             pool: Pool::new(policy, BlockHash::ZERO),
             coins: (0..count)
-                .map(|number| (first_coin(number), coin))
+                .map(|number| (initial_coin(number), coin))
                 .collect(),
             height: 100,
             now: NOW,
             blocks: Vec::new(),
-            told: HashSet::new(),
+            from_events: HashSet::new(),
             made: 0,
         }
     }
@@ -125,7 +125,7 @@ impl Model {
     pub fn connect(&mut self, transactions: Vec<Transaction>) {
         self.made += 1;
         self.height += 1;
-        let mut coinbase = payment(&[OutPoint::NULL], &[COIN_VALUE]);
+        let mut coinbase = make_tx(&[OutPoint::NULL], &[COIN_VALUE]);
         coinbase.inputs[0].script_sig = Script::from(self.made.to_le_bytes().to_vec());
         let mut header = self.spec.genesis_block().header;
         header.prev_block = self.view().tip;
@@ -183,18 +183,18 @@ impl Model {
         true
     }
 
-    pub fn settle(&mut self) {
+    pub fn revalidate(&mut self) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         let (height, median) = (view.tip_height, view.median_time_past);
-        self.pool.doubt(&self.spec, height, median, self.now);
-        self.let_back(Pool::settle);
+        self.pool.prepare_revalidation(&self.spec, height, median, self.now);
+        self.run_revalidation(Pool::revalidate);
     }
 
     pub fn readmit(&mut self) {
-        self.let_back(Pool::readmit);
+        self.run_revalidation(Pool::readmit);
     }
 
-    fn let_back(&mut self, step: Step) {
+    fn run_revalidation(&mut self, step: Step) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         step(&mut self.pool, &view, self.now, &mut |_| Ok(()));
     }
@@ -203,7 +203,7 @@ impl Model {
     pub fn check(&mut self) {
         self.check_events();
         self.check_graph();
-        self.check_keys();
+        self.check_address_index();
         self.check_sums();
         self.check_against_chain();
         assert!(
@@ -218,14 +218,14 @@ impl Model {
             match event {
                 MempoolEvent::Added { txid, tx, .. } => {
                     assert_eq!(txid, tx.txid());
-                    assert!(self.told.insert(txid), "duplicate Added event");
+                    assert!(self.from_events.insert(txid), "duplicate Added event");
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    assert!(self.told.remove(&txid), "Removed event without Added event")
+                    assert!(self.from_events.remove(&txid), "Removed event without Added event")
                 }
             }
         }
-        assert_eq!(self.told, self.pool.ids().collect::<HashSet<_>>());
+        assert_eq!(self.from_events, self.pool.ids().collect::<HashSet<_>>());
     }
 
     /// Like [`Model::check`], but skips the template checks, because fee deltas can exclude
@@ -233,7 +233,7 @@ impl Model {
     pub fn check_graph_with_priorities(&mut self) {
         self.check_events();
         self.check_graph();
-        self.check_keys();
+        self.check_address_index();
         self.check_sums();
     }
 
@@ -282,7 +282,7 @@ impl Model {
     }
 
     /// Asserts that the address index agrees with a scan of all entries.
-    fn check_keys(&self) {
+    fn check_address_index(&self) {
         for key in (0..3).map(key_of) {
             let (mut received, mut spent, mut txids) = (0, 0, BTreeSet::new());
             for (txid, entry) in &self.pool.entries {
@@ -340,13 +340,13 @@ impl Model {
             .values()
             .map(super::super::entry::Entry::mining_rank)
             .collect();
-        let keeping: BTreeSet<_> = entries
+        let eviction: BTreeSet<_> = entries
             .values()
-            .map(super::super::entry::Entry::keeping_rank)
+            .map(super::super::entry::Entry::eviction_rank)
             .collect();
         assert_eq!(
-            (&self.pool.for_mining, &self.pool.for_keeping),
-            (&mining, &keeping)
+            (&self.pool.by_ancestor_score, &self.pool.by_descendant_score),
+            (&mining, &eviction)
         );
     }
 

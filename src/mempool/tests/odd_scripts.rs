@@ -1,6 +1,6 @@
 //! Sighash types and 64-byte transactions in the mempool (T2 and B25 in `tests/faults.md`).
 
-use super::model::{Model, first_coin, payment};
+use super::model::{Model, initial_coin, make_tx};
 use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::consensus::RuleError;
@@ -22,15 +22,15 @@ fn with_hash_type(tx: &Transaction, hash_type: u8) -> Transaction {
 /// T2: only `SIGHASH_ALL` is accepted. The other 255 types are rejected with a specific error and
 /// count as misbehavior. `tests/oracle` compares block validation with `bitcoinkernel`.
 #[test]
-fn t02_of_256_hash_types_the_mempool_takes_one() {
+fn t02_only_sighash_all_is_accepted() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
     let all = pay(1, &[coin], &[(2, 49 * COIN)]);
     for hash_type in (0..=u8::MAX).filter(|hash_type| *hash_type != 1) {
         let other = with_hash_type(&all, hash_type);
-        let refused = node.mempool().submit_blocking(other, TxSource::Local);
-        let error = refused.expect_err("only SIGHASH_ALL is accepted");
+        let rejected = node.mempool().submit_blocking(other, TxSource::Local);
+        let error = rejected.expect_err("only SIGHASH_ALL is accepted");
         assert_eq!(
             error,
             RejectError::Rule(RuleError::InputScript {
@@ -38,20 +38,20 @@ fn t02_of_256_hash_types_the_mempool_takes_one() {
                 reason: ScriptSigError::HashType(hash_type)
             })
         );
-        assert!(error.is_senders_fault());
+        assert!(error.is_misbehavior());
     }
-    node.waits(&[]);
-    node.take(&with_hash_type(&all, 1));
-    node.waits(&[&all]);
+    node.assert_mempool(&[]);
+    node.submit(&with_hash_type(&all, 1));
+    node.assert_mempool(&[&all]);
 }
 
 /// B25 (CVE-2017-12842): no 64-byte transaction is accepted. Outputs must be P2PKH, which makes
 /// every valid transaction longer.
 #[test]
-fn b25_no_transaction_of_64_bytes_is_taken() {
+fn b25_transactions_of_64_bytes_are_rejected() {
     let mut model = Model::new(Policy::default(), 2);
     for input in 0..=4 {
-        let mut short = payment(&[first_coin(0)], &[1]);
+        let mut short = make_tx(&[initial_coin(0)], &[1]);
         short.inputs[0].script_sig = vec![0; input].into();
         short.outputs[0].script_pubkey = vec![0; 4 - input].into();
         assert_eq!(short.encoded_len(), 64);
@@ -61,7 +61,7 @@ fn b25_no_transaction_of_64_bytes_is_taken() {
         );
     }
     assert!(model.pool.is_empty());
-    let mut shortest = payment(&[first_coin(0)], &[1]);
+    let mut shortest = make_tx(&[initial_coin(0)], &[1]);
     shortest.inputs[0].script_sig = Script::default();
     assert!(shortest.encoded_len() > 64);
 }

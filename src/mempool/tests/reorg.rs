@@ -41,7 +41,7 @@ impl Node {
         self.mempool.as_ref().unwrap().handle()
     }
 
-    pub fn take(&self, tx: &Transaction) {
+    pub fn submit(&self, tx: &Transaction) {
         let accepted = self
             .mempool()
             .submit_blocking(tx.clone(), TxSource::Local)
@@ -62,7 +62,7 @@ impl Node {
         self.mempool = Some(started.into());
     }
 
-    pub fn waits(&self, transactions: &[&Transaction]) {
+    pub fn assert_mempool(&self, transactions: &[&Transaction]) {
         let mut found = self.mempool().ids_blocking();
         let mut expected: Vec<_> = transactions.iter().map(|tx| tx.txid()).collect();
         found.sort();
@@ -80,9 +80,9 @@ impl Node {
 
 /// A restart restores the mempool, except for transactions that were confirmed in the meantime.
 #[test]
-fn t13_what_waited_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("mempool.dat");
+fn t13_mempool_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
     let blocks = node.chain.extend(4);
     node.restart(&file);
@@ -94,7 +94,7 @@ fn t13_what_waited_is_there_after_a_restart() {
     let child = pay(2, &[made], &[(3, 48 * COIN)]);
     let other = pay(1, &[coinbase_coin(&blocks[1])], &[(2, 49 * COIN)]);
     for tx in [&parent, &child, &other] {
-        node.take(tx);
+        node.submit(tx);
     }
     let before = node.mempool().entries_blocking();
     node.restart(&file);
@@ -109,7 +109,7 @@ fn t13_what_waited_is_there_after_a_restart() {
     node.mempool = Some(again.unwrap().into());
     node.block(&blocks[3], &[&parent], 7);
     node.restart(&file);
-    node.waits(&[&child, &other]);
+    node.assert_mempool(&[&child, &other]);
     assert!(node.mempool().save_blocking().unwrap() == file);
 
     // A reorg re-adds the parent just before shutdown.
@@ -119,41 +119,41 @@ fn t13_what_waited_is_there_after_a_restart() {
     node.mempool().stop_blocking();
     drop(held);
     node.restart(&file);
-    node.waits(&[&parent, &child, &other]);
+    node.assert_mempool(&[&parent, &child, &other]);
 }
 
 /// A chain re-added by a reorg may exceed the normal ancestor limit. A restart must keep all of it.
 #[test]
-fn t13_a_long_chain_that_came_back_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("mempool.dat");
+fn t13_long_chain_from_a_reorg_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
     let blocks = node.chain.extend(3);
     node.restart(&file);
-    let mut payments = vec![pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)])];
-    while payments.len() < 30 {
+    let mut chain_txs = vec![pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)])];
+    while chain_txs.len() < 30 {
         let coin = OutPoint {
-            txid: payments[payments.len() - 1].txid(),
+            txid: chain_txs[chain_txs.len() - 1].txid(),
             vout: 0,
         };
-        payments.push(pay(2, &[coin], &[(2, COIN)]));
+        chain_txs.push(pay(2, &[coin], &[(2, COIN)]));
     }
-    let payments: Vec<_> = payments.iter().collect();
-    node.block(&blocks[2], &payments, 1);
+    let chain_txs: Vec<_> = chain_txs.iter().collect();
+    node.block(&blocks[2], &chain_txs, 1);
     let fourth = node.block(&blocks[2], &[], 2);
     node.block(&fourth, &[], 2);
-    node.waits(&payments);
+    node.assert_mempool(&chain_txs);
     node.restart(&file);
-    node.waits(&payments);
+    node.assert_mempool(&chain_txs);
 }
 
 /// Without `fees.dat`, every restart would need ten more blocks before the first estimate.
 #[test]
-fn t13_fee_estimates_are_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
+fn t13_fee_estimates_survive_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
     let chain = TestChain::new();
     let start = || -> Running {
-        let file = folder.path().join("mempool.dat");
+        let file = dir.path().join("mempool.dat");
         let (handle, clock) = (chain.handle().clone(), chain.as_clock());
         let started = spawn_with_file(handle, Policy::default(), clock, file);
         started.unwrap().into()
@@ -165,14 +165,14 @@ fn t13_fee_estimates_are_there_after_a_restart() {
     let running = start();
     assert_eq!(estimate(&running), None);
     chain.extend(12);
-    let least = Some(Policy::default().incremental_fee);
-    assert_eq!(estimate(&running), least);
+    let minimum = Some(Policy::default().incremental_fee);
+    assert_eq!(estimate(&running), minimum);
     drop(running);
-    assert_eq!(estimate(&start()), least);
+    assert_eq!(estimate(&start()), minimum);
 }
 
 #[test]
-fn a_payment_waits_confirms_and_is_then_known() {
+fn transaction_is_accepted_confirmed_and_then_already_known() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let mut events = node.chain.handle().subscribe();
@@ -186,48 +186,48 @@ fn a_payment_waits_confirms_and_is_then_known() {
         &[(3, 49 * COIN)],
     );
     // The child comes first: order within a batch does not matter.
-    let answers = node.mempool().submit_many_blocking(
+    let results = node.mempool().submit_many_blocking(
         vec![child.clone(), parent.clone()],
         TxSource::Peer("a peer".into()),
     );
     assert!(
-        answers
+        results
             .iter()
-            .all(|answer| answer.as_ref().is_ok_and(|accepted| accepted.newly))
+            .all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly))
     );
-    assert_eq!(answers[1].as_ref().unwrap().fee.units(), COIN);
+    assert_eq!(results[1].as_ref().unwrap().fee.units(), COIN);
     let again = node
         .mempool()
         .submit_blocking(parent.clone(), TxSource::Local)
         .unwrap();
     assert!(!again.newly);
-    node.waits(&[&parent, &child]);
+    node.assert_mempool(&[&parent, &child]);
     assert_eq!(
         node.mempool().spends_blocking(coinbase_coin(&blocks[0])),
         Some(parent.txid())
     );
     node.block(&blocks[2], &[&parent, &child], 0);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     let error = node
         .mempool()
         .submit_blocking(child.clone(), TxSource::Local)
         .unwrap_err();
     assert_eq!(error, RejectError::AlreadyKnown);
-    let mut told = Vec::new();
+    let mut seen = Vec::new();
     while let Some(Ok((_, event))) = events.try_next() {
         match &*event {
             Event::Mempool(MempoolEvent::Added { txid, local, .. }) => {
-                told.push((*txid, Some(*local), None))
+                seen.push((*txid, Some(*local), None))
             }
             Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
-                told.push((*txid, None, Some(*reason)))
+                seen.push((*txid, None, Some(*reason)))
             }
             Event::Chain(_) | Event::Peer(_) => {}
         }
     }
     let gone = Some(RemovalReason::Confirmed);
     assert_eq!(
-        told,
+        seen,
         [
             (parent.txid(), Some(false), None),
             (child.txid(), Some(false), None),
@@ -245,7 +245,7 @@ fn a_payment_waits_confirms_and_is_then_known() {
 ///       └── 3b {both, other} ── 4b         (other conflicts with lost)
 /// ```
 #[test]
-fn t10_a_reorganisation_returns_what_is_still_valid() {
+fn t10_reorg_returns_valid_transactions_to_the_mempool() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let coin = |index: usize| coinbase_coin(&blocks[index]);
@@ -264,12 +264,12 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
     let first = node.block(&blocks[3], &[&back, &lost, &both], 1);
     // Spends the coinbase of the block that will be disconnected.
     let on_first = pay(1, &[coinbase_coin(&first)], &[(3, COIN)]);
-    node.take(&follows);
-    node.take(&on_first);
+    node.submit(&follows);
+    node.submit(&on_first);
     let second = node.block(&blocks[3], &[&both, &other], 2);
-    node.waits(&[&follows, &on_first]);
+    node.assert_mempool(&[&follows, &on_first]);
     node.block(&second, &[], 3);
-    node.waits(&[&back]);
+    node.assert_mempool(&[&back]);
     let error = node
         .mempool()
         .submit_blocking(lost, TxSource::Peer("a peer".into()))
@@ -280,26 +280,26 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
 /// A local transaction must keep its flag through confirmation and a reorg, or it would no longer
 /// be rebroadcast.
 #[test]
-fn t10_what_was_made_here_is_still_so_when_it_comes_back() {
+fn t10_reorg_preserves_the_local_flag() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let [ours, theirs] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, COIN)]));
-    node.take(&ours);
+    node.submit(&ours);
     let peer = TxSource::Peer("a peer".into());
-    let taken = node.mempool().submit_blocking(theirs.clone(), peer);
-    taken.unwrap();
+    let accepted = node.mempool().submit_blocking(theirs.clone(), peer);
+    accepted.unwrap();
     node.block(&blocks[2], &[&ours, &theirs], 1);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     let fourth = node.block(&blocks[2], &[], 2);
     node.block(&fourth, &[], 2);
-    node.waits(&[&ours, &theirs]);
+    node.assert_mempool(&[&ours, &theirs]);
     for entry in node.mempool().entries_blocking() {
         assert_eq!(entry.local, entry.txid == ours.txid());
     }
 }
 
 /// Returns transactions that spend the first two coinbases, and a child of both.
-fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
+fn two_parents_and_child(blocks: &[Block]) -> [Transaction; 3] {
     let [one, other] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
     let coins = [&one, &other].map(|tx| OutPoint {
         txid: tx.txid(),
@@ -318,13 +318,13 @@ fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
 ///           └─── 4c ── 5c ── 6c
 /// ```
 #[test]
-fn t10_nothing_is_lost_between_two_reorganisations() {
+fn t10_consecutive_reorgs_lose_no_transactions() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
-    let [one, other, both] = two_and_their_heir(&blocks);
+    let [one, other, both] = two_parents_and_child(&blocks);
     node.block(&blocks[2], &[&one], 1);
-    node.take(&other);
-    node.take(&both);
+    node.submit(&other);
+    node.submit(&both);
     let held = node.mempool().hold_blocking();
     let fourth = node.block(&blocks[2], &[&other], 2);
     node.block(&fourth, &[], 2);
@@ -334,7 +334,7 @@ fn t10_nothing_is_lost_between_two_reorganisations() {
     }
     assert_eq!(node.chain.reader().tip().hash, tip.hash());
     drop(held);
-    node.waits(&[&one, &other, &both]);
+    node.assert_mempool(&[&one, &other, &both]);
 }
 
 /// A second reorg happens while the mempool processes the first, between its reads of the tip and
@@ -346,7 +346,7 @@ fn t10_nothing_is_lost_between_two_reorganisations() {
 ///           └─── 4c ── 5c ── 6c           (submitted when the mempool reads the clock)
 /// ```
 #[test]
-fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
+fn t10_reorg_during_revalidation_loses_no_transactions() {
     let chain = TestChain::new();
     let (handle, time) = (chain.handle().clone(), chain.as_clock());
     let coming: Arc<Mutex<Vec<Block>>> = Arc::default();
@@ -368,10 +368,10 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
         chain,
     };
     let blocks = node.chain.extend(3);
-    let [one, other, both] = two_and_their_heir(&blocks);
+    let [one, other, both] = two_parents_and_child(&blocks);
     node.block(&blocks[2], &[&one], 1);
-    node.take(&other);
-    node.take(&both);
+    node.submit(&other);
+    node.submit(&both);
     let fourth = node.block(&blocks[2], &[&other], 2);
     let mut parent = blocks[2].hash();
     let mut last = Vec::new();
@@ -384,7 +384,7 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
     }
     *coming.lock().unwrap() = last;
     node.block(&fourth, &[], 2);
-    node.waits(&[&one, &other, &both]);
+    node.assert_mempool(&[&one, &other, &both]);
     assert_eq!(node.chain.reader().tip().hash, parent);
 }
 
@@ -396,7 +396,7 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
 ///           └── 4b {spend} ── 5b
 /// ```
 #[test]
-fn t12_a_block_is_judged_at_its_own_height() {
+fn t12_mempool_acceptance_does_not_skip_contextual_block_checks() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 3,
@@ -405,7 +405,7 @@ fn t12_a_block_is_judged_at_its_own_height() {
     let node = Node::over(TestChain::with_spec(spec), Policy::default());
     let blocks = node.chain.extend(4);
     let spend = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN)]);
-    node.take(&spend);
+    node.submit(&spend);
     let verified = node.chain.handle().signature_cache();
     assert!(verified.contains(&spend.txid()));
     let early = node.block(&blocks[2], &[&spend], 1);
@@ -414,13 +414,13 @@ fn t12_a_block_is_judged_at_its_own_height() {
     assert_eq!(node.chain.reader().tip().hash, blocks[3].hash());
     let info = node.chain.reader().header_info(&early.hash()).unwrap();
     assert!(info.is_invalid);
-    node.waits(&[&spend]);
+    node.assert_mempool(&[&spend]);
     node.block(&blocks[3], &[&spend], 2);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
 }
 
 #[test]
-fn a_wrong_signature_is_the_senders_fault() {
+fn invalid_signature_is_misbehavior() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let stolen = pay(2, &[coinbase_coin(&blocks[0])], &[(2, COIN)]);
@@ -429,12 +429,12 @@ fn a_wrong_signature_is_the_senders_fault() {
         .submit_blocking(stolen, TxSource::Peer("a peer".into()))
         .unwrap_err();
     assert_eq!(error.reject_reason(), "mandatory-script-verify-flag-failed");
-    assert!(error.is_senders_fault());
-    node.waits(&[]);
+    assert!(error.is_misbehavior());
+    node.assert_mempool(&[]);
 }
 
 #[test]
-fn after_the_end_answers_say_so() {
+fn stopped_mempool_rejects_submissions_and_returns_empty_results() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let handle = node.mempool().clone();
@@ -449,11 +449,11 @@ fn after_the_end_answers_say_so() {
 
 // S2: a panic stops the mempool thread and propagates to the caller of `join`.
 #[test]
-fn s02_a_panic_reaches_whoever_joins() {
+fn s02_thread_panic_propagates_to_join() {
     let mut node = Node::new();
     let (handle, task) = node.mempool.take().unwrap().into_parts();
-    let question = Command::Ask(Box::new(|_| panic!("injected")));
-    handle.commands.blocking_send(question).ok().unwrap();
+    let query = Command::Query(Box::new(|_| panic!("injected")));
+    handle.commands.blocking_send(query).ok().unwrap();
     let joined = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| task.join()));
     let panic = joined.expect_err("join resumes the panic");
     assert_eq!(panic.downcast_ref::<&str>(), Some(&"injected"));
@@ -467,24 +467,24 @@ fn s02_a_panic_reaches_whoever_joins() {
 /// missed block: confirmed, other (conflicts with conflicted)
 /// ```
 #[test]
-fn missed_events_are_made_up_for() {
+fn missed_events_trigger_full_revalidation() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let paying = |index: usize, to| pay(1, &[coinbase_coin(&blocks[index])], &[(to, COIN)]);
-    let (confirmed, conflicted, waiting, other) =
+    let (confirmed, conflicted, unaffected, other) =
         (paying(0, 2), paying(1, 2), paying(2, 2), paying(1, 3));
-    for tx in [&confirmed, &conflicted, &waiting] {
-        node.take(tx);
+    for tx in [&confirmed, &conflicted, &unaffected] {
+        node.submit(tx);
     }
     let (entered, has_entered) = std::sync::mpsc::channel();
     let (release, released) = std::sync::mpsc::channel::<()>();
-    let question = Command::Ask(Box::new(move |_| {
+    let query = Command::Query(Box::new(move |_| {
         entered.send(()).unwrap();
         released.recv().unwrap();
     }));
     node.mempool()
         .commands
-        .blocking_send(question)
+        .blocking_send(query)
         .ok()
         .unwrap();
     has_entered.recv().unwrap();
@@ -494,5 +494,5 @@ fn missed_events_are_made_up_for() {
         node.chain.handle().events().publish(event);
     }
     release.send(()).unwrap();
-    node.waits(&[&waiting]);
+    node.assert_mempool(&[&unaffected]);
 }

@@ -1,6 +1,6 @@
 //! Replace-by-fee rules (T7 in `tests/faults.md`).
 
-use super::model::{COIN_VALUE, first_coin, output, payment};
+use super::model::{COIN_VALUE, initial_coin, output, make_tx};
 use super::rules::{amount, model};
 use crate::mempool::RejectError;
 use crate::primitives::Encode;
@@ -8,9 +8,9 @@ use crate::primitives::Encode;
 /// BIP125 rules 3 and 4, and the higher fee rate rule. The original stays until a replacement pays
 /// enough.
 #[test]
-fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
+fn t07_replacement_pays_the_original_fee_plus_its_relay() {
     let mut model = model();
-    let paying = |fee: u64| payment(&[first_coin(0)], &[COIN_VALUE - fee]);
+    let paying = |fee: u64| make_tx(&[initial_coin(0)], &[COIN_VALUE - fee]);
     let first = paying(1000);
     let size = first.encoded_len() as u64;
     model.submit(&first).unwrap();
@@ -28,7 +28,7 @@ fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
     ] {
         let error = model.submit(&paying(fee)).unwrap_err();
         assert_eq!(error.reject_reason(), "insufficient fee", "{what}");
-        assert!(!error.is_senders_fault());
+        assert!(!error.is_misbehavior());
         assert_eq!(model.ids(), [first.txid()].into());
     }
     let enough = paying(1000 + size);
@@ -45,21 +45,21 @@ fn t07_a_replacement_pays_for_what_goes_and_for_itself() {
 /// x (conflicts with a)
 /// ```
 #[test]
-fn t07_the_fees_of_descendants_are_paid_for_too() {
+fn t07_replacement_pays_the_fees_of_evicted_descendants() {
     let mut model = model();
-    let a = payment(&[first_coin(0)], &[COIN_VALUE - 1000]);
-    let b = payment(&[output(&a, 0)], &[COIN_VALUE - 6000]);
+    let a = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1000]);
+    let b = make_tx(&[output(&a, 0)], &[COIN_VALUE - 6000]);
     model.submit(&a).unwrap();
     model.submit(&b).unwrap();
-    let poor = payment(&[first_coin(0)], &[COIN_VALUE - 6000]);
+    let low_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 6000]);
     assert!(matches!(
-        model.submit(&poor),
+        model.submit(&low_fee),
         Err(RejectError::ReplacementFee { .. })
     ));
-    let rich = payment(&[first_coin(0)], &[COIN_VALUE - 7000]);
-    model.submit(&rich).unwrap();
+    let high_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 7000]);
+    model.submit(&high_fee).unwrap();
     model.check();
-    assert_eq!(model.ids(), [rich.txid()].into());
+    assert_eq!(model.ids(), [high_fee.txid()].into());
 }
 
 /// A large replacement with higher total fees must not evict a CPFP package with a higher fee rate.
@@ -69,13 +69,13 @@ fn t07_the_fees_of_descendants_are_paid_for_too() {
 /// x (conflicts with w)
 /// ```
 #[test]
-fn t07_a_replacement_is_better_to_mine_than_what_goes_along() {
+fn t07_replacement_must_outbid_evicted_descendants() {
     let mut model = model();
-    let w = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let c = payment(&[output(&w, 0)], &[COIN_VALUE - 50_000]);
+    let w = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let c = make_tx(&[output(&w, 0)], &[COIN_VALUE - 50_000]);
     model.submit(&w).unwrap();
     model.submit(&c).unwrap();
-    let mut large = payment(&[first_coin(0)], &[COIN_VALUE - 140_000]);
+    let mut large = make_tx(&[initial_coin(0)], &[COIN_VALUE - 140_000]);
     large.inputs[0].script_sig = vec![0; 80_000].into();
     let both = (w.encoded_len() + c.encoded_len()) as u64;
     assert_eq!(
@@ -87,7 +87,7 @@ fn t07_a_replacement_is_better_to_mine_than_what_goes_along() {
         })
     );
     assert_eq!(model.ids(), [w.txid(), c.txid()].into());
-    let small = payment(&[first_coin(0)], &[COIN_VALUE - 51_000]);
+    let small = make_tx(&[initial_coin(0)], &[COIN_VALUE - 51_000]);
     model.submit(&small).unwrap();
     model.check();
     assert_eq!(model.ids(), [small.txid()].into());
@@ -102,18 +102,18 @@ fn t07_a_replacement_is_better_to_mine_than_what_goes_along() {
 /// x (conflicts with w; its fee rate is above that of w and c together, below that of c)
 /// ```
 #[test]
-fn t07_a_rich_parent_that_stays_does_not_count_for_what_goes() {
+fn t07_surviving_high_fee_parent_does_not_raise_the_required_rate() {
     let mut model = model();
-    let stays = payment(&[first_coin(0)], &[COIN_VALUE - 300_000]);
-    let w = payment(&[first_coin(1)], &[COIN_VALUE]);
-    let c = payment(
+    let stays = make_tx(&[initial_coin(0)], &[COIN_VALUE - 300_000]);
+    let w = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
+    let c = make_tx(
         &[output(&stays, 0), output(&w, 0)],
         &[2 * COIN_VALUE - 305_000],
     );
     for tx in [&stays, &w, &c] {
         model.submit(tx).unwrap();
     }
-    let mut x = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let mut x = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     x.inputs[0].script_sig = vec![0; 200].into();
     let fee = 30 * x.encoded_len() as u64;
     assert!(30 * c.encoded_len() < 5_000);
@@ -126,28 +126,28 @@ fn t07_a_rich_parent_that_stays_does_not_count_for_what_goes() {
 
 /// BIP125 rule 2, and the rule that a transaction cannot replace its own parent.
 #[test]
-fn t07_a_replacement_depends_on_nothing_new() {
+fn t07_replacement_adds_no_unconfirmed_parent() {
     let mut model = model();
-    let a = payment(&[first_coin(0)], &[COIN_VALUE - 1000]);
-    let other = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let a = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1000]);
+    let other = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     model.submit(&a).unwrap();
     model.submit(&other).unwrap();
-    let on_other = payment(&[first_coin(0), output(&other, 0)], &[COIN_VALUE]);
+    let on_other = make_tx(&[initial_coin(0), output(&other, 0)], &[COIN_VALUE]);
     assert_eq!(
         model.submit(&on_other),
         Err(RejectError::NewUnconfirmed {
             parent: other.txid()
         })
     );
-    let on_itself = payment(&[first_coin(0), output(&a, 0)], &[COIN_VALUE / 2]);
+    let on_itself = make_tx(&[initial_coin(0), output(&a, 0)], &[COIN_VALUE / 2]);
     assert_eq!(
         model.submit(&on_itself),
         Err(RejectError::SpendsReplaced { parent: a.txid() })
     );
     // An unconfirmed parent of the original is allowed.
-    let child = payment(&[output(&other, 0)], &[COIN_VALUE - 1000]);
+    let child = make_tx(&[output(&other, 0)], &[COIN_VALUE - 1000]);
     model.submit(&child).unwrap();
-    let better = payment(&[output(&other, 0)], &[COIN_VALUE - 2000]);
+    let better = make_tx(&[output(&other, 0)], &[COIN_VALUE - 2000]);
     model.submit(&better).unwrap();
     model.check();
     assert_eq!(model.ids(), [a.txid(), other.txid(), better.txid()].into());
@@ -155,26 +155,26 @@ fn t07_a_replacement_depends_on_nothing_new() {
 
 /// BIP125 rule 5: 25 conflicts with 4 children each exceed the limit of 100.
 #[test]
-fn t07_at_most_a_hundred_are_replaced() {
+fn t07_replacement_evicts_at_most_100_transactions() {
     let mut model = model();
     let mut coins = Vec::new();
     for number in 0..25 {
-        let root = payment(&[first_coin(number)], &[COIN_VALUE / 4; 4]);
+        let root = make_tx(&[initial_coin(number)], &[COIN_VALUE / 4; 4]);
         model.submit(&root).unwrap();
         for vout in 0..4 {
-            let child = payment(&[output(&root, vout)], &[COIN_VALUE / 4]);
+            let child = make_tx(&[output(&root, vout)], &[COIN_VALUE / 4]);
             model.submit(&child).unwrap();
         }
-        coins.push(first_coin(number));
+        coins.push(initial_coin(number));
     }
     assert_eq!(
-        model.submit(&payment(&coins, &[1])),
+        model.submit(&make_tx(&coins, &[1])),
         Err(RejectError::TooManyReplaced {
             found: 125,
             limit: 100
         })
     );
-    let twenty = payment(&coins[..20], &[1]);
+    let twenty = make_tx(&coins[..20], &[1]);
     model.submit(&twenty).unwrap();
     model.check();
     assert_eq!(model.pool.len(), 1 + 5 * 5);

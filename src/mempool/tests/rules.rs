@@ -1,6 +1,6 @@
 //! Admission, eviction and selection cases. Test name prefixes refer to `tests/faults.md`.
 
-use super::model::{COIN_VALUE, Model, NOW, first_coin, output, payment};
+use super::model::{COIN_VALUE, Model, NOW, initial_coin, output, make_tx};
 use crate::consensus::RuleError;
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{
@@ -16,14 +16,14 @@ pub(super) fn amount(units: u64) -> Amount {
 }
 
 #[test]
-fn t01_malformed_transactions_are_the_senders_fault() {
+fn t01_malformed_transactions_are_misbehavior() {
     let mut model = model();
-    let no_inputs = payment(&[], &[1]);
-    let no_outputs = payment(&[first_coin(0)], &[]);
-    let mut negative = payment(&[first_coin(0)], &[1]);
+    let no_inputs = make_tx(&[], &[1]);
+    let no_outputs = make_tx(&[initial_coin(0)], &[]);
+    let mut negative = make_tx(&[initial_coin(0)], &[1]);
     negative.outputs[0].value = UncheckedAmount(1 << 63);
-    let too_much = payment(&[first_coin(0)], &[COIN_VALUE + 1]);
-    let coinbase = payment(&[OutPoint::NULL], &[1]);
+    let too_much = make_tx(&[initial_coin(0)], &[COIN_VALUE + 1]);
+    let coinbase = make_tx(&[OutPoint::NULL], &[1]);
     for (tx, reason) in [
         (no_inputs, "bad-txns-vin-empty"),
         (no_outputs, "bad-txns-vout-empty"),
@@ -33,16 +33,16 @@ fn t01_malformed_transactions_are_the_senders_fault() {
     ] {
         let error = model.submit(&tx).unwrap_err();
         assert_eq!(error.reject_reason(), reason);
-        assert!(error.is_senders_fault(), "{reason}");
+        assert!(error.is_misbehavior(), "{reason}");
     }
     model.check();
     assert!(model.pool.is_empty());
 }
 
 #[test]
-fn t06_only_p2pkh_is_taken() {
+fn t06_only_p2pkh_outputs_are_accepted() {
     let mut model = model();
-    let mut tx = payment(&[first_coin(0)], &[1]);
+    let mut tx = make_tx(&[initial_coin(0)], &[1]);
     tx.outputs[0].script_pubkey = vec![0x51].into();
     assert_eq!(
         model.submit(&tx),
@@ -51,15 +51,15 @@ fn t06_only_p2pkh_is_taken() {
 }
 
 #[test]
-fn a_family_is_bounded_in_number_and_bytes() {
+fn descendant_count_and_package_size_are_limited() {
     let mut model = model();
-    let root = payment(&[first_coin(0)], &[COIN_VALUE / 30; 30]);
+    let root = make_tx(&[initial_coin(0)], &[COIN_VALUE / 30; 30]);
     model.submit(&root).unwrap();
     for vout in 0..24 {
-        let child = payment(&[output(&root, vout)], &[1000]);
+        let child = make_tx(&[output(&root, vout)], &[1000]);
         model.submit(&child).unwrap();
     }
-    let one_more = payment(&[output(&root, 24)], &[1000]);
+    let one_more = make_tx(&[output(&root, 24)], &[1000]);
     assert_eq!(
         model.submit(&one_more),
         Err(RejectError::TooManyDescendants {
@@ -69,16 +69,16 @@ fn a_family_is_bounded_in_number_and_bytes() {
         })
     );
     // A replacement does not increase the descendant count.
-    let instead = payment(&[output(&root, 3)], &[900]);
+    let instead = make_tx(&[output(&root, 3)], &[900]);
     model.submit(&instead).unwrap();
     model.check();
 
     let wide = |coin: OutPoint| {
-        let mut tx = payment(&[coin], &[COIN_VALUE / 2]);
+        let mut tx = make_tx(&[coin], &[COIN_VALUE / 2]);
         tx.inputs[0].script_sig = vec![0; 60_000].into();
         tx
     };
-    let first = wide(first_coin(1));
+    let first = wide(initial_coin(1));
     model.submit(&first).unwrap();
     let error = model.submit(&wide(output(&first, 0))).unwrap_err();
     assert!(
@@ -88,17 +88,17 @@ fn a_family_is_bounded_in_number_and_bytes() {
 }
 
 #[test]
-fn what_is_in_the_chain_or_misses_coins_is_told_apart() {
+fn already_known_is_distinguished_from_missing_inputs() {
     let mut model = model();
-    let parent = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let child = payment(&[output(&parent, 0)], &[COIN_VALUE]);
+    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE]);
     assert_eq!(
         model.submit(&child),
         Err(RejectError::MissingInputs {
             outpoint: output(&parent, 0)
         })
     );
-    let beyond = payment(&[output(&parent, 1)], &[1]);
+    let beyond = make_tx(&[output(&parent, 1)], &[1]);
     model.submit(&parent).unwrap();
     assert_eq!(
         model.submit(&beyond),
@@ -120,22 +120,22 @@ fn what_is_in_the_chain_or_misses_coins_is_told_apart() {
 /// block:   x (conflicts with a)
 /// ```
 #[test]
-fn t08_a_confirmed_conflict_takes_the_descendants_along() {
+fn t08_confirmed_conflict_evicts_descendants() {
     let mut model = model();
-    let a = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let b = payment(&[output(&a, 0)], &[COIN_VALUE]);
-    let c = payment(&[output(&b, 0)], &[COIN_VALUE]);
-    let d = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let a = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let b = make_tx(&[output(&a, 0)], &[COIN_VALUE]);
+    let c = make_tx(&[output(&b, 0)], &[COIN_VALUE]);
+    let d = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     for tx in [&a, &b, &c, &d] {
         model.submit(tx).unwrap();
     }
-    model.connect(vec![payment(&[first_coin(0)], &[1])]);
+    model.connect(vec![make_tx(&[initial_coin(0)], &[1])]);
     model.check();
     assert_eq!(model.ids(), [d.txid()].into());
 }
 
 #[test]
-fn t09_a_full_pool_drops_what_pays_least_and_asks_for_more() {
+fn t09_full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
     let mut model = Model::new(
         Policy {
             max_usage: 17_000,
@@ -145,8 +145,8 @@ fn t09_a_full_pool_drops_what_pays_least_and_asks_for_more() {
     );
     let mut all = Vec::new();
     for number in 0..40 {
-        let tx = payment(
-            &[first_coin(number)],
+        let tx = make_tx(
+            &[initial_coin(number)],
             &[COIN_VALUE - 1000 * u64::from(number)],
         );
         model.submit(&tx).unwrap();
@@ -164,8 +164,8 @@ fn t09_a_full_pool_drops_what_pays_least_and_asks_for_more() {
     );
     let info = model.pool.info(NOW);
     assert!(info.usage <= info.max_usage && info.min_fee_rate > 0);
-    let poor = payment(&[first_coin(0)], &[COIN_VALUE - 1]);
-    let error = model.submit(&poor).unwrap_err();
+    let low_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1]);
+    let error = model.submit(&low_fee).unwrap_err();
     assert!(matches!(error, RejectError::BelowFloor { .. }), "{error:?}");
     // The rolling minimum fee halves every twelve hours and eventually drops to zero.
     assert!(model.pool.info(NOW + 12 * 3600).min_fee_rate <= info.min_fee_rate / 2 + 1);
@@ -186,13 +186,13 @@ fn a_child_pays_for_its_parent() {
         },
         40,
     );
-    let parent = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let child = payment(&[output(&parent, 0)], &[COIN_VALUE - 100_000]);
+    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE - 100_000]);
     model.submit(&parent).unwrap();
     model.submit(&child).unwrap();
     for number in 1..20 {
         // These only create eviction pressure, so the result is irrelevant.
-        let _ = model.submit(&payment(&[first_coin(number)], &[COIN_VALUE - 10_000]));
+        let _ = model.submit(&make_tx(&[initial_coin(number)], &[COIN_VALUE - 10_000]));
     }
     model.check();
     assert!(
@@ -209,22 +209,22 @@ fn a_child_pays_for_its_parent() {
 }
 
 #[test]
-fn t10_a_long_chain_comes_back_from_a_reorganisation_whole() {
+fn t10_reorg_readds_a_chain_above_the_ancestor_limit() {
     let mut model = model();
-    let mut chain = vec![payment(&[first_coin(0)], &[COIN_VALUE])];
+    let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 0..60 {
         let last = chain.last().unwrap();
-        chain.push(payment(&[output(last, 0)], &[COIN_VALUE]));
+        chain.push(make_tx(&[output(last, 0)], &[COIN_VALUE]));
     }
     model.connect(chain[..30].to_vec());
     model.connect(chain[30..].to_vec());
     assert!(model.pool.is_empty());
     model.disconnect();
     model.disconnect();
-    model.settle();
+    model.revalidate();
     model.check();
     assert_eq!(model.pool.len(), chain.len());
-    let next = payment(&[output(chain.last().unwrap(), 0)], &[COIN_VALUE]);
+    let next = make_tx(&[output(chain.last().unwrap(), 0)], &[COIN_VALUE]);
     assert!(matches!(
         model.submit(&next),
         Err(RejectError::TooLongChain {
@@ -237,16 +237,16 @@ fn t10_a_long_chain_comes_back_from_a_reorganisation_whole() {
 /// A block can hold a chain of thousands of transactions. Those beyond the ancestor limit are
 /// deferred rather than lost, which keeps re-adding linear in the block size.
 #[test]
-fn t10_a_very_long_chain_comes_back_part_by_part() {
+fn t10_reorg_readds_a_very_long_chain_in_stages() {
     let mut model = model();
-    let mut chain = vec![payment(&[first_coin(0)], &[COIN_VALUE])];
+    let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 1..350 {
         let last = chain.last().unwrap();
-        chain.push(payment(&[output(last, 0)], &[COIN_VALUE]));
+        chain.push(make_tx(&[output(last, 0)], &[COIN_VALUE]));
     }
     model.connect(chain.clone());
     model.disconnect();
-    model.settle();
+    model.revalidate();
     model.check();
     for part in chain.chunks(100) {
         let template = model.pool.template(u64::MAX, u64::MAX).transactions;
@@ -256,54 +256,54 @@ fn t10_a_very_long_chain_comes_back_part_by_part() {
         model.readmit();
         model.check();
     }
-    assert!(model.pool.is_empty() && !model.pool.has_more_to_return());
+    assert!(model.pool.is_empty() && !model.pool.has_deferred());
 }
 
 /// The node can shut down at any point in a reorg, and the mempool file is loaded in order.
 #[test]
-fn t10_what_a_reorganisation_takes_out_is_saved_after_what_it_depends_on() {
+fn t10_saving_during_a_reorg_keeps_parents_first() {
     let mut model = model();
-    let confirmed = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let waiting = payment(&[output(&confirmed, 0)], &[COIN_VALUE]);
-    let other = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let confirmed = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let unconfirmed = make_tx(&[output(&confirmed, 0)], &[COIN_VALUE]);
+    let other = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     model.connect(vec![confirmed.clone()]);
-    model.submit(&waiting).unwrap();
+    model.submit(&unconfirmed).unwrap();
     model.submit(&other).unwrap();
     let saved = |model: &Model| -> Vec<Transaction> {
         let saved = model.pool.to_save(model.now).into_iter();
         saved.map(|saved| (*saved.tx).clone()).collect()
     };
-    assert_eq!(saved(&model), [waiting.clone(), other.clone()]);
+    assert_eq!(saved(&model), [unconfirmed.clone(), other.clone()]);
     model.disconnect();
-    let all = [confirmed.clone(), waiting.clone(), other.clone()];
+    let all = [confirmed.clone(), unconfirmed.clone(), other.clone()];
     assert_eq!(saved(&model), all);
-    model.pool.doubt(&model.spec, model.height, 0, model.now);
-    assert_eq!(saved(&model), [other, confirmed, waiting]);
-    model.settle();
+    model.pool.prepare_revalidation(&model.spec, model.height, 0, model.now);
+    assert_eq!(saved(&model), [other, confirmed, unconfirmed]);
+    model.revalidate();
     assert_eq!(saved(&model), all);
 }
 
 /// A deferred transaction is dropped if a block double-spends its chain.
 #[test]
-fn t10_what_waits_outside_is_judged_when_it_comes() {
+fn t10_deferred_transactions_are_revalidated() {
     let mut model = model();
-    let mut chain = vec![payment(&[first_coin(0)], &[COIN_VALUE])];
+    let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 1..150 {
         let last = chain.last().unwrap();
-        chain.push(payment(&[output(last, 0)], &[COIN_VALUE]));
+        chain.push(make_tx(&[output(last, 0)], &[COIN_VALUE]));
     }
     model.connect(chain.clone());
     model.disconnect();
-    model.settle();
-    assert!(model.pool.has_more_to_return());
-    model.connect(vec![payment(&[first_coin(0)], &[1])]);
+    model.revalidate();
+    assert!(model.pool.has_deferred());
+    model.connect(vec![make_tx(&[initial_coin(0)], &[1])]);
     model.readmit();
     model.check();
-    assert!(model.pool.is_empty() && !model.pool.has_more_to_return());
+    assert!(model.pool.is_empty() && !model.pool.has_deferred());
 }
 
 #[test]
-fn t10_what_is_immature_or_not_final_after_a_reorganisation_goes() {
+fn t10_reorg_evicts_immature_and_non_final_transactions() {
     let mut model = model();
     let reward = Coin {
         value: amount(COIN_VALUE),
@@ -317,9 +317,9 @@ fn t10_what_is_immature_or_not_final_after_a_reorganisation_goes() {
         vout: 0,
     };
     model.coins.insert(coinbase, reward);
-    let spend = payment(&[coinbase], &[COIN_VALUE]);
-    let child = payment(&[output(&spend, 0)], &[COIN_VALUE]);
-    let mut locked = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let spend = make_tx(&[coinbase], &[COIN_VALUE]);
+    let child = make_tx(&[output(&spend, 0)], &[COIN_VALUE]);
+    let mut locked = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     locked.lock_time = 102;
     locked.inputs[0].sequence = SEQUENCE_FINAL - 1;
     let error = model.submit(&spend).unwrap_err();
@@ -337,22 +337,22 @@ fn t10_what_is_immature_or_not_final_after_a_reorganisation_goes() {
         model.submit(tx).unwrap();
     }
     model.disconnect();
-    model.settle();
+    model.revalidate();
     model.check();
     assert!(model.pool.is_empty());
 }
 
 /// If the estimator kept tracking it, it would count as overdue forever and block all estimates.
 #[test]
-fn t10_what_does_not_come_back_from_a_reorganisation_waits_no_more() {
+fn t10_estimator_stops_tracking_transactions_evicted_by_a_reorg() {
     let mut model = model();
-    let mut locked = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let mut locked = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     locked.lock_time = 101;
     locked.inputs[0].sequence = SEQUENCE_FINAL - 1;
     model.connect(Vec::new());
     model.submit(&locked).unwrap();
     model.disconnect();
-    model.settle();
+    model.revalidate();
     model.check();
     assert!(model.pool.is_empty());
     for _ in 0..12 {
@@ -370,10 +370,10 @@ fn t10_what_does_not_come_back_from_a_reorganisation_waits_no_more() {
 /// 101: seen ── 102: missed (no event)
 /// ```
 #[test]
-fn what_was_confirmed_by_a_missed_block_does_not_speak_against_its_rate() {
+fn confirmation_in_a_missed_block_does_not_change_the_estimate() {
     let mut model = model();
     let paying = |number: u8| {
-        let mut tx = payment(&[first_coin(number)], &[COIN_VALUE]);
+        let mut tx = make_tx(&[initial_coin(number)], &[COIN_VALUE]);
         let fee = 10 * tx.encoded_len() as u64;
         tx.outputs[0].value = amount(COIN_VALUE - fee).into();
         tx
@@ -390,25 +390,25 @@ fn what_was_confirmed_by_a_missed_block_does_not_speak_against_its_rate() {
     };
     assert_eq!(estimate(&model), Some(10_000));
     for (number, tx) in (5..).zip(&missed) {
-        let spent = model.coins.remove(&first_coin(number)).unwrap();
+        let spent = model.coins.remove(&initial_coin(number)).unwrap();
         let value = tx.outputs[0].value.check().unwrap();
         model.coins.insert(output(tx, 0), Coin { value, ..spent });
     }
-    model.pool.unsettle();
-    model.settle();
+    model.pool.request_full_revalidation();
+    model.revalidate();
     model.check();
     assert!(model.pool.is_empty());
     assert_eq!(estimate(&model), Some(10_000));
 }
 
 #[test]
-fn t13_what_waits_too_long_goes() {
+fn t13_expiry_removes_old_transactions_and_descendants() {
     let mut model = model();
-    let parent = payment(&[first_coin(0)], &[COIN_VALUE]);
+    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     model.submit(&parent).unwrap();
     model.now += 300 * 3600;
-    let child = payment(&[output(&parent, 0)], &[COIN_VALUE]);
-    let other = payment(&[first_coin(1)], &[COIN_VALUE]);
+    let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE]);
+    let other = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     model.submit(&child).unwrap();
     model.submit(&other).unwrap();
     model.pool.expire(model.now);
@@ -419,7 +419,7 @@ fn t13_what_waits_too_long_goes() {
 }
 
 #[test]
-fn t14_policy_names_its_limits() {
+fn t14_each_policy_limit_has_its_reject_reason() {
     let mut model = Model::new(
         Policy {
             min_relay_fee: 1000,
@@ -428,25 +428,25 @@ fn t14_policy_names_its_limits() {
         40,
     );
     let many = vec![300; 2501];
-    let wide: Vec<OutPoint> = (0..40).map(first_coin).collect();
-    let mut large = payment(&wide, &[1]);
+    let wide: Vec<OutPoint> = (0..40).map(initial_coin).collect();
+    let mut large = make_tx(&wide, &[1]);
     for input in &mut large.inputs {
         input.script_sig = vec![0; 2600].into();
     }
     for (tx, reason) in [
         (
-            payment(&[first_coin(0)], &[COIN_VALUE]),
+            make_tx(&[initial_coin(0)], &[COIN_VALUE]),
             "min relay fee not met",
         ),
-        (payment(&[first_coin(0)], &[0]), "dust"),
-        (payment(&[first_coin(0)], &many), "bad-txns-too-many-sigops"),
+        (make_tx(&[initial_coin(0)], &[0]), "dust"),
+        (make_tx(&[initial_coin(0)], &many), "bad-txns-too-many-sigops"),
         (large, "tx-size"),
     ] {
         let error = model.submit(&tx).unwrap_err();
         assert_eq!(error.reject_reason(), reason);
-        assert!(!error.is_senders_fault());
+        assert!(!error.is_misbehavior());
     }
-    let paying = payment(&[first_coin(0)], &[COIN_VALUE - 85]);
+    let paying = make_tx(&[initial_coin(0)], &[COIN_VALUE - 85]);
     model.submit(&paying).unwrap();
     assert_eq!(model.pool.info(NOW).min_fee_rate, 1000);
 }
@@ -456,7 +456,7 @@ fn equal_rates_are_mined_in_the_order_of_arrival() {
     let mut model = model();
     let order: Vec<Txid> = (0..20)
         .map(|number| {
-            let tx = payment(&[first_coin(number)], &[COIN_VALUE]);
+            let tx = make_tx(&[initial_coin(number)], &[COIN_VALUE]);
             model.submit(&tx).unwrap();
             tx.txid()
         })
@@ -466,10 +466,10 @@ fn equal_rates_are_mined_in_the_order_of_arrival() {
 }
 
 #[test]
-fn deltas_of_a_key_count_both_sides() {
+fn address_delta_counts_received_and_spent() {
     let mut model = model();
     let key = crate::primitives::PubkeyHash::ZERO;
-    let tx = payment(&[first_coin(0)], &[COIN_VALUE - 10, 6]);
+    let tx = make_tx(&[initial_coin(0)], &[COIN_VALUE - 10, 6]);
     model.submit(&tx).unwrap();
     let delta = model.pool.address_delta(&key);
     assert_eq!(

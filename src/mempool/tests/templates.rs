@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-use super::model::{COIN_VALUE, Model, first_coin, output, payment};
+use super::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
 use super::reorg::Node;
 use crate::mempool::Policy;
 use crate::primitives::{OutPoint, Txid};
@@ -13,51 +13,51 @@ use crate::primitives::{OutPoint, Txid};
 /// Number of random mempools. Several block sizes are tried on each.
 const POOLS: u64 = 250;
 /// Maximum transactions per mempool, small enough to enumerate every subset.
-const MOST: u64 = 16;
+const MAX_TXS: u64 = 16;
 
-struct Dice(ChaCha8Rng);
+struct Rng(ChaCha8Rng);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, limit: u64) -> u64 {
         self.0.next_u64() % limit
     }
 
     /// Returns a roughly log-uniform number up to `max`.
-    fn spread(&mut self, most: u64) -> u64 {
-        let most = most.max(1);
-        let scale = self.below(u64::from(most.ilog2()) + 1);
-        self.below((2 << scale).min(most) + 1)
+    fn spread(&mut self, max: u64) -> u64 {
+        let max = max.max(1);
+        let scale = self.below(u64::from(max.ilog2()) + 1);
+        self.below((2 << scale).min(max) + 1)
     }
 }
 
 /// Builds a mempool of related transactions with random sizes, fees and output counts. `dense` is
 /// the percentage of inputs that spend mempool outputs.
-fn random_pool(dice: &mut Dice, dense: u64) -> Model {
+fn random_pool(rng: &mut Rng, dense: u64) -> Model {
     let policy = Policy {
-        max_ancestors: MOST,
-        max_descendants: MOST,
+        max_ancestors: MAX_TXS,
+        max_descendants: MAX_TXS,
         ..Policy::default()
     };
     let mut model = Model::new(policy, 100);
     let mut coins: Vec<u8> = (0..100).collect();
     let mut free: Vec<(OutPoint, u64)> = Vec::new();
-    for _ in 0..4 + dice.below(MOST - 3) {
+    for _ in 0..4 + rng.below(MAX_TXS - 3) {
         let (mut inputs, mut value) = (Vec::new(), 0);
-        for _ in 0..1 + dice.below(3) {
-            if !free.is_empty() && dice.below(100) < dense {
-                let (outpoint, units) = free.swap_remove(dice.below(free.len() as u64) as usize);
+        for _ in 0..1 + rng.below(3) {
+            if !free.is_empty() && rng.below(100) < dense {
+                let (outpoint, units) = free.swap_remove(rng.below(free.len() as u64) as usize);
                 inputs.push(outpoint);
                 value += units;
             } else {
-                inputs.push(first_coin(coins.pop().unwrap()));
+                inputs.push(initial_coin(coins.pop().unwrap()));
                 value += COIN_VALUE;
             }
         }
-        let fee = dice.spread(value / 4).min(value / 2);
-        let outputs = 1 + dice.spread(30);
+        let fee = rng.spread(value / 4).min(value / 2);
+        let outputs = 1 + rng.spread(30);
         let each = ((value - fee) / outputs).max(1);
-        let mut tx = payment(&inputs, &vec![each; outputs as usize]);
-        tx.inputs[0].script_sig = vec![0; dice.spread(4000) as usize].into();
+        let mut tx = make_tx(&inputs, &vec![each; outputs as usize]);
+        tx.inputs[0].script_sig = vec![0; rng.spread(4000) as usize].into();
         if model.submit(&tx).is_ok() {
             free.extend((0..outputs as u32).map(|vout| (output(&tx, vout), each)));
         }
@@ -67,38 +67,38 @@ fn random_pool(dice: &mut Dice, dense: u64) -> Model {
 
 /// Returns, for each capacity (bytes, sigops), the highest total fee of any ancestor-closed subset
 /// that fits.
-fn best_fees(model: &Model, rooms: &[(u64, u64)]) -> Vec<u64> {
+fn best_fees(model: &Model, capacities: &[(u64, u64)]) -> Vec<u64> {
     let mut entries = model.pool.entries();
     // Sort parents first, so that a missing parent is detected when its child is added.
     entries.sort_by_key(|entry| entry.ancestors.count);
-    let places: HashMap<Txid, usize> = (0..)
+    let indexes: HashMap<Txid, usize> = (0..)
         .zip(&entries)
-        .map(|(place, entry)| (entry.txid, place))
+        .map(|(index, entry)| (entry.txid, index))
         .collect();
     let parents = entries.iter().map(|entry| {
         let depends = entry.depends.iter();
-        depends.fold(0, |set, txid| set | 1 << places[txid])
+        depends.fold(0, |set, txid| set | 1 << indexes[txid])
     });
     let parents: Vec<u32> = parents.collect();
-    let mut best = vec![0_u64; rooms.len()];
+    let mut best = vec![0_u64; capacities.len()];
     let mut open = vec![(0, 0_u32, 0_u64, 0_u64, 0_u64)];
-    while let Some((place, set, fee, bytes, sigops)) = open.pop() {
-        let Some(entry) = entries.get(place) else {
-            for (best, room) in best.iter_mut().zip(rooms) {
-                if bytes <= room.0 && sigops <= room.1 {
+    while let Some((index, set, fee, bytes, sigops)) = open.pop() {
+        let Some(entry) = entries.get(index) else {
+            for (best, capacity) in best.iter_mut().zip(capacities) {
+                if bytes <= capacity.0 && sigops <= capacity.1 {
                     *best = fee.max(*best);
                 }
             }
             continue;
         };
-        open.push((place + 1, set, fee, bytes, sigops));
-        if parents[place] & !set == 0 {
+        open.push((index + 1, set, fee, bytes, sigops));
+        if parents[index] & !set == 0 {
             let more = (
                 fee + entry.fee.units(),
                 bytes + entry.size,
                 sigops + entry.sigops,
             );
-            open.push((place + 1, set | 1 << place, more.0, more.1, more.2));
+            open.push((index + 1, set | 1 << index, more.0, more.1, more.2));
         }
     }
     best
@@ -110,15 +110,15 @@ fn best_fees(model: &Model, rooms: &[(u64, u64)]) -> Vec<u64> {
 fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
     let mut worst = (1.0_f64, 0);
     for seed in 0..POOLS {
-        let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
-        let dense = dice.below(95);
-        let mut model = random_pool(&mut dice, dense);
+        let mut rng = Rng(ChaCha8Rng::seed_from_u64(seed));
+        let dense = rng.below(95);
+        let mut model = random_pool(&mut rng, dense);
         model.check();
         let (bytes, sigops) = (model.pool.total.size, model.pool.total.sigops);
         let parts = [(2, 10), (5, 10), (8, 10), (10, 4), (4, 5), (6, 6)];
-        let rooms =
+        let capacities =
             parts.map(|(byte_part, sigop_part)| (bytes * byte_part / 10, sigops * sigop_part / 10));
-        for ((bytes, sigops), best) in rooms.into_iter().zip(best_fees(&model, &rooms)) {
+        for ((bytes, sigops), best) in capacities.into_iter().zip(best_fees(&model, &capacities)) {
             let template = model.pool.template(bytes, sigops).transactions;
             let found: u64 = template.iter().map(|tx| tx.fee.units()).sum();
             assert!(found <= best);
@@ -151,18 +151,18 @@ fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
 #[test]
 fn siblings_pay_for_their_parent_together() {
     let mut model = Model::new(Policy::default(), 40);
-    let parent = payment(&[first_coin(0)], &[COIN_VALUE / 10; 10]);
+    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE / 10; 10]);
     model.submit(&parent).unwrap();
     for vout in 0..10 {
-        let child = payment(&[output(&parent, vout)], &[COIN_VALUE / 10 - 300]);
+        let child = make_tx(&[output(&parent, vout)], &[COIN_VALUE / 10 - 300]);
         model.submit(&child).unwrap();
     }
-    let family = model.pool.total.size;
+    let cluster_size = model.pool.total.size;
     for number in 1..9 {
-        let other = payment(&[first_coin(number)], &[COIN_VALUE - 160]);
+        let other = make_tx(&[initial_coin(number)], &[COIN_VALUE - 160]);
         model.submit(&other).unwrap();
     }
-    let template = model.pool.template(family, 1_000).transactions;
+    let template = model.pool.template(cluster_size, 1_000).transactions;
     let fees: u64 = template.iter().map(|tx| tx.fee.units()).sum();
     assert_eq!((template.len(), fees), (11, 3000));
     assert_eq!(template[0].txid, parent.txid());
@@ -172,14 +172,14 @@ fn siblings_pay_for_their_parent_together() {
 /// A positive fee delta outranks higher fees, and a negative one excludes a transaction. Cached
 /// totals and indexes stay consistent.
 #[test]
-fn priorities_change_the_order_and_nobody_pays_them() {
+fn fee_deltas_change_the_order_but_not_the_fees() {
     let mut model = Model::new(Policy::default(), 40);
-    let parent = payment(&[first_coin(0)], &[COIN_VALUE]);
-    let child = payment(&[output(&parent, 0)], &[COIN_VALUE - 10]);
-    let rich = payment(&[first_coin(1)], &[COIN_VALUE - 5000]);
+    let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
+    let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE - 10]);
+    let high_fee = make_tx(&[initial_coin(1)], &[COIN_VALUE - 5000]);
     // Set the delta before the transaction arrives.
     model.pool.prioritise(child.txid(), 1_000_000).unwrap();
-    for tx in [&parent, &child, &rich] {
+    for tx in [&parent, &child, &high_fee] {
         model.submit(tx).unwrap();
     }
     model.check_graph_with_priorities();
@@ -190,17 +190,17 @@ fn priorities_change_the_order_and_nobody_pays_them() {
             .map(|tx| (tx.txid, tx.fee.units()))
             .collect()
     };
-    let (parent, child, rich) = (parent.txid(), child.txid(), rich.txid());
-    assert_eq!(order(&model), [(parent, 0), (child, 10), (rich, 5000)]);
+    let (parent, child, high_fee) = (parent.txid(), child.txid(), high_fee.txid());
+    assert_eq!(order(&model), [(parent, 0), (child, 10), (high_fee, 5000)]);
     model.pool.prioritise(child, -1_000_000).unwrap();
-    assert_eq!(order(&model), [(rich, 5000), (parent, 0), (child, 10)]);
+    assert_eq!(order(&model), [(high_fee, 5000), (parent, 0), (child, 10)]);
     assert_eq!(model.pool.priorities(), []);
-    model.pool.prioritise(rich, -5001).unwrap();
+    model.pool.prioritise(high_fee, -5001).unwrap();
     model.check_graph_with_priorities();
     assert_eq!(order(&model), [(parent, 0), (child, 10)]);
     assert_eq!(model.pool.priorities().len(), 1);
     // Confirmation removes the delta.
-    let block = payment(&[first_coin(1)], &[COIN_VALUE - 5000]);
+    let block = make_tx(&[initial_coin(1)], &[COIN_VALUE - 5000]);
     model.connect(vec![block]);
     assert_eq!(model.pool.priorities(), []);
     model.check();
@@ -209,7 +209,7 @@ fn priorities_change_the_order_and_nobody_pays_them() {
 /// Without a notification, miners would keep using a template with a deprioritised transaction
 /// until the mempool next changed.
 #[test]
-fn whoever_waits_for_changes_is_told_of_priorities() {
+fn fee_delta_notifies_change_subscribers() {
     let node = Node::new();
     let changed = node.mempool().changed();
     assert!(!changed.has_changed().unwrap());

@@ -46,7 +46,7 @@ fn requests_survive_a_round_trip() {
 }
 
 #[test]
-fn h06_a_full_headers_answer_fits_and_one_more_is_refused() {
+fn h06_headers_response_limit_is_enforced() {
     let mut headers: Vec<_> = (0..2_000).map(header).collect();
     let bytes = Response::Headers(headers.clone()).encode(Protocol::Headers);
     match Response::decode(Protocol::Headers, &bytes).unwrap() {
@@ -62,7 +62,7 @@ fn h06_a_full_headers_answer_fits_and_one_more_is_refused() {
 }
 
 #[test]
-fn every_protocol_can_say_rate_limited() {
+fn rate_limited_round_trips_in_every_protocol() {
     for protocol in Protocol::ALL {
         let bytes = Response::RateLimited.encode(protocol);
         assert!(matches!(
@@ -73,7 +73,7 @@ fn every_protocol_can_say_rate_limited() {
 }
 
 #[test]
-fn pieces_are_the_same_bytes() {
+fn pieces_concatenate_to_the_encoding() {
     let blocks = |sizes: &[usize]| {
         let blocks = sizes.iter().map(|size| vec![7; *size]);
         Response::RawBlocks(blocks.collect())
@@ -109,7 +109,7 @@ fn p01_lists_are_counted_before_they_are_built() {
 /// Core's limit by one.
 #[test]
 fn p12_locators_are_short() {
-    for (hashes, taken) in [(MAX_LOCATOR, true), (MAX_LOCATOR + 1, false), (102, false)] {
+    for (hashes, accepted) in [(MAX_LOCATOR, true), (MAX_LOCATOR + 1, false), (102, false)] {
         let request = Request::Headers(HeadersRequest {
             locator: vec![BlockHash::from_bytes([5; 32]); hashes],
             stop: BlockHash::from_bytes([6; 32]),
@@ -117,13 +117,13 @@ fn p12_locators_are_short() {
         let bytes = request.encode();
         assert!(bytes.len() <= Protocol::Headers.max_request());
         let decoded = Request::decode(Protocol::Headers, &bytes);
-        assert_eq!(decoded.is_ok(), taken, "{hashes} hashes");
+        assert_eq!(decoded.is_ok(), accepted, "{hashes} hashes");
     }
 }
 
 /// P1: a length prefix near 2^32 or 2^64, with no data after it.
 #[test]
-fn p01_lying_lengths_are_refused() {
+fn p01_oversized_length_prefixes_are_rejected() {
     for length in [
         &[0xff, 0xff, 0xff, 0xff, 0x0f][..],
         &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01][..],
@@ -138,7 +138,7 @@ fn p01_lying_lengths_are_refused() {
 }
 
 #[test]
-fn every_truncation_of_a_status_is_refused_or_changes_it() {
+fn truncated_status_never_decodes_to_the_original() {
     let bytes = Request::Status(status()).encode();
     for end in 0..bytes.len() {
         if let Ok(decoded) = Request::decode(Protocol::Status, &bytes[..end]) {

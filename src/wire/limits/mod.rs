@@ -1,6 +1,11 @@
 //! Size limits of P2P messages. Receivers enforce them, so they are part of the protocol: lowering
 //! one breaks compatibility with nodes that still send more.
 
+mod compat;
+
+#[allow(deprecated)]
+pub use compat::*;
+
 /// Maximum hashes in a block locator. The step size doubles, so 64 suffice for any height.
 pub const MAX_LOCATOR: usize = 64;
 /// Maximum headers per response (160 kB). A full response means that more may follow.
@@ -20,10 +25,10 @@ pub const MAX_COMPACT_BLOCK: usize = 448 << 10;
 /// Maximum transactions in a block transactions request or response.
 pub const MAX_BLOCK_TRANSACTIONS: usize = 1 << 16;
 /// Maximum transactions in one page of a mempool sync.
-pub const MAX_WAITING: usize = 1 << 14;
+pub const MAX_MEMPOOL_PAGE_TRANSACTIONS: usize = 1 << 14;
 /// Maximum transaction bytes in one mempool page, leaving space for protobuf framing within the
 /// response limit.
-pub const MAX_WAITING_BYTES: usize = 960 << 10;
+pub const MAX_MEMPOOL_PAGE_BYTES: usize = 960 << 10;
 /// Maximum transactions in one gossip batch.
 pub const MAX_BATCH_TRANSACTIONS: usize = 256;
 /// Target size of a gossip batch, in transaction bytes. A larger transaction is sent on its own.
