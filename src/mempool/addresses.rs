@@ -63,7 +63,9 @@ impl AddressIndex {
 
     fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
         let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0.range(all).map(|((_, txid), amounts)| (txid, amounts))
+        self.0
+            .range(all)
+            .map(|((_, txid), amounts)| (txid, amounts))
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::entry::{Arrival, Candidate, AdmissionKind, Package, Replaced};
+use super::entry::{AdmissionKind, Arrival, Candidate, Package, Replaced};
 use super::error::RejectError;
 use super::pool::Pool;
 use super::rate::fee_at;
@@ -74,7 +74,9 @@ impl UtxoView for MempoolCoins<'_> {
                 })
             }
             None => {
-                let package_coins = self.package_coins.and_then(|package_coins| package_coins.coin(outpoint));
+                let package_coins = self
+                    .package_coins
+                    .and_then(|package_coins| package_coins.coin(outpoint));
                 package_coins.or_else(|| self.view.coins.coin(outpoint))
             }
         }
@@ -372,7 +374,11 @@ impl Pool {
 
     /// Checks the ancestor and descendant limits for a parent and child with no other mempool
     /// relatives.
-    pub(super) fn check_pair_limits(&self, parent: &Txid, sums: &Package) -> Result<(), RejectError> {
+    pub(super) fn check_pair_limits(
+        &self,
+        parent: &Txid,
+        sums: &Package,
+    ) -> Result<(), RejectError> {
         let (policy, found) = (&self.policy, sums.count);
         if found > policy.max_ancestors {
             let limit = policy.max_ancestors;

@@ -30,45 +30,44 @@
 
 mod addresses;
 mod admission;
+mod block_assembly;
 mod compat;
 mod entry;
 mod error;
-mod estimate;
 mod eviction;
-mod handle;
-mod orphans;
+mod fee_estimator;
+mod orphanage;
+mod pagination;
+mod persist;
 mod policy;
 mod pool;
-mod portion;
 mod priority;
 mod rate;
+mod rbf;
+mod read_view;
 mod reorg;
-mod replace;
-mod saved;
-mod select;
+mod service;
 mod short_ids;
-mod task;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod waiting;
 
 pub use addresses::AddressDelta;
 pub use admission::ChainView;
+pub use block_assembly::{TemplateTransactions, TemplateTx};
 pub use entry::{Candidate, EntryInfo, Package};
 pub use error::{MempoolError, RejectClass, RejectError};
-pub use estimate::{FeeEstimate, MAX_TARGET};
-pub use handle::{Accepted, MempoolHandle, TxSubmission, PackageResult, TxSource};
-pub use orphans::{OrphanInfo, PeerName};
+pub use fee_estimator::{FeeEstimate, MAX_TARGET};
+pub use orphanage::{OrphanInfo, PeerName};
+pub use pagination::{Cursor, Page};
+pub use persist::{Saved, read_saved, write_saved};
 pub use policy::Policy;
 pub use pool::{MempoolInfo, Pool};
-pub use portion::{Cursor, Page};
 pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
-pub use saved::{Saved, read_saved, write_saved};
-pub use select::{TemplateTransactions, TemplateTx};
-pub use task::{MempoolTask, corrupt_files, spawn, spawn_with_file};
+pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource, TxSubmission};
+pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 
 pub use crate::chain::{MempoolEvent, RemovalReason};
 

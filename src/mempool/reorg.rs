@@ -11,10 +11,10 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 
 use super::admission::ChainView;
-use super::entry::{Arrival, Candidate, Entry, AdmissionKind};
+use super::entry::{AdmissionKind, Arrival, Candidate, Entry};
 use super::error::{RejectClass, RejectError};
+use super::persist::Saved;
 use super::pool::Pool;
-use super::saved::Saved;
 use crate::chain::{MempoolEvent, RemovalReason};
 use crate::consensus::{ChainSpec, RuleError};
 use crate::primitives::{Block, BlockHash, Encode, OutPoint, Transaction, Txid};
@@ -103,7 +103,10 @@ impl Pool {
                 reason: RemovalReason::Confirmed,
             });
         }
-        let surplus = self.local_confirmed.len().saturating_sub(MAX_LOCAL_CONFIRMED);
+        let surplus = self
+            .local_confirmed
+            .len()
+            .saturating_sub(MAX_LOCAL_CONFIRMED);
         self.local_confirmed.drain(..surplus);
     }
 
@@ -211,7 +214,13 @@ impl Pool {
     /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the
     /// entries that the reorg may have invalidated, which are removed until then. `tip_height` and
     /// `median_time_past` describe the new tip. `now` is in Unix seconds.
-    pub fn prepare_revalidation(&mut self, spec: &ChainSpec, tip_height: u32, median_time_past: u32, now: u64) {
+    pub fn prepare_revalidation(
+        &mut self,
+        spec: &ChainSpec,
+        tip_height: u32,
+        median_time_past: u32,
+        now: u64,
+    ) {
         let blocks = std::mem::take(&mut self.returned.blocks);
         let blocks = blocks.iter().flat_map(|(block, _)| &block.transactions);
         let disconnected: Vec<(Txid, &Transaction)> = blocks.map(|tx| (tx.txid(), tx)).collect();
@@ -234,7 +243,10 @@ impl Pool {
         // Up to 100,000 local txids are remembered and few are re-added, so an ordered lookup is
         // cheaper than hashing each of them.
         let ids: BTreeSet<&Txid> = returned.iter().map(|(txid, _)| txid).collect();
-        let local_txids = self.local_confirmed.iter().filter(|txid| ids.contains(txid));
+        let local_txids = self
+            .local_confirmed
+            .iter()
+            .filter(|txid| ids.contains(txid));
         let local_txids: HashSet<Txid> = local_txids.copied().collect();
         let returned = (self.arrivals.start..).zip(returned);
         let returned = returned.map(|(number, (txid, tx))| PendingTx {

@@ -4,7 +4,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-use super::handle::Command;
+use super::service::handle::Command;
 use super::{MempoolHandle, MempoolTask, Policy, spawn};
 use crate::chain::testing::TestChain;
 

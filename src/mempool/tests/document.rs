@@ -46,10 +46,7 @@ fn limits_table_matches_the_default_policy() {
         ),
         ("memory", policy.max_usage),
         ("expiry", policy.expiry),
-        (
-            "replaced transactions",
-            crate::mempool::replace::MAX_REPLACED,
-        ),
+        ("replaced transactions", crate::mempool::rbf::MAX_REPLACED),
     ];
     assert_eq!(found.len(), limits.len());
     for (name, value) in limits {

@@ -49,7 +49,11 @@ impl Market {
         for step in 0..20 {
             self.pay(200 + (step * 7 % 20) * 200);
         }
-        let best = self.model.pool.template(self.capacity, u64::MAX).transactions;
+        let best = self
+            .model
+            .pool
+            .template(self.capacity, u64::MAX)
+            .transactions;
         let rates = best.iter().map(|tx| tx.fee.units() * 1000 / tx.size);
         self.lowest = rates.min().unwrap();
         let block = best.iter().map(|tx| (*tx.tx).clone()).collect();
@@ -59,7 +63,10 @@ impl Market {
 
     fn estimate(&self, target: u32) -> Option<u64> {
         let capacity = u32::try_from(self.capacity).unwrap();
-        let found = self.model.pool.estimate_fee(target, capacity, self.model.now);
+        let found = self
+            .model
+            .pool
+            .estimate_fee(target, capacity, self.model.now);
         found.map(|found| found.rate)
     }
 
@@ -86,7 +93,10 @@ fn estimates_confirm_without_overpaying_after_ten_blocks() {
             "estimated {next}, but {lowest} was confirmed"
         );
         let economical = market.estimate(48).unwrap();
-        assert!(economical <= next, "{economical} for 48 blocks, {next} for one");
+        assert!(
+            economical <= next,
+            "{economical} for 48 blocks, {next} for one"
+        );
         delays.push(market.blocks_to_confirm(next));
     }
     // A transaction at the marginal fee rate can miss a block before the estimator adapts. The

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::model::{COIN_VALUE, NOW, make_tx};
 use crate::consensus::ChainSpec;
-use crate::mempool::waiting::ReadView;
+use crate::mempool::read_view::ReadView;
 use crate::mempool::{ChainView, Policy, Pool};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script, Txid};
 
@@ -109,9 +109,6 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
         println!("{used} bytes for {} estimated, {}", pool.usage, pool.len());
         assert!(pool.usage <= limit && pool.usage > limit - 3_000);
         // Allow 10% for differences between allocators.
-        assert!(
-            used <= limit + limit / 10,
-            "{used} bytes, {limit} allowed"
-        );
+        assert!(used <= limit + limit / 10, "{used} bytes, {limit} allowed");
     }
 }

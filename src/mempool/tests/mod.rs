@@ -2,13 +2,13 @@
 
 mod document;
 mod estimates;
-mod intake;
-mod laws;
 #[cfg(target_os = "linux")]
 mod memory;
 pub(super) mod model;
 mod odd_scripts;
+mod properties;
+mod rbf;
 mod reorg;
-mod replacement;
 mod rules;
+mod submission;
 mod templates;

@@ -186,7 +186,8 @@ impl Model {
     pub fn revalidate(&mut self) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         let (height, median) = (view.tip_height, view.median_time_past);
-        self.pool.prepare_revalidation(&self.spec, height, median, self.now);
+        self.pool
+            .prepare_revalidation(&self.spec, height, median, self.now);
         self.run_revalidation(Pool::revalidate);
     }
 
@@ -221,7 +222,10 @@ impl Model {
                     assert!(self.from_events.insert(txid), "duplicate Added event");
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    assert!(self.from_events.remove(&txid), "Removed event without Added event")
+                    assert!(
+                        self.from_events.remove(&txid),
+                        "Removed event without Added event"
+                    )
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::chain::testing::{TestChain, coinbase_coin, pay};
 use crate::chain::{ChainEvent, Event};
 use crate::consensus::ChainSpec;
-use crate::mempool::handle::Command;
+use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{
     MempoolEvent, MempoolHandle, Policy, RejectError, RemovalReason, TxSource, spawn,
@@ -482,11 +482,7 @@ fn missed_events_trigger_full_revalidation() {
         entered.send(()).unwrap();
         released.recv().unwrap();
     }));
-    node.mempool()
-        .commands
-        .blocking_send(query)
-        .ok()
-        .unwrap();
+    node.mempool().commands.blocking_send(query).ok().unwrap();
     has_entered.recv().unwrap();
     node.block(&blocks[3], &[&confirmed, &other], 0);
     for height in 0..10_000 {

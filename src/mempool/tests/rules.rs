@@ -1,6 +1,6 @@
 //! Admission, eviction and selection cases. Test name prefixes refer to `tests/faults.md`.
 
-use super::model::{COIN_VALUE, Model, NOW, initial_coin, output, make_tx};
+use super::model::{COIN_VALUE, Model, NOW, initial_coin, make_tx, output};
 use crate::consensus::RuleError;
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{
@@ -277,7 +277,9 @@ fn t10_saving_during_a_reorg_keeps_parents_first() {
     model.disconnect();
     let all = [confirmed.clone(), unconfirmed.clone(), other.clone()];
     assert_eq!(saved(&model), all);
-    model.pool.prepare_revalidation(&model.spec, model.height, 0, model.now);
+    model
+        .pool
+        .prepare_revalidation(&model.spec, model.height, 0, model.now);
     assert_eq!(saved(&model), [other, confirmed, unconfirmed]);
     model.revalidate();
     assert_eq!(saved(&model), all);
@@ -439,7 +441,10 @@ fn t14_each_policy_limit_has_its_reject_reason() {
             "min relay fee not met",
         ),
         (make_tx(&[initial_coin(0)], &[0]), "dust"),
-        (make_tx(&[initial_coin(0)], &many), "bad-txns-too-many-sigops"),
+        (
+            make_tx(&[initial_coin(0)], &many),
+            "bad-txns-too-many-sigops",
+        ),
         (large, "tx-size"),
     ] {
         let error = model.submit(&tx).unwrap_err();

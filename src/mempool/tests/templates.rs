@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-use super::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
+use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 use super::reorg::Node;
 use crate::mempool::Policy;
 use crate::primitives::{OutPoint, Txid};

@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::intake::{Batch, Origin};
+use super::batch::{Batch, Origin};
 use super::{Task, verify_once};
-use crate::mempool::entry::{Arrival, Candidate, AdmissionKind};
+use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
 use crate::mempool::error::{MempoolError, RejectError};
-use crate::mempool::handle::{Accepted, Mode, PackageResult};
+use crate::mempool::service::handle::{Accepted, Mode, PackageResult};
 use crate::primitives::{OutPoint, Txid};
 
 impl Task {

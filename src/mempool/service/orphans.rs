@@ -1,10 +1,10 @@
 //! Orphans: kept when they come, judged again when what they spend from has come.
 
 use super::Task;
-use super::intake::{BatchItem, Batch, Origin};
-use crate::mempool::entry::{Arrival, AdmissionKind};
+use super::batch::{Batch, BatchItem, Origin};
+use crate::mempool::entry::{AdmissionKind, Arrival};
 use crate::mempool::error::{MempoolError, RejectError};
-use crate::mempool::handle::{Accepted, Mode, TxSource};
+use crate::mempool::service::handle::{Accepted, Mode, TxSource};
 use crate::primitives::Block;
 
 impl Task {
@@ -72,12 +72,7 @@ impl Task {
                 max_fee_rate: None,
             },
         };
-        let items: Vec<BatchItem> = self
-            .orphans
-            .next_batch()
-            .into_iter()
-            .map(to_item)
-            .collect();
+        let items: Vec<BatchItem> = self.orphans.next_batch().into_iter().map(to_item).collect();
         if items.is_empty() {
             return Ok(());
         }

@@ -5,7 +5,7 @@
 //! within each number of blocks, with exponential decay. The current mempool backlog is considered
 //! too, because a recent burst of transactions is not yet in the statistics.
 
-mod file;
+mod persist;
 
 use std::collections::HashMap;
 
@@ -308,7 +308,9 @@ mod tests {
     }
 
     fn rate(estimator: &Estimator, target: u32) -> Option<u64> {
-        estimator.estimate_from_history(target).map(|found| found.rate)
+        estimator
+            .estimate_from_history(target)
+            .map(|found| found.rate)
     }
 
     /// Simulates `blocks` blocks with ten new transactions per fee rate in each. `delay` maps a fee

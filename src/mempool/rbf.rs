@@ -194,7 +194,11 @@ impl Pool {
     ///
     /// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
     /// fails or at best ties that check, but not vice versa.
-    fn check_descendant_rates(&self, sums: &Package, replaced: &Replaced) -> Result<(), RejectError> {
+    fn check_descendant_rates(
+        &self,
+        sums: &Package,
+        replaced: &Replaced,
+    ) -> Result<(), RejectError> {
         let rate = sums.rate();
         for txid in replaced.all.difference(&replaced.direct) {
             let Some(entry) = self.entries.get(txid) else {

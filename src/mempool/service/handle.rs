@@ -6,19 +6,19 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::addresses::AddressDelta;
-use super::entry::EntryInfo;
-use super::error::RejectError;
-use super::estimate::FeeEstimate;
-use super::orphans::{OrphanInfo, PeerName};
-use super::pool::{MempoolInfo, Pool};
-use super::portion::{Cursor, Page};
-use super::priority::{Priority, TooManyPriorities};
-use super::rate::FeeRate;
-use super::saved::{self, Saved};
-use super::select::TemplateTransactions;
-use super::waiting::ReadView;
 use crate::chain::Clock;
+use crate::mempool::addresses::AddressDelta;
+use crate::mempool::block_assembly::TemplateTransactions;
+use crate::mempool::entry::EntryInfo;
+use crate::mempool::error::RejectError;
+use crate::mempool::fee_estimator::FeeEstimate;
+use crate::mempool::orphanage::{OrphanInfo, PeerName};
+use crate::mempool::pagination::{Cursor, Page};
+use crate::mempool::persist::{self, Saved};
+use crate::mempool::pool::{MempoolInfo, Pool};
+use crate::mempool::priority::{Priority, TooManyPriorities};
+use crate::mempool::rate::FeeRate;
+use crate::mempool::read_view::ReadView;
 use crate::primitives::{Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid};
 
 /// The origin of a submitted transaction.
@@ -77,7 +77,7 @@ pub struct PackageResult {
 
 impl PackageResult {
     /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
-    pub(super) fn stopped(count: usize) -> Self {
+    pub(crate) fn stopped(count: usize) -> Self {
         Self {
             answers: vec![Err(RejectError::Stopped); count],
             together: Vec::new(),
@@ -92,7 +92,7 @@ type Query = Box<dyn FnOnce(&Pool) + Send>;
 
 /// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// Validate and accept each transaction individually.
     Each,
     /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
@@ -103,15 +103,15 @@ pub(super) enum Mode {
 }
 
 /// A batch of transactions, with their txids, for the mempool thread to process.
-pub(super) struct BatchRequest {
-    pub(super) submissions: Vec<(Txid, TxSubmission)>,
-    pub(super) source: TxSource,
-    pub(super) mode: Mode,
-    pub(super) reply: oneshot::Sender<PackageResult>,
+pub(crate) struct BatchRequest {
+    pub(crate) submissions: Vec<(Txid, TxSubmission)>,
+    pub(crate) source: TxSource,
+    pub(crate) mode: Mode,
+    pub(crate) reply: oneshot::Sender<PackageResult>,
 }
 
 /// A request to the mempool thread.
-pub(super) enum Command {
+pub(crate) enum Command {
     /// Validate transactions and accept the valid ones.
     Submit(BatchRequest),
     /// Run a read-only query.
@@ -138,10 +138,10 @@ pub(super) enum Command {
 /// The `_blocking` methods panic if called from within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
-    pub(super) commands: mpsc::Sender<Command>,
-    pub(super) changed: watch::Receiver<u64>,
-    pub(super) clock: Clock,
-    pub(super) read_view: ReadView,
+    pub(crate) commands: mpsc::Sender<Command>,
+    pub(crate) changed: watch::Receiver<u64>,
+    pub(crate) clock: Clock,
+    pub(crate) read_view: ReadView,
 }
 
 /// Defines the async and the blocking form of a query.
@@ -329,7 +329,9 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let submissions = transactions.into_iter().map(|tx| TxSubmission::new(tx.into()));
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
         let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
         match self.commands.send(command).await {
             Ok(()) => {
@@ -348,7 +350,9 @@ impl MempoolHandle {
         transactions: Vec<T>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        let submissions = transactions.into_iter().map(|tx| TxSubmission::new(tx.into()));
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
         self.submit_with_fee_limits_blocking(submissions.collect(), source)
     }
 
@@ -365,7 +369,10 @@ impl MempoolHandle {
     /// Validates each transaction as if the earlier ones were accepted, without changing the
     /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
     /// [`RejectError::AlreadyInMempool`].
-    pub fn test_accept_blocking(&self, submissions: Vec<TxSubmission>) -> Vec<Result<Accepted, RejectError>> {
+    pub fn test_accept_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+    ) -> Vec<Result<Accepted, RejectError>> {
         self.send_blocking(submit_command(submissions, TxSource::Local, Mode::DryRun))
             .answers
     }
@@ -416,7 +423,8 @@ impl MempoolHandle {
     /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
     pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
         let now = (self.clock)();
-        let (query, response) = query_command(move |pool| pool.estimate_fee(target, max_block_size, now));
+        let (query, response) =
+            query_command(move |pool| pool.estimate_fee(target, max_block_size, now));
         self.commands.blocking_send(query).ok()?;
         response.blocking_recv().ok()?
     }
@@ -444,7 +452,7 @@ impl MempoolHandle {
         if !path.is_file() {
             return Err(format!("file not found: {}", path.display()));
         }
-        let (mut saved_txs, corruption) = saved::load(path)
+        let (mut saved_txs, corruption) = persist::load(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         if let Some(corruption) = corruption {
             return Err(format!("{} is corrupt: {corruption}", path.display()));
@@ -458,7 +466,9 @@ impl MempoolHandle {
         }
         let (reply, response) = oneshot::channel();
         let stopped = |_| RejectError::Stopped.to_string();
-        let sent = self.commands.blocking_send(Command::Restore(saved_txs, reply));
+        let sent = self
+            .commands
+            .blocking_send(Command::Restore(saved_txs, reply));
         sent.map_err(|_| RejectError::Stopped.to_string())?;
         response.blocking_recv().map_err(stopped)
     }
@@ -490,7 +500,9 @@ fn submit_command(
     let (reply, response) = oneshot::channel();
     let count = submissions.len();
     // Hash on the caller's thread, to keep this work off the single mempool thread.
-    let submissions = submissions.into_iter().map(|submission| (submission.tx.txid(), submission));
+    let submissions = submissions
+        .into_iter()
+        .map(|submission| (submission.tx.txid(), submission));
     let command = Command::Submit(BatchRequest {
         submissions: submissions.collect(),
         source,

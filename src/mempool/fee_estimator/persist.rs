@@ -21,14 +21,15 @@ use crate::primitives::sha256d;
 const MAGIC: &[u8; 16] = b"quarry fees    1";
 const CHECKSUM_LEN: usize = 4;
 /// The exact file size.
-const FILE_LEN: usize = MAGIC.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM_LEN;
+const FILE_LEN: usize =
+    MAGIC.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM_LEN;
 
 impl Estimator {
     /// Writes the statistics to `path` atomically.
     ///
     /// # Errors
     /// Returns any I/O error.
-    pub(in crate::mempool) fn save(&self, path: &Path) -> std::io::Result<()> {
+    pub(crate) fn save(&self, path: &Path) -> std::io::Result<()> {
         write_whole(path, &self.to_bytes(), Readers::AsUsual)
     }
 
@@ -36,7 +37,7 @@ impl Estimator {
     ///
     /// # Errors
     /// Returns a message if the file is unreadable or corrupt.
-    pub(in crate::mempool) fn load(path: &Path) -> Result<Self, String> {
+    pub(crate) fn load(path: &Path) -> Result<Self, String> {
         match fs::read(path) {
             Ok(bytes) => Self::from_bytes(&bytes)
                 .ok_or_else(|| "invalid length, checksum or header".to_owned()),
@@ -51,7 +52,10 @@ impl Estimator {
         bytes.extend_from_slice(&self.height.to_le_bytes());
         bytes.extend_from_slice(&self.blocks.to_le_bytes());
         for bucket in &self.buckets {
-            for number in [bucket.total, bucket.rate_sum].iter().chain(&bucket.confirmed) {
+            for number in [bucket.total, bucket.rate_sum]
+                .iter()
+                .chain(&bucket.confirmed)
+            {
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
         }
@@ -97,12 +101,18 @@ mod tests {
     fn t13_fee_statistics_round_trip_and_corruption_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("fees.dat");
-        assert_eq!(Estimator::load(&path).unwrap().estimate_from_history(1), None);
+        assert_eq!(
+            Estimator::load(&path).unwrap().estimate_from_history(1),
+            None
+        );
         let before = run(20, &[3_000, 9_000], &|_| 1);
         before.save(&path).unwrap();
         let after = Estimator::load(&path).unwrap();
         assert_eq!(after.to_bytes(), before.to_bytes());
-        assert_eq!(after.estimate_from_history(1), before.estimate_from_history(1));
+        assert_eq!(
+            after.estimate_from_history(1),
+            before.estimate_from_history(1)
+        );
         let good = fs::read(&path).unwrap();
         for at in (0..good.len()).step_by(997).chain(0..40) {
             fs::write(&path, &good[..at]).unwrap();

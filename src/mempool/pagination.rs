@@ -69,7 +69,11 @@ impl Pool {
         let mut sent = HashSet::new();
         let mut bytes = 0;
         let mut last = after;
-        for rank in self.by_ancestor_score.range((Bound::Unbounded, begin)).rev() {
+        for rank in self
+            .by_ancestor_score
+            .range((Bound::Unbounded, begin))
+            .rev()
+        {
             let is_new = |entry: &&Entry| {
                 let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
                 !was_before && !sent.contains(&entry.txid)
@@ -110,7 +114,7 @@ impl Pool {
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
     use crate::primitives::Encode;
 
     /// Builds a mempool of independent transactions with rising fees, plus a chain of three whose

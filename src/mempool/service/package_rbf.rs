@@ -7,11 +7,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::Task;
-use super::intake::Batch;
+use super::batch::Batch;
 use crate::mempool::entry::Candidate;
 use crate::mempool::error::RejectError;
-use crate::mempool::handle::{Accepted, PackageResult};
-use crate::mempool::replace::{Pair, PairError};
+use crate::mempool::rbf::{Pair, PairError};
+use crate::mempool::service::handle::{Accepted, PackageResult};
 use crate::primitives::{Coin, OutPoint, coins_of};
 
 impl Task {

@@ -7,8 +7,8 @@ use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
 use crate::chain::{Event, PeerEvent};
 use crate::consensus::RuleError;
-use crate::mempool::orphans::BATCH_SIZE;
-use crate::mempool::{MempoolEvent, TxSubmission, Policy, RejectError, TxSource};
+use crate::mempool::orphanage::BATCH_SIZE;
+use crate::mempool::{MempoolEvent, Policy, RejectError, TxSource, TxSubmission};
 use crate::primitives::{Block, COIN, OutPoint, Transaction};
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
@@ -54,7 +54,9 @@ fn batch_members_are_validated_individually() {
     // A transaction signed with the wrong key, and its child.
     let forged = pay(3, &[output(&parent, 1)], &[(3, COIN)]);
     let forged_child = pay(3, &[output(&forged, 0)], &[(4, COIN)]);
-    let batch = [&forged_child, &forged, &child, &parent].map(Clone::clone).to_vec();
+    let batch = [&forged_child, &forged, &child, &parent]
+        .map(Clone::clone)
+        .to_vec();
     let results = node.mempool().submit_many_blocking(batch, peer("a"));
     assert!(matches!(results[0], Err(RejectError::MissingInputs { .. })));
     assert!(matches!(
@@ -97,7 +99,8 @@ fn fee_above_maxfeerate_is_rejected() {
     let send = |max_fee_rate| {
         let tx = Arc::new(high_fee_tx.clone());
         let submission = TxSubmission { tx, max_fee_rate };
-        node.mempool().submit_with_fee_limits_blocking(vec![submission], TxSource::Local)
+        node.mempool()
+            .submit_with_fee_limits_blocking(vec![submission], TxSource::Local)
     };
     let error = send(Some(10_000_000)).remove(0).unwrap_err();
     assert_eq!(error.reject_reason(), "max-fee-exceeded");
@@ -503,7 +506,10 @@ fn t07_package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
     };
     assert_eq!(rejected.answers[1], Err(expected));
     assert!(
-        matches!(rejected.answers[0], Err(RejectError::ReplacementRate { .. })),
+        matches!(
+            rejected.answers[0],
+            Err(RejectError::ReplacementRate { .. })
+        ),
         "{rejected:?}"
     );
     node.assert_mempool(&[&original, &other]);

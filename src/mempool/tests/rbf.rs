@@ -1,6 +1,6 @@
 //! Replace-by-fee rules (T7 in `tests/faults.md`).
 
-use super::model::{COIN_VALUE, initial_coin, output, make_tx};
+use super::model::{COIN_VALUE, initial_coin, make_tx, output};
 use super::rules::{amount, model};
 use crate::mempool::RejectError;
 use crate::primitives::Encode;

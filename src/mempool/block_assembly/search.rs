@@ -2,7 +2,7 @@
 
 use super::chunks::{Chunk, fill};
 use super::closure::{MAX_ITEMS, bits};
-use super::items::{Item, CostModel, Capacity};
+use super::items::{Capacity, CostModel, Item};
 
 /// Maximum search nodes to visit, a few milliseconds of work.
 const WORK_BUDGET: u32 = 100_000;

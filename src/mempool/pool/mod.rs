@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::addresses::AddressIndex;
 use super::entry::{Candidate, Entry, EntryInfo, Package};
 use super::error::RejectError;
-use super::estimate::Estimator;
 use super::eviction::RollingMinFee;
+use super::fee_estimator::Estimator;
 use super::policy::Policy;
 use super::rate::Rank;
 use super::reorg::ReorgQueue;
@@ -146,7 +146,9 @@ impl Pool {
             }
             self.events.push(entry.added());
         }
-        let others = evicted.into_iter().filter(|evicted| !added.contains(evicted));
+        let others = evicted
+            .into_iter()
+            .filter(|evicted| !added.contains(evicted));
         self.events.extend(others.map(|txid| MempoolEvent::Removed {
             txid,
             reason: RemovalReason::Evicted,
@@ -276,7 +278,11 @@ impl Pool {
         })
     }
 
-    fn traverse(&self, start: &BTreeSet<Txid>, next: impl Fn(&Entry) -> &BTreeSet<Txid>) -> Vec<Txid> {
+    fn traverse(
+        &self,
+        start: &BTreeSet<Txid>,
+        next: impl Fn(&Entry) -> &BTreeSet<Txid>,
+    ) -> Vec<Txid> {
         let mut found: Vec<Txid> = start.iter().copied().collect();
         let mut seen: HashSet<Txid> = start.iter().copied().collect();
         let mut at = 0;

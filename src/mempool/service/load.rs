@@ -7,12 +7,12 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::Task;
-use super::intake::{BatchItem, Origin};
-use crate::mempool::entry::{Arrival, AdmissionKind};
+use super::batch::{BatchItem, Origin};
+use crate::mempool::entry::{AdmissionKind, Arrival};
 use crate::mempool::error::MempoolError;
-use crate::mempool::estimate::Estimator;
-use crate::mempool::handle::Mode;
-use crate::mempool::saved::{self, Saved};
+use crate::mempool::fee_estimator::Estimator;
+use crate::mempool::persist::{self, Saved};
+use crate::mempool::service::handle::Mode;
 
 /// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
 /// commands.
@@ -26,7 +26,7 @@ fn fees_path(path: &Path) -> PathBuf {
 /// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
 /// corrupt or unreadable file with a description of the problem.
 pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
-    let mempool = match saved::load(path) {
+    let mempool = match persist::load(path) {
         Ok((_, corruption)) => corruption.map(str::to_owned),
         Err(error) => Some(error.to_string()),
     };
@@ -78,7 +78,7 @@ impl Task {
                 tracing::warn!(%file, "cannot load fee estimates, starting without them: {error}");
             }
         }
-        match saved::load(path) {
+        match persist::load(path) {
             Ok((found, corruption)) => {
                 if let Some(corruption) = corruption {
                     let file = path.display();
@@ -122,7 +122,8 @@ impl Task {
             // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
             // so that a replacement can win again.
             let mut inputs = saved.tx.inputs.iter();
-            let has_conflict = inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
+            let has_conflict =
+                inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
             let kind = match self.pool.is_loaded || has_conflict {
                 true => AdmissionKind::New,
                 false => AdmissionKind::Readded,
@@ -160,8 +161,10 @@ impl Task {
     pub(super) fn save(&self) -> Result<PathBuf, String> {
         let path = self.file.as_ref().ok_or("no mempool file is configured")?;
         let entries = self.pool.to_save((self.clock)());
-        let Restoring { queue, in_flight, .. } = &self.restoring;
-        let saved = saved::save(path, entries.iter().chain(in_flight).chain(queue));
+        let Restoring {
+            queue, in_flight, ..
+        } = &self.restoring;
+        let saved = persist::save(path, entries.iter().chain(in_flight).chain(queue));
         let fees = fees_path(path);
         if let Err(error) = self.pool.estimator.save(&fees) {
             let file = fees.display();

@@ -25,7 +25,7 @@ use super::entry::Entry;
 use super::pool::Pool;
 use crate::primitives::{Amount, BlockHash, Transaction, Txid};
 use chunks::{fill, take};
-use items::{CostModel, Capacity};
+use items::{Capacity, CostModel};
 
 /// A transaction selected for a block template.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,10 +14,10 @@ use tokio::task::{JoinError, spawn_blocking};
 use super::{Task, verify_once, view};
 use crate::chain::SignatureCache;
 use crate::consensus::{RuleError, ScriptChecks};
-use crate::mempool::entry::{Arrival, AdmissionKind};
+use crate::mempool::entry::{AdmissionKind, Arrival};
 use crate::mempool::error::MempoolError;
-use crate::mempool::handle::{Mode, TxSubmission, PackageResult, BatchRequest, TxSource};
 use crate::mempool::pool::Pool;
+use crate::mempool::service::handle::{BatchRequest, Mode, PackageResult, TxSource, TxSubmission};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
 /// Inputs per script verification job, about a millisecond of work.
@@ -212,7 +212,9 @@ impl Task {
             let together = is_child || batch.mode == Mode::Package;
             let candidate = if together {
                 let tx = Arc::clone(tx);
-                let examined = self.pool.pre_checks(tx, *txid, &view, Some(&made), *arrival);
+                let examined = self
+                    .pool
+                    .pre_checks(tx, *txid, &view, Some(&made), *arrival);
                 // In a package, fees are checked later for the package as a whole.
                 let checks_fee = batch.mode != Mode::Package;
                 examined.and_then(|candidate| {

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use super::closure;
-use super::items::{Item, Capacity};
+use super::items::{Capacity, Item};
 use crate::mempool::rate::FeeRate;
 
 /// Work budget of [`closure`] per template, a few milliseconds. Once it is spent, the remaining
@@ -163,8 +163,8 @@ pub(super) fn fill(
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::select::items::{self, CostModel};
-    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
+    use crate::mempool::block_assembly::items::{self, CostModel};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 
     /// If the work budget runs out within a cluster, the remainder can have a higher fee rate than
     /// its ancestors. Sorting it ahead of them would make the block invalid.

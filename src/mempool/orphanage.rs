@@ -262,7 +262,7 @@ fn parents(tx: &Transaction) -> BTreeSet<Txid> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::model::{initial_coin, output, make_tx};
+    use super::super::tests::model::{initial_coin, make_tx, output};
     use super::*;
     use proptest::prelude::*;
     use std::collections::HashSet;

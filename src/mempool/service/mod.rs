@@ -4,11 +4,12 @@
 //! command it takes in what the chain has published. Signatures are verified on threads of that executor, one a core
 //! (`mempool-scripts`), while the thread goes on with other commands.
 
-mod adoption;
-mod intake;
-mod replacement;
-mod restart;
-mod result;
+mod accept;
+mod batch;
+pub(super) mod handle;
+mod load;
+mod orphans;
+mod package_rbf;
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -19,25 +20,25 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::admission::ChainView;
-use super::entry::Candidate;
-use super::error::MempoolError;
-use super::handle::{Command, MempoolHandle};
-use super::orphans::Orphanage;
-use super::policy::Policy;
-use super::pool::Pool;
-use super::waiting::ReadView;
 use crate::chain::{
     ChainEvent, ChainHandle, ChainReader, Clock, Event, EventReader, Lagged, PeerEvent,
     SignatureCache, Tip,
 };
 use crate::consensus::{RuleError, ScriptChecks};
+use crate::mempool::admission::ChainView;
+use crate::mempool::entry::Candidate;
+use crate::mempool::error::MempoolError;
+use crate::mempool::orphanage::Orphanage;
+use crate::mempool::policy::Policy;
+use crate::mempool::pool::Pool;
+use crate::mempool::read_view::ReadView;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::primitives::{Coin, OutPoint, Txid};
-use intake::Batch;
-use restart::Restoring;
+use batch::Batch;
+use handle::{Command, MempoolHandle};
+use load::Restoring;
 
-pub use restart::corrupt_files;
+pub use load::corrupt_files;
 
 /// Maximum batches in script verification at once. Further commands wait, which bounds memory while
 /// keeping the cores busy.

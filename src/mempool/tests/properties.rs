@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::model::{COIN_VALUE, Model, initial_coin, output, make_tx};
+use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
