@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::entry::Entry;
-use super::pool::Pool;
+use super::graph::TxGraph;
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 
 /// The effect of the mempool's transactions on the balance of one address, in satoshis.
@@ -61,34 +61,36 @@ impl AddressIndex {
         self.0.clear();
     }
 
-    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
-        let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0
-            .range(all)
-            .map(|((_, txid), amounts)| (txid, amounts))
-    }
-}
-
-impl Pool {
     /// Returns the effect of the mempool's transactions on the balance of an address.
-    pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
+    pub(super) fn delta(&self, graph: &TxGraph, key: &PubkeyHash) -> AddressDelta {
         let mut delta = AddressDelta::default();
-        for (_, amounts) in self.keys.of(key) {
+        for (_, amounts) in self.of(key) {
             delta.received += u128::from(amounts.received);
             delta.spent += u128::from(amounts.spent);
         }
-        let some = self.keys.of(key).take(AddressDelta::MAX_TXIDS);
-        let some = self.in_order(some.map(|(txid, _)| txid));
+        let some = self.of(key).take(AddressDelta::MAX_TXIDS);
+        let some = graph.in_order(some.map(|(txid, _)| txid));
         delta.txids = some.into_iter().map(|entry| entry.txid).collect();
         delta
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
-    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
-        let all = self.in_order(self.keys.of(key).map(|(txid, _)| txid));
+    pub(super) fn transactions(
+        &self,
+        graph: &TxGraph,
+        key: &PubkeyHash,
+    ) -> Vec<(Txid, Arc<Transaction>)> {
+        let all = graph.in_order(self.of(key).map(|(txid, _)| txid));
         all.into_iter()
             .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
             .collect()
+    }
+
+    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
+        let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
+        self.0
+            .range(all)
+            .map(|((_, txid), amounts)| (txid, amounts))
     }
 }
 

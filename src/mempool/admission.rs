@@ -8,8 +8,12 @@ use std::sync::Arc;
 
 use super::entry::{AdmissionKind, Arrival, Candidate, Package, Replaced};
 use super::error::RejectError;
-use super::pool::Pool;
+use super::eviction::RollingMinFee;
+use super::graph::TxGraph;
+use super::policy::Policy;
+use super::priority::FeeDeltas;
 use super::rate::fee_at;
+use super::rbf;
 use crate::consensus::{
     ChainSpec, RuleError, SpendContext, check_transaction_in_isolation,
     check_transaction_in_utxo_context, is_final,
@@ -36,7 +40,7 @@ pub struct ChainView<'a> {
 
 /// Mempool outputs layered over the chain's UTXOs (Bitcoin Core's `CCoinsViewMemPool`).
 struct MempoolCoins<'a> {
-    pool: &'a Pool,
+    graph: &'a TxGraph,
     view: &'a ChainView<'a>,
     /// Outputs of other transactions in the same batch or package.
     package_coins: Option<&'a HashMap<OutPoint, Coin>>,
@@ -58,7 +62,7 @@ impl MempoolCoins<'_> {
 
 impl UtxoView for MempoolCoins<'_> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        match self.pool.entries.get(&outpoint.txid) {
+        match self.graph.get(&outpoint.txid) {
             Some(parent) => {
                 let output = parent
                     .tx
@@ -83,17 +87,35 @@ impl UtxoView for MempoolCoins<'_> {
     }
 }
 
-impl Pool {
-    /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
-    /// own outputs, which reveal whether it is already confirmed.
-    pub fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
-        let created = (0..)
-            .zip(&tx.outputs)
-            .map(move |(vout, _)| OutPoint { txid, vout });
-        tx.inputs
-            .iter()
-            .map(|input| input.previous_output)
-            .chain(created)
+/// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
+/// own outputs, which reveal whether it is already confirmed.
+pub(super) fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+    let created = (0..)
+        .zip(&tx.outputs)
+        .map(move |(vout, _)| OutPoint { txid, vout });
+    tx.inputs
+        .iter()
+        .map(|input| input.previous_output)
+        .chain(created)
+}
+
+/// A read-only view of the mempool state that admission checks need.
+pub(super) struct Validator<'a> {
+    pub(super) graph: &'a TxGraph,
+    pub(super) policy: &'a Policy,
+    pub(super) fee_deltas: &'a FeeDeltas,
+    pub(super) min_fee: &'a RollingMinFee,
+}
+
+impl Validator<'_> {
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
+    /// the ancestor and descendant limits.
+    pub(super) fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        let in_mempool = parents.iter().filter(|txid| self.graph.contains(txid));
+        let parents: BTreeSet<Txid> = in_mempool.copied().collect();
+        self.check_ancestors(&parents, self.policy.max_ancestors)
+            .and_then(|()| self.check_chain_limits(&parents, size, &Replaced::default()))
+            .is_ok()
     }
 
     /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
@@ -101,7 +123,7 @@ impl Pool {
     ///
     /// # Errors
     /// Returns the first check that fails.
-    pub fn check_without_coins(
+    pub(super) fn check_without_coins(
         &self,
         spec: &ChainSpec,
         tx: &Transaction,
@@ -120,14 +142,14 @@ impl Pool {
                 lock_time: tx.lock_time,
             });
         }
-        if self.entries.contains_key(txid) {
+        if self.graph.contains(txid) {
             return Err(RejectError::AlreadyInMempool);
         }
         Ok(())
     }
 
     fn check_standard(&self, tx: &Transaction) -> Result<(), RejectError> {
-        let policy = &self.policy;
+        let policy = self.policy;
         let found = tx.encoded_len() as u64;
         if found > policy.max_tx_size {
             let limit = policy.max_tx_size;
@@ -159,7 +181,7 @@ impl Pool {
     fn check_conflicts(&self, tx: &Transaction) -> Result<(), RejectError> {
         for input in &tx.inputs {
             let outpoint = input.previous_output;
-            if let Some(other) = self.spends.get(&outpoint) {
+            if let Some(other) = self.graph.spender(&outpoint) {
                 return Err(RejectError::Conflict {
                     outpoint,
                     other: *other,
@@ -167,28 +189,6 @@ impl Pool {
             }
         }
         Ok(())
-    }
-
-    /// Runs every admission check except script verification. `now` is in Unix seconds.
-    ///
-    /// # Errors
-    /// Returns the first check that fails.
-    pub fn check(
-        &self,
-        tx: Arc<Transaction>,
-        txid: Txid,
-        view: &ChainView<'_>,
-        now: u64,
-        local: bool,
-    ) -> Result<Candidate, RejectError> {
-        let arrival = Arrival {
-            time: now,
-            local,
-            relay: local,
-            kind: AdmissionKind::New,
-            max_fee_rate: None,
-        };
-        self.check_arrival(tx, txid, view, arrival, now)
     }
 
     pub(super) fn check_arrival(
@@ -230,7 +230,7 @@ impl Pool {
             return Err(RejectError::AlreadyKnown);
         }
         let coins = MempoolCoins {
-            pool: self,
+            graph: self.graph,
             view,
             package_coins,
         };
@@ -238,11 +238,11 @@ impl Pool {
         Ok(Candidate {
             txid,
             fee,
-            priority: self.priority_of(&txid),
+            priority: self.fee_deltas.get(&txid),
             size: tx.encoded_len() as u64,
             sigops: sigops(&tx),
             spent,
-            parents: self.parents_of(&tx),
+            parents: self.graph.parents_of(&tx),
             replaced: Replaced::default(),
             time: arrival.time,
             height: view.tip_height,
@@ -277,7 +277,7 @@ impl Pool {
             AdmissionKind::New => {
                 self.check_own_fee(candidate, now)?;
                 self.check_ancestors(parents, self.policy.max_ancestors)?;
-                let replaced = self.check_replacement(candidate)?;
+                let replaced = rbf::check_replacement(self.graph, self.policy, candidate)?;
                 self.check_chain_limits(parents, size, &replaced)?;
                 Ok(replaced)
             }
@@ -294,13 +294,6 @@ impl Pool {
         self.check_fee(sums.paid(), sums, now)
     }
 
-    fn parents_of(&self, tx: &Transaction) -> BTreeSet<Txid> {
-        let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
-        sources
-            .filter(|txid| self.entries.contains_key(txid))
-            .collect()
-    }
-
     /// Compares the modified fee in `sums` with both minimum rates. `fee` is used only in the
     /// error.
     fn check_fee(&self, fee: Amount, sums: &Package, now: u64) -> Result<(), RejectError> {
@@ -309,7 +302,10 @@ impl Pool {
             let required = amount(required);
             return Err(RejectError::FeeTooLow { fee, required });
         }
-        let required = fee_at(self.floor_at(now), sums.size);
+        let required = fee_at(
+            self.min_fee.rate_at(self.graph, self.policy, now),
+            sums.size,
+        );
         if sums.fee < required.into() {
             let required = amount(required);
             return Err(RejectError::BelowFloor { fee, required });
@@ -318,7 +314,7 @@ impl Pool {
     }
 
     fn check_ancestors(&self, parents: &BTreeSet<Txid>, limit: u64) -> Result<(), RejectError> {
-        let found = self.ancestors_of(parents).len() as u64 + 1;
+        let found = self.graph.ancestors_of(parents).len() as u64 + 1;
         if found > limit {
             return Err(RejectError::TooLongChain { found, limit });
         }
@@ -333,17 +329,17 @@ impl Pool {
         size: u64,
         replaced: &Replaced,
     ) -> Result<(), RejectError> {
-        let policy = &self.policy;
+        let policy = self.policy;
         let mut ancestor_size = size;
-        for txid in self.ancestors_of(parents) {
-            let Some(ancestor) = self.entries.get(&txid) else {
+        for txid in self.graph.ancestors_of(parents) {
+            let Some(ancestor) = self.graph.get(&txid) else {
                 continue;
             };
             ancestor_size += ancestor.own.size;
             let mut descendants = ancestor.descendants;
             if !replaced.all.is_empty() {
-                for evicted in self.descendants_of(&txid) {
-                    if let Some(evicted) = self.entries.get(&evicted)
+                for evicted in self.graph.descendants_of(&txid) {
+                    if let Some(evicted) = self.graph.get(&evicted)
                         && replaced.all.contains(&evicted.txid)
                     {
                         descendants.subtract(&evicted.own);
@@ -362,16 +358,6 @@ impl Pool {
         check_package_size(ancestor_size, policy.max_package_size)
     }
 
-    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
-    /// the ancestor and descendant limits.
-    pub fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
-        let in_mempool = parents.iter().filter(|txid| self.get(txid).is_some());
-        let parents: BTreeSet<Txid> = in_mempool.copied().collect();
-        self.check_ancestors(&parents, self.policy.max_ancestors)
-            .and_then(|()| self.check_chain_limits(&parents, size, &Replaced::default()))
-            .is_ok()
-    }
-
     /// Checks the ancestor and descendant limits for a parent and child with no other mempool
     /// relatives.
     pub(super) fn check_pair_limits(
@@ -379,7 +365,7 @@ impl Pool {
         parent: &Txid,
         sums: &Package,
     ) -> Result<(), RejectError> {
-        let (policy, found) = (&self.policy, sums.count);
+        let (policy, found) = (self.policy, sums.count);
         if found > policy.max_ancestors {
             let limit = policy.max_ancestors;
             return Err(RejectError::TooLongChain { found, limit });

@@ -1,32 +1,28 @@
-//! Transactions that wait for a block.
+//! The mempool: unconfirmed transactions, admission policy and block transaction selection.
 //!
-//! [`Pool`] is the state: pure, with the clock and the chain's coins as arguments, so that a simulator can run it. [`spawn`]
-//! starts the OS thread `mempool`, its one owner, which follows the chain's events; a [`MempoolHandle`] asks it. The thread ends
-//! with [`MempoolHandle::stop`] or with the last handle; whoever called [`spawn`] joins it by [`MempoolTask::join`].
+//! [`Pool`] holds the state. It takes the time and the chain's coins as arguments, so that a
+//! simulator can drive it. [`spawn`] starts the `mempool` thread, which owns the pool, follows
+//! chain events and serves [`MempoolHandle`]s. The thread exits on [`MempoolHandle::stop`] or when
+//! the last handle is dropped; join it with [`MempoolTask::join`].
 //!
-//! | where | what |
+//! | Module | Contents |
 //! |---|---|
-//! | `policy`, `rate` | what this node takes beyond the rules, fee rates |
-//! | `admission`, `error` | whether a transaction may enter, and why not |
-//! | `entry` | one transaction, as it comes and in the pool |
-//! | `pool` | the graph of them, with its sums and orders |
-//! | `addresses` | what is on the way to a key, and from it |
-//! | `replace` | what a transaction may push out |
-//! | `priority` | what an operator lets count for more |
-//! | `eviction` | the byte limit, the fee floor after it, expiry |
-//! | `reorg` | blocks that are connected and disconnected |
-//! | `select` | what a block takes |
-//! | `orphans` | what came before its parents |
-//! | `estimate` | the fee rate that gets into one of the next blocks |
-//! | `page` | what waits, told piece by piece |
-//! | `short_ids` | the transactions of an announced block |
-//! | `saved` | the file from one run to the next |
-//! | `handle`, `task` | the thread and how to ask it |
-//! | `waiting` | what readers find without asking it |
+//! | `pool` | [`Pool`], which combines the components below |
+//! | `graph`, `entry`, `addresses` | entries, their links and their indexes |
+//! | `policy`, `rate`, `priority` | limits, fee rates and fee deltas |
+//! | `admission`, `rbf`, `error` | admission checks, replace-by-fee and reject reasons |
+//! | `eviction` | the memory limit and the rolling minimum fee |
+//! | `reorg`, `orphanage` | transactions awaiting revalidation or a parent |
+//! | `block_assembly`, `fee_estimator` | block templates and fee estimates |
+//! | `pagination`, `short_ids` | lookups for mempool sync and compact blocks |
+//! | `persist` | the format of `mempool.dat` |
+//! | `service`, `read_view` | the thread, its handle, and lookups that bypass the thread |
 //!
 //! # Invariants
-//! No two transactions spend one coin. Every input is a coin of the chain or an output in the pool. Everything may be in the block
-//! after the tip. Nothing is in the active chain. The estimated memory is within the limit.
+//! - No two transactions spend the same coin.
+//! - Every input is in the UTXO set or is an output of a mempool transaction.
+//! - Every transaction is valid in the next block, and none is confirmed in the active chain.
+//! - Estimated memory use is within the limit.
 
 mod addresses;
 mod admission;
@@ -36,6 +32,7 @@ mod entry;
 mod error;
 mod eviction;
 mod fee_estimator;
+mod graph;
 mod orphanage;
 mod pagination;
 mod persist;

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::entry::Entry;
-use super::pool::Pool;
+use super::graph::TxGraph;
 use super::rate::{FeeRate, Rank};
 use crate::primitives::{Transaction, Txid};
 
@@ -54,67 +54,50 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-impl Pool {
-    /// Returns up to `max_bytes` of transactions in descending ancestor score, starting after the
-    /// cursor `after`, or from the top.
-    ///
-    /// Each transaction is preceded by its ancestors that have not been sent yet, so a peer that
-    /// processes pages in order never lacks a parent. An ancestor sent early may be repeated on a
-    /// later page. A transaction that, with its ancestors, exceeds a whole page is skipped and ends
-    /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
-    /// mempool's size.
-    pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
-        let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
-        let mut page = Page::default();
-        let mut sent = HashSet::new();
-        let mut bytes = 0;
-        let mut last = after;
-        for rank in self
-            .by_ancestor_score
-            .range((Bound::Unbounded, begin))
-            .rev()
-        {
-            let is_new = |entry: &&Entry| {
-                let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
-                !was_before && !sent.contains(&entry.txid)
+/// Implements [`Pool::page`](super::Pool::page).
+pub(super) fn page(graph: &TxGraph, after: Option<Cursor>, max_bytes: u64) -> Page {
+    let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
+    let mut page = Page::default();
+    let mut sent = HashSet::new();
+    let mut bytes = 0;
+    let mut last = after;
+    for rank in graph
+        .by_ancestor_score()
+        .range((Bound::Unbounded, begin))
+        .rev()
+    {
+        let is_new = |entry: &&Entry| {
+            let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
+            !was_before && !sent.contains(&entry.txid)
+        };
+        let package = graph.with_ancestors(&rank.txid);
+        let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
+        let size: u64 = package.iter().map(|entry| entry.own.size).sum();
+        if bytes + size > max_bytes {
+            let is_too_large = page.transactions.is_empty();
+            page.next = if is_too_large {
+                Some(Cursor(*rank))
+            } else {
+                last
             };
-            let package = self.with_ancestors(&rank.txid);
-            let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
-            let size: u64 = package.iter().map(|entry| entry.own.size).sum();
-            if bytes + size > max_bytes {
-                let is_too_large = page.transactions.is_empty();
-                page.next = if is_too_large {
-                    Some(Cursor(*rank))
-                } else {
-                    last
-                };
-                break;
-            }
-            last = Some(Cursor(*rank));
-            bytes += size;
-            for entry in package {
-                sent.insert(entry.txid);
-                let tx = Arc::clone(&entry.tx);
-                page.transactions.push((entry.txid, tx));
-            }
+            break;
         }
-        page
+        last = Some(Cursor(*rank));
+        bytes += size;
+        for entry in package {
+            sent.insert(entry.txid);
+            let tx = Arc::clone(&entry.tx);
+            page.transactions.push((entry.txid, tx));
+        }
     }
-
-    /// Returns a transaction and its in-mempool ancestors, parents before children.
-    fn with_ancestors(&self, txid: &Txid) -> Vec<&Entry> {
-        let parents = self.entries.get(txid).map(|entry| &entry.parents);
-        let mut package = parents.map_or_else(Vec::new, |parents| self.ancestors_of(parents));
-        package.push(*txid);
-        self.in_order(package.iter())
-    }
+    page
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mempool::Policy;
     use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
+    use crate::mempool::{Policy, Pool};
     use crate::primitives::Encode;
 
     /// Builds a mempool of independent transactions with rising fees, plus a chain of three whose
@@ -161,7 +144,7 @@ mod tests {
                     .sum();
                 assert!(bytes <= count * size);
                 for (txid, _) in &page.transactions {
-                    let parents = &model.pool.entries[txid].parents;
+                    let parents = &model.pool.graph().entries()[txid].parents;
                     assert!(parents.is_subset(&sent.iter().copied().collect()));
                     sent.insert(*txid);
                 }

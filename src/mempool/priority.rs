@@ -4,7 +4,9 @@
 //! paid or relayed. A delta can be set before its transaction arrives, and is removed when the
 //! transaction confirms.
 
-use super::pool::Pool;
+use std::collections::BTreeMap;
+
+use super::graph::TxGraph;
 use crate::primitives::{Amount, Txid};
 
 /// Maximum number of fee deltas, about a megabyte. Only the operator can add them, by RPC.
@@ -28,14 +30,16 @@ pub struct Priority {
     pub fee: Option<Amount>,
 }
 
-impl Pool {
-    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
-    /// mempool.
-    ///
-    /// # Errors
-    /// Returns [`TooManyPriorities`] if the limit on fee deltas has been reached.
-    pub fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
-        let before = self.priority_of(&txid);
+/// The nonzero fee deltas by txid (Bitcoin Core's `mapDeltas`).
+#[derive(Debug, Default)]
+pub(super) struct FeeDeltas {
+    priorities: BTreeMap<Txid, i64>,
+}
+
+impl FeeDeltas {
+    /// Adds to a transaction's delta, and returns its old and new value.
+    pub(super) fn add(&mut self, txid: Txid, delta: i64) -> Result<(i64, i64), TooManyPriorities> {
+        let before = self.get(&txid);
         let after = before.saturating_add(delta);
         if after == 0 {
             self.priorities.remove(&txid);
@@ -44,37 +48,27 @@ impl Pool {
         } else {
             self.priorities.insert(txid, after);
         }
-        let change = i128::from(after) - i128::from(before);
-        let Some(entry) = self.entries.get(&txid) else {
-            return Ok(());
-        };
-        let ancestors = self.ancestors_of(&entry.parents);
-        for ancestor in ancestors {
-            self.update(&ancestor, |entry| entry.descendants.fee += change);
-        }
-        for descendant in self.descendants_of(&txid) {
-            self.update(&descendant, |entry| entry.ancestors.fee += change);
-        }
-        self.update(&txid, |entry| {
-            entry.priority = after;
-            for sums in [&mut entry.own, &mut entry.ancestors, &mut entry.descendants] {
-                sums.fee += change;
-            }
-        });
-        Ok(())
+        Ok((before, after))
     }
 
-    /// The priority of a transaction; 0 for those that have none.
-    pub(super) fn priority_of(&self, txid: &Txid) -> i64 {
+    /// Returns a transaction's delta, or 0 if it has none.
+    pub(super) fn get(&self, txid: &Txid) -> i64 {
         self.priorities.get(txid).copied().unwrap_or(0)
     }
 
-    /// Every priority.
-    pub fn priorities(&self) -> Vec<Priority> {
+    pub(super) fn remove(&mut self, txid: &Txid) {
+        self.priorities.remove(txid);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.priorities.is_empty()
+    }
+
+    pub(super) fn list(&self, graph: &TxGraph) -> Vec<Priority> {
         let priority = |(txid, delta): (&Txid, &i64)| Priority {
             txid: *txid,
             delta: *delta,
-            fee: self.entries.get(txid).map(|entry| entry.fee),
+            fee: graph.get(txid).map(|entry| entry.fee),
         };
         self.priorities.iter().map(priority).collect()
     }

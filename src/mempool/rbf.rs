@@ -8,11 +8,13 @@
 
 use std::collections::BTreeSet;
 
+use super::admission::Validator;
 use super::entry::{Candidate, Package, Replaced};
 use super::error::RejectError;
-use super::pool::Pool;
+use super::graph::TxGraph;
+use super::policy::Policy;
 use super::rate::fee_at;
-use crate::chain::RemovalReason;
+
 use crate::primitives::{Amount, Transaction, Txid};
 
 /// Maximum transactions that one replacement may evict, including descendants (BIP125 rule 5;
@@ -36,188 +38,166 @@ pub(super) enum PairError {
     Child(RejectError),
 }
 
-impl Pool {
-    /// Checks the RBF rules for one transaction, and returns the transactions it would evict.
-    ///
-    /// # Errors
-    /// Returns the first rule that fails.
-    pub(super) fn check_replacement(&self, candidate: &Candidate) -> Result<Replaced, RejectError> {
-        let replaced = self.replaced_by(&[&candidate.tx])?;
-        if !replaced.direct.is_empty() {
-            self.check_parents(&candidate.parents, &replaced)?;
-            self.check_replacement_fee(candidate.fee, &candidate.sums(), &replaced)?;
-            self.check_descendant_rates(&candidate.sums(), &replaced)?;
+/// Checks the package RBF rules for a parent and a child, both of which have passed
+/// [`Validator::pre_checks`].
+///
+/// # Errors
+/// Returns the first rule that fails.
+pub(super) fn check_pair_replacement(
+    validator: &Validator<'_>,
+    parent: Candidate,
+    child: Candidate,
+    now: u64,
+) -> Result<Pair, PairError> {
+    let (graph, policy) = (validator.graph, validator.policy);
+    check_no_mempool_parents(&parent).map_err(PairError::Parent)?;
+    check_no_mempool_parents(&child).map_err(PairError::Child)?;
+    let replaced = replaced_by(graph, &[&parent.tx, &child.tx]);
+    let replaced = replaced.map_err(PairError::Parent)?;
+    let mut sums = parent.sums();
+    sums.add(&child.sums());
+    validator
+        .check_pair_limits(&parent.txid, &sums)
+        .and_then(|()| check_replacement_fee(graph, policy, sums.paid(), &sums, &replaced))
+        .and_then(|()| validator.check_package_fee(&sums, now))
+        .and_then(|()| check_child_pays(&parent.sums(), &sums))
+        .and_then(|()| check_descendant_rates(graph, &sums, &replaced))
+        .map_err(PairError::Child)?;
+    Ok(Pair {
+        parent,
+        child,
+        sums,
+        replaced,
+    })
+}
+
+/// Checks the RBF rules for one transaction, and returns the transactions it would evict.
+///
+/// # Errors
+/// Returns the first rule that fails.
+pub(super) fn check_replacement(
+    graph: &TxGraph,
+    policy: &Policy,
+    candidate: &Candidate,
+) -> Result<Replaced, RejectError> {
+    let replaced = replaced_by(graph, &[&candidate.tx])?;
+    if !replaced.direct.is_empty() {
+        check_parents(graph, &candidate.parents, &replaced)?;
+        check_replacement_fee(graph, policy, candidate.fee, &candidate.sums(), &replaced)?;
+        check_descendant_rates(graph, &candidate.sums(), &replaced)?;
+    }
+    Ok(replaced)
+}
+
+/// Finds the direct conflicts of `transactions` and their descendants, enforcing rule 5.
+fn replaced_by(graph: &TxGraph, transactions: &[&Transaction]) -> Result<Replaced, RejectError> {
+    let inputs = transactions.iter().flat_map(|tx| &tx.inputs);
+    let spenders = inputs.filter_map(|input| graph.spender(&input.previous_output));
+    let direct: BTreeSet<Txid> = spenders.copied().collect();
+    check_replaced_count(graph, &direct)?;
+    let mut all = direct.clone();
+    for txid in &direct {
+        all.extend(graph.descendants_of(txid));
+    }
+    Ok(Replaced { direct, all })
+}
+
+/// Rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
+/// twice.
+fn check_replaced_count(graph: &TxGraph, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
+    let conflicts = direct.iter().filter_map(|txid| graph.get(txid));
+    let found = conflicts.map(|entry| entry.descendants.count).sum();
+    let limit = MAX_REPLACED;
+    if found > limit {
+        return Err(RejectError::TooManyReplaced { found, limit });
+    }
+    Ok(())
+}
+
+/// Checks that the replacement spends from no transaction it evicts, and adds no new
+/// unconfirmed parent (rule 2). A new low-fee parent could keep the replacement from being
+/// mined.
+fn check_parents(
+    graph: &TxGraph,
+    parents: &BTreeSet<Txid>,
+    replaced: &Replaced,
+) -> Result<(), RejectError> {
+    let allowed: BTreeSet<&Txid> = replaced
+        .direct
+        .iter()
+        .filter_map(|txid| graph.get(txid))
+        .flat_map(|entry| &entry.parents)
+        .collect();
+    for parent in parents {
+        if replaced.all.contains(parent) {
+            return Err(RejectError::SpendsReplaced { parent: *parent });
         }
-        Ok(replaced)
-    }
-
-    /// Checks the package RBF rules for a parent and a child, both of which have passed
-    /// [`Validator::pre_checks`].
-    ///
-    /// # Errors
-    /// Returns the first rule that fails.
-    pub(super) fn check_pair_replacement(
-        &self,
-        parent: Candidate,
-        child: Candidate,
-        now: u64,
-    ) -> Result<Pair, PairError> {
-        check_no_mempool_parents(&parent).map_err(PairError::Parent)?;
-        check_no_mempool_parents(&child).map_err(PairError::Child)?;
-        let replaced = self.replaced_by(&[&parent.tx, &child.tx]);
-        let replaced = replaced.map_err(PairError::Parent)?;
-        let mut sums = parent.sums();
-        sums.add(&child.sums());
-        self.check_pair_limits(&parent.txid, &sums)
-            .and_then(|()| self.check_replacement_fee(sums.paid(), &sums, &replaced))
-            .and_then(|()| self.check_package_fee(&sums, now))
-            .and_then(|()| check_child_pays(&parent.sums(), &sums))
-            .and_then(|()| self.check_descendant_rates(&sums, &replaced))
-            .map_err(PairError::Child)?;
-        Ok(Pair {
-            parent,
-            child,
-            sums,
-            replaced,
-        })
-    }
-
-    /// Removes the transactions that a pair replaces and links the pair, without trimming.
-    pub(super) fn insert_pair(&mut self, pair: Pair) {
-        let Pair {
-            parent,
-            mut child,
-            replaced,
-            ..
-        } = pair;
-        self.remove_replaced(&replaced);
-        // The child was validated while its parent was not yet in the mempool.
-        let mut inputs = child.tx.inputs.iter();
-        if inputs.any(|input| input.previous_output.txid == parent.txid) {
-            child.parents.insert(parent.txid);
-        }
-        self.link(parent);
-        self.link(child);
-    }
-
-    pub(super) fn remove_replaced(&mut self, replaced: &Replaced) {
-        for txid in &replaced.direct {
-            self.remove_with_descendants(txid, RemovalReason::Replaced);
+        if !allowed.contains(parent) {
+            return Err(RejectError::NewUnconfirmed { parent: *parent });
         }
     }
+    Ok(())
+}
 
-    /// Finds the direct conflicts of `transactions` and their descendants, enforcing rule 5.
-    fn replaced_by(&self, transactions: &[&Transaction]) -> Result<Replaced, RejectError> {
-        let inputs = transactions.iter().flat_map(|tx| &tx.inputs);
-        let spenders = inputs.filter_map(|input| self.spends.get(&input.previous_output));
-        let direct: BTreeSet<Txid> = spenders.copied().collect();
-        self.check_replaced_count(&direct)?;
-        let mut all = direct.clone();
-        for txid in &direct {
-            all.extend(self.descendants_of(txid));
+/// Checks that the fee rate exceeds that of each direct conflict, and that the fee covers all
+/// evicted fees (rule 3) plus the replacement's own relay (rule 4). The comparison uses the
+/// modified fee in `sums`; `fee` is used only in the error.
+fn check_replacement_fee(
+    graph: &TxGraph,
+    policy: &Policy,
+    fee: Amount,
+    sums: &Package,
+    replaced: &Replaced,
+) -> Result<(), RejectError> {
+    for txid in &replaced.direct {
+        if let Some(entry) = graph.get(txid) {
+            check_rate(sums, txid, &entry.own)?;
         }
-        Ok(Replaced { direct, all })
     }
-
-    /// Rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
-    /// twice.
-    fn check_replaced_count(&self, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
-        let conflicts = direct.iter().filter_map(|txid| self.entries.get(txid));
-        let found = conflicts.map(|entry| entry.descendants.count).sum();
-        let limit = MAX_REPLACED;
-        if found > limit {
-            return Err(RejectError::TooManyReplaced { found, limit });
-        }
-        Ok(())
+    let evicted = replaced.all.iter().filter_map(|txid| graph.get(txid));
+    let evicted_fees: i128 = evicted.map(|entry| entry.own.fee).sum();
+    let required = evicted_fees + i128::from(fee_at(policy.incremental_fee, sums.size));
+    if sums.fee < required {
+        let required = u64::try_from(required)
+            .ok()
+            .and_then(|units| Amount::from_units(units).ok());
+        return Err(RejectError::ReplacementFee {
+            fee,
+            required: required.unwrap_or(Amount::MAX),
+        });
     }
+    Ok(())
+}
 
-    /// Checks that the replacement spends from no transaction it evicts, and adds no new
-    /// unconfirmed parent (rule 2). A new low-fee parent could keep the replacement from being
-    /// mined.
-    fn check_parents(
-        &self,
-        parents: &BTreeSet<Txid>,
-        replaced: &Replaced,
-    ) -> Result<(), RejectError> {
-        let allowed: BTreeSet<&Txid> = replaced
-            .direct
-            .iter()
-            .filter_map(|txid| self.entries.get(txid))
-            .flat_map(|entry| &entry.parents)
-            .collect();
-        for parent in parents {
-            if replaced.all.contains(parent) {
-                return Err(RejectError::SpendsReplaced { parent: *parent });
+/// Checks that the fee rate also exceeds the rate at which each evicted descendant would be
+/// mined. Otherwise a large transaction with slightly higher total fees could evict a CPFP
+/// package that is more profitable to mine.
+///
+/// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
+/// fails or at best ties that check, but not vice versa.
+fn check_descendant_rates(
+    graph: &TxGraph,
+    sums: &Package,
+    replaced: &Replaced,
+) -> Result<(), RejectError> {
+    let rate = sums.rate();
+    for txid in replaced.all.difference(&replaced.direct) {
+        let Some(entry) = graph.get(txid) else {
+            continue;
+        };
+        let mut package = entry.own;
+        for ancestor in graph.ancestors_of(&entry.parents) {
+            // Skip a surviving ancestor that pays at least the replacement's rate: it would be
+            // mined first anyway.
+            if let Some(ancestor) = graph.get(&ancestor)
+                && (replaced.all.contains(&ancestor.txid) || ancestor.own.rate() < rate)
+            {
+                package.add(&ancestor.own);
             }
-            if !allowed.contains(parent) {
-                return Err(RejectError::NewUnconfirmed { parent: *parent });
-            }
         }
-        Ok(())
+        check_rate(sums, txid, &package)?;
     }
-
-    /// Checks that the fee rate exceeds that of each direct conflict, and that the fee covers all
-    /// evicted fees (rule 3) plus the replacement's own relay (rule 4). The comparison uses the
-    /// modified fee in `sums`; `fee` is used only in the error.
-    fn check_replacement_fee(
-        &self,
-        fee: Amount,
-        sums: &Package,
-        replaced: &Replaced,
-    ) -> Result<(), RejectError> {
-        for txid in &replaced.direct {
-            if let Some(entry) = self.entries.get(txid) {
-                check_rate(sums, txid, &entry.own)?;
-            }
-        }
-        let evicted = replaced
-            .all
-            .iter()
-            .filter_map(|txid| self.entries.get(txid));
-        let evicted_fees: i128 = evicted.map(|entry| entry.own.fee).sum();
-        let required = evicted_fees + i128::from(fee_at(self.policy.incremental_fee, sums.size));
-        if sums.fee < required {
-            let required = u64::try_from(required)
-                .ok()
-                .and_then(|units| Amount::from_units(units).ok());
-            return Err(RejectError::ReplacementFee {
-                fee,
-                required: required.unwrap_or(Amount::MAX),
-            });
-        }
-        Ok(())
-    }
-
-    /// Checks that the fee rate also exceeds the rate at which each evicted descendant would be
-    /// mined. Otherwise a large transaction with slightly higher total fees could evict a CPFP
-    /// package that is more profitable to mine.
-    ///
-    /// This is weaker than Bitcoin Core's `ImprovesFeerateDiagram`: a replacement rejected here
-    /// fails or at best ties that check, but not vice versa.
-    fn check_descendant_rates(
-        &self,
-        sums: &Package,
-        replaced: &Replaced,
-    ) -> Result<(), RejectError> {
-        let rate = sums.rate();
-        for txid in replaced.all.difference(&replaced.direct) {
-            let Some(entry) = self.entries.get(txid) else {
-                continue;
-            };
-            let mut package = entry.own;
-            for ancestor in self.ancestors_of(&entry.parents) {
-                // Skip a surviving ancestor that pays at least the replacement's rate: it would be
-                // mined first anyway.
-                if let Some(ancestor) = self.entries.get(&ancestor)
-                    && (replaced.all.contains(&ancestor.txid) || ancestor.own.rate() < rate)
-                {
-                    package.add(&ancestor.own);
-                }
-            }
-            check_rate(sums, txid, &package)?;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Checks that the fee rate of `sums` exceeds that of `other`, the package in which `txid` would be

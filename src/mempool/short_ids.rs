@@ -4,19 +4,20 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
 use std::sync::Arc;
 
-use super::pool::Pool;
+use super::graph::TxGraph;
 use crate::primitives::{ShortId, ShortIdKey, Transaction};
 
-impl Pool {
-    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
-    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
-    pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
-        let candidates = self.entries.iter();
-        unambiguous(
-            ids,
-            candidates.map(|(txid, entry)| (key.short_id(txid), &entry.tx)),
-        )
-    }
+/// Implements [`Pool::by_short_ids`](super::Pool::by_short_ids).
+pub(super) fn by_short_ids(
+    graph: &TxGraph,
+    key: &ShortIdKey,
+    ids: &[ShortId],
+) -> Vec<Option<Arc<Transaction>>> {
+    let candidates = graph.entries().iter();
+    unambiguous(
+        ids,
+        candidates.map(|(txid, entry)| (key.short_id(txid), &entry.tx)),
+    )
 }
 
 fn unambiguous<'a>(

@@ -164,6 +164,7 @@ mod tests {
     use super::*;
     use crate::mempool::Policy;
     use crate::mempool::block_assembly::items::{self, CostModel};
+    use crate::mempool::block_assembly::window::window;
     use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
 
     /// If the work budget runs out within a cluster, the remainder can have a higher fee rate than
@@ -185,10 +186,10 @@ mod tests {
         for tx in parents.iter().chain(&children) {
             model.submit(tx).unwrap();
         }
-        let window = model.pool.window(u64::MAX, u64::MAX);
+        let window = window(model.pool.graph(), u64::MAX, u64::MAX);
         let whole = Capacity {
-            bytes: model.pool.total.size,
-            sigops: model.pool.total.sigops,
+            bytes: model.pool.graph().total().size,
+            sigops: model.pool.graph().total().sigops,
         };
         let capacity = Capacity {
             bytes: whole.bytes - 1,

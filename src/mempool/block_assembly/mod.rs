@@ -22,7 +22,7 @@ mod window;
 use std::sync::Arc;
 
 use super::entry::Entry;
-use super::pool::Pool;
+use super::graph::TxGraph;
 use crate::primitives::{Amount, BlockHash, Transaction, Txid};
 use chunks::{fill, take};
 use items::{Capacity, CostModel};
@@ -51,27 +51,29 @@ pub struct TemplateTransactions {
     pub transactions: Vec<TemplateTx>,
 }
 
-impl Pool {
-    /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
-    /// children. Packages with a negative modified fee are excluded.
-    pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
-        let capacity = Capacity {
-            bytes: max_bytes,
-            sigops: max_sigops,
-        };
-        let window = self.window(max_bytes.saturating_mul(2), max_bytes);
-        let chosen = choose(window, capacity);
-        let transactions = chosen.into_iter().map(|entry| TemplateTx {
-            tx: Arc::clone(&entry.tx),
-            txid: entry.txid,
-            fee: entry.fee,
-            sigops: entry.own.sigops,
-            size: entry.own.size,
-        });
-        TemplateTransactions {
-            tip: self.tip,
-            transactions: transactions.collect(),
-        }
+/// Implements [`Pool::template`](super::Pool::template).
+pub(super) fn template(
+    graph: &TxGraph,
+    tip: BlockHash,
+    max_bytes: u64,
+    max_sigops: u64,
+) -> TemplateTransactions {
+    let capacity = Capacity {
+        bytes: max_bytes,
+        sigops: max_sigops,
+    };
+    let window = window::window(graph, max_bytes.saturating_mul(2), max_bytes);
+    let chosen = choose(window, capacity);
+    let transactions = chosen.into_iter().map(|entry| TemplateTx {
+        tx: Arc::clone(&entry.tx),
+        txid: entry.txid,
+        fee: entry.fee,
+        sigops: entry.own.sigops,
+        size: entry.own.size,
+    });
+    TemplateTransactions {
+        tip,
+        transactions: transactions.collect(),
     }
 }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::mempool::entry::{Entry, Package, mining_rate};
-use crate::mempool::pool::Pool;
+use crate::mempool::graph::TxGraph;
 use crate::mempool::rate::Rank;
 use crate::primitives::Txid;
 
@@ -27,45 +27,43 @@ struct Selection<'a> {
     size: u64,
 }
 
-impl Pool {
-    /// Selects the best packages until they reach both `bytes` and [`MIN_TRANSACTIONS`], or the
-    /// mempool is exhausted. Packages larger than `max_package` bytes or with a negative modified
-    /// fee are excluded.
-    pub(super) fn window(&self, bytes: u64, max_package: u64) -> Vec<&Entry> {
-        let mut selection = Selection::default();
-        let mut untouched = self.by_ancestor_score.iter().rev().peekable();
-        while selection.size < bytes || selection.chosen.len() < MIN_TRANSACTIONS {
-            while untouched
-                .next_if(|rank| selection.should_skip(&rank.txid))
-                .is_some()
-            {}
-            let touched = selection.order.last();
-            let best = match (untouched.peek(), touched) {
-                (Some(first), Some(second)) => **first.max(&second),
-                (Some(first), None) => **first,
-                (None, Some(second)) => *second,
-                (None, None) => break,
-            };
-            if best.rate.is_negative() {
-                break;
-            }
-            if untouched.peek() == Some(&&best) {
-                untouched.next();
-            }
-            let Some(entry) = self.entries.get(&best.txid) else {
-                continue;
-            };
-            selection.order.remove(&best);
-            let needed = selection.needed.get(&best.txid);
-            let package = needed.copied().unwrap_or(entry.ancestors);
-            if package.size > max_package {
-                selection.too_large.insert(best.txid);
-                continue;
-            }
-            selection.take(self, entry, &package);
+/// Selects the best packages until they reach both `bytes` and [`MIN_TRANSACTIONS`], or the
+/// mempool is exhausted. Packages larger than `max_package` bytes or with a negative modified
+/// fee are excluded.
+pub(super) fn window(graph: &TxGraph, bytes: u64, max_package: u64) -> Vec<&Entry> {
+    let mut selection = Selection::default();
+    let mut untouched = graph.by_ancestor_score().iter().rev().peekable();
+    while selection.size < bytes || selection.chosen.len() < MIN_TRANSACTIONS {
+        while untouched
+            .next_if(|rank| selection.should_skip(&rank.txid))
+            .is_some()
+        {}
+        let touched = selection.order.last();
+        let best = match (untouched.peek(), touched) {
+            (Some(first), Some(second)) => **first.max(&second),
+            (Some(first), None) => **first,
+            (None, Some(second)) => *second,
+            (None, None) => break,
+        };
+        if best.rate.is_negative() {
+            break;
         }
-        selection.chosen
+        if untouched.peek() == Some(&&best) {
+            untouched.next();
+        }
+        let Some(entry) = graph.get(&best.txid) else {
+            continue;
+        };
+        selection.order.remove(&best);
+        let needed = selection.needed.get(&best.txid);
+        let package = needed.copied().unwrap_or(entry.ancestors);
+        if package.size > max_package {
+            selection.too_large.insert(best.txid);
+            continue;
+        }
+        selection.take(graph, entry, &package);
     }
+    selection.chosen
 }
 
 impl<'a> Selection<'a> {
@@ -76,17 +74,17 @@ impl<'a> Selection<'a> {
     }
 
     /// Selects a package, parents first, and updates the scores of its descendants.
-    fn take(&mut self, pool: &'a Pool, entry: &'a Entry, package: &Package) {
+    fn take(&mut self, graph: &'a TxGraph, entry: &'a Entry, package: &Package) {
         self.size += package.size;
         if entry.parents.is_empty() && entry.children.is_empty() {
             self.chosen.push(entry);
             return;
         }
-        let ancestors = pool.ancestors_of(&entry.parents);
+        let ancestors = graph.ancestors_of(&entry.parents);
         let mut group: Vec<&Entry> = ancestors
             .iter()
             .filter(|txid| !self.taken.contains(*txid))
-            .filter_map(|txid| pool.entries.get(txid))
+            .filter_map(|txid| graph.get(txid))
             .collect();
         group.push(entry);
         group.sort_by_key(|entry| (entry.ancestors.count, entry.arrival));
@@ -98,18 +96,18 @@ impl<'a> Selection<'a> {
             }
         }
         for entry in &group {
-            self.release_descendants(pool, entry);
+            self.release_descendants(graph, entry);
         }
         self.chosen.extend(group);
     }
 
     /// Subtracts a selected transaction from its descendants' ancestor totals.
-    fn release_descendants(&mut self, pool: &'a Pool, taken: &Entry) {
-        for descendant in pool.descendants_of(&taken.txid) {
+    fn release_descendants(&mut self, graph: &'a TxGraph, taken: &Entry) {
+        for descendant in graph.descendants_of(&taken.txid) {
             if self.taken.contains(&descendant) || self.too_large.contains(&descendant) {
                 continue;
             }
-            let Some(entry) = pool.entries.get(&descendant) else {
+            let Some(entry) = graph.get(&descendant) else {
                 continue;
             };
             let needed = self.needed.entry(descendant).or_insert(entry.ancestors);

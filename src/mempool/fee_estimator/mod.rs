@@ -9,7 +9,8 @@ mod persist;
 
 use std::collections::HashMap;
 
-use super::pool::Pool;
+use super::graph::TxGraph;
+use super::policy::Policy;
 use crate::primitives::Txid;
 
 /// The highest confirmation target tracked, in blocks.
@@ -97,6 +98,32 @@ impl Default for Estimator {
 }
 
 impl Estimator {
+    /// Combines the history with the current backlog.
+    /// See [`Pool::estimate_fee`](super::Pool::estimate_fee).
+    pub(super) fn estimate(
+        &self,
+        graph: &TxGraph,
+        policy: &Policy,
+        min_fee_rate: u64,
+        target: u32,
+        max_block_size: u32,
+    ) -> Option<FeeEstimate> {
+        let target = target.clamp(1, MAX_TARGET);
+        let minimum = min_fee_rate
+            .max(policy.min_relay_fee)
+            .max(policy.incremental_fee);
+        let backlog = backlog_rate(graph, policy, u64::from(target) * u64::from(max_block_size));
+        let history = self.estimate_from_history(target);
+        if history.is_none() && backlog.is_none() {
+            return None;
+        }
+        let rate = history.map(|found| found.rate).max(backlog).unwrap_or(0);
+        Some(FeeEstimate {
+            rate: rate.max(minimum),
+            blocks: history.map_or(target, |found| found.blocks),
+        })
+    }
+
     /// Lowers the loaded height to the tip's `height`, in case the chain is shorter than in the
     /// previous run.
     pub(super) fn resume_at(&mut self, height: u32) {
@@ -227,50 +254,21 @@ impl Estimator {
     }
 }
 
-impl Pool {
-    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes.
-    /// Returns `None` if there is not enough data.
-    ///
-    /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
-    /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
-    /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
-    pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
-        let target = target.clamp(1, MAX_TARGET);
-        let minimum = self
-            .floor_at(now)
-            .max(self.policy.min_relay_fee)
-            .max(self.policy.incremental_fee);
-        let backlog = self.backlog_rate(u64::from(target) * u64::from(max_block_size));
-        let history = self.estimator.estimate_from_history(target);
-        if history.is_none() && backlog.is_none() {
-            return None;
-        }
-        let rate = history.map(|found| found.rate).max(backlog).unwrap_or(0);
-        Some(FeeEstimate {
-            rate: rate.max(minimum),
-            blocks: history.map_or(target, |found| found.blocks),
-        })
+/// Returns a fee rate that outbids all but the best `capacity` bytes of the mempool, or `None`
+/// if the whole mempool fits.
+fn backlog_rate(graph: &TxGraph, policy: &Policy, capacity: u64) -> Option<u64> {
+    if graph.total().size <= capacity {
+        return None;
     }
-
-    /// Returns a fee rate that outbids all but the best `capacity` bytes of the mempool, or `None`
-    /// if the whole mempool fits.
-    fn backlog_rate(&self, capacity: u64) -> Option<u64> {
-        if self.total.size <= capacity {
-            return None;
+    let mut size = 0;
+    for rank in graph.by_ancestor_score().iter().rev() {
+        size += graph.get(&rank.txid).map_or(0, |entry| entry.own.size);
+        if size > capacity {
+            let step = policy.incremental_fee;
+            return Some(rank.rate.per_kilobyte().saturating_add(step));
         }
-        let mut size = 0;
-        for rank in self.by_ancestor_score.iter().rev() {
-            size += self
-                .entries
-                .get(&rank.txid)
-                .map_or(0, |entry| entry.own.size);
-            if size > capacity {
-                let step = self.policy.incremental_fee;
-                return Some(rank.rate.per_kilobyte().saturating_add(step));
-            }
-        }
-        None
     }
+    None
 }
 
 fn bucket_of(rate: u64) -> usize {

@@ -1,19 +1,29 @@
-//! The graph of waiting transactions, with its sums and its two orders.
+//! [`Pool`], which combines the mempool's components and records their changes as events.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
-use std::ops::Range;
+mod chain_updates;
+
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::addresses::AddressIndex;
-use super::entry::{Candidate, Entry, EntryInfo, Package};
+use super::addresses::AddressDelta;
+use super::admission::{self, ChainView, Validator};
+use super::block_assembly::{self, TemplateTransactions};
+use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, Replaced};
 use super::error::RejectError;
 use super::eviction::RollingMinFee;
-use super::fee_estimator::Estimator;
+use super::fee_estimator::{Estimator, FeeEstimate};
+use super::graph::{TxGraph, parents_first};
+use super::pagination::{self, Cursor, Page};
 use super::policy::Policy;
-use super::rate::Rank;
+use super::priority::{FeeDeltas, Priority, TooManyPriorities};
+use super::rbf::Pair;
 use super::reorg::ReorgQueue;
+use super::short_ids;
 use crate::chain::{MempoolEvent, RemovalReason};
-use crate::primitives::{Amount, BlockHash, OutPoint, Transaction, Txid};
+use crate::consensus::ChainSpec;
+use crate::primitives::{
+    Amount, BlockHash, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
+};
 
 /// Mempool statistics, as reported by `getmempoolinfo`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,58 +48,36 @@ pub struct MempoolInfo {
     pub incremental_fee: u64,
 }
 
-/// The waiting transactions.
+/// The mempool's state. It does no I/O: the time and the chain's coins are passed in.
 ///
-/// Every change is recorded as an event; the owner takes them by [`Pool::take_events`] and publishes them.
+/// Every change is recorded as an event, which the owner collects with [`Pool::take_events`].
 #[derive(Debug)]
 pub struct Pool {
-    pub(super) policy: Policy,
-    pub(super) entries: HashMap<Txid, Entry>,
-    /// Which transaction spends a coin.
-    pub(super) spends: HashMap<OutPoint, Txid>,
-    /// Whom the transactions pay, and whose coins they spend.
-    pub(super) keys: AddressIndex,
-    /// The order of mining, the best last.
-    pub(super) by_ancestor_score: BTreeSet<Rank>,
-    /// The order of keeping, the first to go first.
-    pub(super) by_descendant_score: BTreeSet<Rank>,
-    /// The numbers given to transactions in the order of arrival. Those that come back from the chain are put before all others.
-    pub(super) arrivals: Range<i64>,
-    /// Sums over all entries, as they pay.
-    pub(super) total: Package,
-    pub(super) usage: u64,
-    pub(super) floor: RollingMinFee,
-    /// By how much fees count for more, of what waits and of what may come.
-    pub(super) priorities: BTreeMap<Txid, i64>,
-    /// Blocks that were disconnected and whose transactions have not come back yet.
-    pub(super) returned: ReorgQueue,
-    /// The latest of those made on this node that a block took, the oldest first.
-    pub(super) local_confirmed: VecDeque<Txid>,
-    pub(super) tip: BlockHash,
+    policy: Policy,
+    graph: TxGraph,
+    min_fee: RollingMinFee,
+    fee_deltas: FeeDeltas,
+    reorg: ReorgQueue,
+    /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
+    local_confirmed: VecDeque<Txid>,
+    tip: BlockHash,
     pub(super) estimator: Estimator,
-    /// Whether the file of the last run has been taken in.
+    /// Whether loading of the saved mempool has finished.
     pub(super) is_loaded: bool,
-    pub(super) events: Vec<MempoolEvent>,
-    /// How many were taken before.
+    events: Vec<MempoolEvent>,
+    /// Number of events already collected.
     events_taken: u64,
 }
 
 impl Pool {
-    /// An empty pool above `tip`.
+    /// Creates an empty mempool on top of `tip`.
     pub fn new(policy: Policy, tip: BlockHash) -> Self {
         Self {
             policy,
-            entries: HashMap::new(),
-            spends: HashMap::new(),
-            keys: AddressIndex::default(),
-            by_ancestor_score: BTreeSet::new(),
-            by_descendant_score: BTreeSet::new(),
-            arrivals: 0..0,
-            total: Package::default(),
-            usage: 0,
-            floor: RollingMinFee::default(),
-            priorities: BTreeMap::new(),
-            returned: ReorgQueue::default(),
+            graph: TxGraph::default(),
+            min_fee: RollingMinFee::default(),
+            fee_deltas: FeeDeltas::default(),
+            reorg: ReorgQueue::default(),
             local_confirmed: VecDeque::new(),
             tip,
             estimator: Estimator::default(),
@@ -97,6 +85,53 @@ impl Pool {
             events: Vec::new(),
             events_taken: 0,
         }
+    }
+
+    pub(super) const fn graph(&self) -> &TxGraph {
+        &self.graph
+    }
+
+    pub(super) const fn policy(&self) -> &Policy {
+        &self.policy
+    }
+
+    pub(super) fn priority_of(&self, txid: &Txid) -> i64 {
+        self.fee_deltas.get(txid)
+    }
+
+    pub(super) const fn validator(&self) -> Validator<'_> {
+        Validator {
+            graph: &self.graph,
+            policy: &self.policy,
+            fee_deltas: &self.fee_deltas,
+            min_fee: &self.min_fee,
+        }
+    }
+
+    fn rolling_min_fee(&self, now: u64) -> u64 {
+        self.min_fee.rate_at(&self.graph, &self.policy, now)
+    }
+
+    /// Adds a transaction tentatively, without trimming or events. Follow with
+    /// [`Self::finish_insert`] or [`Self::unlink`].
+    pub(super) fn link(&mut self, candidate: Candidate) {
+        self.graph.link(candidate);
+    }
+
+    /// Undoes [`Self::link`].
+    pub(super) fn unlink(&mut self, txid: &Txid) {
+        self.graph.unlink(txid);
+    }
+
+    /// Evicts transactions until memory use is within the limit, and returns their txids.
+    fn trim_to_size(&mut self, now: u64) -> Vec<Txid> {
+        let evicted = self
+            .min_fee
+            .trim_to_size(&mut self.graph, &self.policy, now);
+        for txid in &evicted {
+            self.estimator.dropped(txid);
+        }
+        evicted
     }
 
     /// Returns the tip that the entries were validated against.
@@ -126,9 +161,9 @@ impl Pool {
     pub fn insert(&mut self, candidate: Candidate, now: u64) -> Result<(), RejectError> {
         let txid = candidate.txid;
         self.remove_replaced(&candidate.replaced);
-        self.link(candidate);
+        self.graph.link(candidate);
         self.finish_insert(&[txid], now);
-        if self.entries.contains_key(&txid) {
+        if self.graph.contains(&txid) {
             Ok(())
         } else {
             Err(RejectError::Full)
@@ -139,7 +174,7 @@ impl Pool {
     /// the additions that remain and for older entries that were evicted.
     pub(super) fn finish_insert(&mut self, added: &[Txid], now: u64) {
         let evicted = self.trim_to_size(now);
-        for entry in added.iter().filter_map(|txid| self.entries.get(txid)) {
+        for entry in added.iter().filter_map(|txid| self.graph.get(txid)) {
             if entry.parents.is_empty() {
                 let rate = entry.base_totals().rate().per_kilobyte();
                 self.estimator.arrived(entry.txid, rate, entry.height);
@@ -155,207 +190,62 @@ impl Pool {
         }));
     }
 
-    /// Adds a transaction as the latest arrival.
-    pub(super) fn link(&mut self, candidate: Candidate) {
-        let number = self.next_arrival();
-        self.link_at(candidate, number);
-    }
-
-    pub(super) const fn next_arrival(&mut self) -> i64 {
-        self.arrivals.end += 1;
-        self.arrivals.end - 1
-    }
-
-    /// Adds a transaction at a given position in the arrival order.
-    pub(super) fn link_at(&mut self, candidate: Candidate, arrival: i64) {
-        let mut entry = Entry::new(candidate, arrival);
-        let ancestors = self.ancestors_of(&entry.parents);
-        for ancestor in &ancestors {
-            let own = self.entries[ancestor].own;
-            entry.ancestors.add(&own);
-            self.update(ancestor, |ancestor| ancestor.descendants.add(&entry.own));
-        }
-        for parent in &entry.parents {
-            if let Some(parent) = self.entries.get_mut(parent) {
-                parent.children.insert(entry.txid);
-            }
-        }
-        for outpoint in entry.outpoints() {
-            self.spends.insert(outpoint, entry.txid);
-        }
-        self.keys.insert(&entry);
-        self.by_ancestor_score.insert(entry.mining_rank());
-        self.by_descendant_score.insert(entry.eviction_rank());
-        self.total.add(&entry.base_totals());
-        self.usage += entry.usage();
-        self.entries.insert(entry.txid, entry);
-    }
-
-    /// Removes one transaction and updates its relatives' totals. Its descendants stay.
-    ///
-    /// The transaction must not have both ancestors and descendants left, or their totals become
-    /// wrong. Callers therefore remove descendants first, or, for a confirmed transaction,
-    /// ancestors first.
-    pub(super) fn unlink(&mut self, txid: &Txid) -> Option<Entry> {
-        let descendants = self.descendants_of(txid);
-        let entry = self.entries.remove(txid)?;
-        self.by_ancestor_score.remove(&entry.mining_rank());
-        self.by_descendant_score.remove(&entry.eviction_rank());
-        for ancestor in self.ancestors_of(&entry.parents) {
-            self.update(&ancestor, |ancestor| {
-                ancestor.descendants.subtract(&entry.own)
-            });
-        }
-        for descendant in descendants {
-            self.update(&descendant, |descendant| {
-                descendant.ancestors.subtract(&entry.own)
-            });
-        }
-        for parent in &entry.parents {
-            if let Some(parent) = self.entries.get_mut(parent) {
-                parent.children.remove(txid);
-            }
-        }
-        for child in &entry.children {
-            if let Some(child) = self.entries.get_mut(child) {
-                child.parents.remove(txid);
-            }
-        }
-        for outpoint in entry.outpoints() {
-            self.spends.remove(&outpoint);
-        }
-        self.keys.remove(&entry);
-        self.total.subtract(&entry.base_totals());
-        self.usage -= entry.usage();
-        Some(entry)
-    }
-
-    /// Removes a transaction and its descendants, and returns their txids.
-    pub(super) fn unlink_with_descendants(&mut self, txid: &Txid) -> Vec<Txid> {
-        let mut all = self.descendants_of(txid);
-        all.push(*txid);
-        // A child has more ancestors than its parent, so this removes children first.
-        all.sort_by_key(|txid| {
-            std::cmp::Reverse(self.entries.get(txid).map(|entry| entry.ancestors.count))
-        });
-        all.retain(|txid| self.unlink(txid).is_some());
-        for txid in &all {
-            self.estimator.dropped(txid);
-        }
-        all
-    }
-
-    pub(super) fn remove_with_descendants(&mut self, txid: &Txid, reason: RemovalReason) {
-        for txid in self.unlink_with_descendants(txid) {
+    fn remove_with_descendants(&mut self, txid: &Txid, reason: RemovalReason) {
+        for txid in self.graph.unlink_with_descendants(txid) {
+            self.estimator.dropped(&txid);
             self.events.push(MempoolEvent::Removed { txid, reason });
         }
     }
 
-    /// Applies `change` to an entry's totals and repositions the entry in both score indexes.
-    pub(super) fn update(&mut self, txid: &Txid, change: impl FnOnce(&mut Entry)) {
-        let Some(entry) = self.entries.get_mut(txid) else {
-            return;
-        };
-        let before = (entry.mining_rank(), entry.eviction_rank());
-        change(entry);
-        let after = (entry.mining_rank(), entry.eviction_rank());
-        self.by_ancestor_score.remove(&before.0);
-        self.by_ancestor_score.insert(after.0);
-        self.by_descendant_score.remove(&before.1);
-        self.by_descendant_score.insert(after.1);
-    }
-
-    /// Returns `parents` and all their in-mempool ancestors.
-    pub(super) fn ancestors_of(&self, parents: &BTreeSet<Txid>) -> Vec<Txid> {
-        self.traverse(parents, |entry| &entry.parents)
-    }
-
-    /// Returns a transaction's in-mempool descendants, excluding itself.
-    pub(super) fn descendants_of(&self, txid: &Txid) -> Vec<Txid> {
-        let children = self.entries.get(txid).map(|entry| &entry.children);
-        children.map_or_else(Vec::new, |children| {
-            self.traverse(children, |entry| &entry.children)
-        })
-    }
-
-    fn traverse(
-        &self,
-        start: &BTreeSet<Txid>,
-        next: impl Fn(&Entry) -> &BTreeSet<Txid>,
-    ) -> Vec<Txid> {
-        let mut found: Vec<Txid> = start.iter().copied().collect();
-        let mut seen: HashSet<Txid> = start.iter().copied().collect();
-        let mut at = 0;
-        while let Some(txid) = found.get(at) {
-            at += 1;
-            let Some(entry) = self.entries.get(txid) else {
-                continue;
-            };
-            let new = next(entry).iter().filter(|txid| seen.insert(**txid));
-            found.extend(new.copied().collect::<Vec<_>>());
-        }
-        found
-    }
-
     /// Returns a transaction if it is in the mempool.
     pub fn get(&self, txid: &Txid) -> Option<&Arc<Transaction>> {
-        self.entries.get(txid).map(|entry| &entry.tx)
+        self.graph.get(txid).map(|entry| &entry.tx)
     }
 
     /// Returns the details of a mempool transaction.
     pub fn entry(&self, txid: &Txid) -> Option<EntryInfo> {
-        self.entries.get(txid).map(Entry::info)
+        self.graph.get(txid).map(Entry::info)
     }
 
     /// Returns a transaction's in-mempool ancestors, parents before children.
     pub fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
-        let entry = self.entries.get(txid)?;
-        Some(self.infos(&self.ancestors_of(&entry.parents)))
+        let entry = self.graph.get(txid)?;
+        Some(self.infos(&self.graph.ancestors_of(&entry.parents)))
     }
 
     /// Returns a transaction's in-mempool descendants, parents before children.
     pub fn descendants(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
-        self.entries.get(txid)?;
-        Some(self.infos(&self.descendants_of(txid)))
+        self.graph.get(txid)?;
+        Some(self.infos(&self.graph.descendants_of(txid)))
     }
 
     fn infos(&self, txids: &[Txid]) -> Vec<EntryInfo> {
-        let entries = self.in_order(txids.iter());
+        let entries = self.graph.in_order(txids.iter());
         entries.into_iter().map(Entry::info).collect()
-    }
-
-    /// Returns the entries for `txids`, parents before children, with ties in arrival order.
-    pub(super) fn in_order<'a>(&self, txids: impl Iterator<Item = &'a Txid>) -> Vec<&Entry> {
-        parents_first(txids.filter_map(|txid| self.entries.get(txid)))
-    }
-
-    /// Returns the totals for a set of mempool transactions.
-    pub(super) fn sums(&self, txids: &[Txid]) -> Package {
-        let entries = txids.iter().filter_map(|txid| self.entries.get(txid));
-        entries.fold(Package::default(), |mut sums, entry| {
-            sums.add(&entry.own);
-            sums
-        })
     }
 
     /// Returns the mempool transaction that spends an outpoint.
     pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
-        self.spends.get(outpoint).copied()
+        self.graph.spender(outpoint).copied()
     }
 
     /// Returns the number of transactions.
     pub fn len(&self) -> usize {
-        self.entries.len()
+        self.graph.len()
     }
 
     /// Returns whether the mempool is empty.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.graph.is_empty()
     }
 
     /// Returns all txids, highest ancestor score first.
     pub fn ids(&self) -> impl Iterator<Item = Txid> {
-        self.by_ancestor_score.iter().rev().map(|rank| rank.txid)
+        self.graph
+            .by_ancestor_score()
+            .iter()
+            .rev()
+            .map(|rank| rank.txid)
     }
 
     /// Returns the details of all transactions, highest ancestor score first.
@@ -365,7 +255,7 @@ impl Pool {
 
     /// Returns all transactions with their arrival times in Unix seconds, parents before children.
     pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
-        let entries = self.parents_first();
+        let entries = self.graph.parents_first();
         entries
             .map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time))
             .collect()
@@ -373,34 +263,180 @@ impl Pool {
 
     /// Returns the locally submitted transactions, parents before children.
     pub fn local_transactions(&self) -> Vec<Arc<Transaction>> {
-        let own = parents_first(self.entries.values().filter(|entry| entry.local));
+        let own = parents_first(self.graph.iter().filter(|entry| entry.local));
         own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
-    }
-
-    /// Returns all entries, parents before children, with ties in arrival order.
-    pub(super) fn parents_first(&self) -> impl Iterator<Item = &Entry> {
-        parents_first(self.entries.values()).into_iter()
     }
 
     /// Returns mempool statistics. `now` is in Unix seconds.
     pub fn info(&self, now: u64) -> MempoolInfo {
         MempoolInfo {
             is_loaded: self.is_loaded,
-            count: self.entries.len(),
-            bytes: self.total.size,
-            usage: self.usage,
+            count: self.graph.len(),
+            bytes: self.graph.total().size,
+            usage: self.graph.usage(),
             max_usage: self.policy.max_usage,
-            total_fee: self.total.paid(),
-            min_fee_rate: self.floor_at(now).max(self.policy.min_relay_fee),
+            total_fee: self.graph.total().paid(),
+            min_fee_rate: self.rolling_min_fee(now).max(self.policy.min_relay_fee),
             min_relay_fee: self.policy.min_relay_fee,
             incremental_fee: self.policy.incremental_fee,
         }
     }
-}
 
-/// Sorts entries topologically, using the fact that a child has more ancestors than its parent.
-fn parents_first<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<&'a Entry> {
-    let mut entries: Vec<&Entry> = entries.collect();
-    entries.sort_unstable_by_key(|entry| (entry.ancestors.count, entry.arrival));
-    entries
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
+    ///
+    /// # Errors
+    /// Returns [`TooManyPriorities`] if the limit on fee deltas has been reached.
+    pub fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
+        let (before, after) = self.fee_deltas.add(txid, delta)?;
+        self.graph.change_fee_delta(txid, before, after);
+        Ok(())
+    }
+
+    /// Returns all fee deltas.
+    pub fn priorities(&self) -> Vec<Priority> {
+        self.fee_deltas.list(&self.graph)
+    }
+
+    /// Returns the effect of the mempool's transactions on the balance of an address.
+    pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
+        self.graph.addresses().delta(&self.graph, key)
+    }
+
+    /// Returns the transactions that pay an address or spend its coins, parents before children.
+    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
+        self.graph.addresses().transactions(&self.graph, key)
+    }
+
+    /// Removes expired transactions and their descendants. `now` is in Unix seconds.
+    pub fn expire(&mut self, now: u64) {
+        let Some(oldest) = now.checked_sub(self.policy.expiry) else {
+            return;
+        };
+        let old: Vec<Txid> = self
+            .graph
+            .iter()
+            .filter(|entry| entry.time < oldest)
+            .map(|entry| entry.txid)
+            .collect();
+        for txid in old {
+            self.remove_with_descendants(&txid, RemovalReason::Expired);
+        }
+    }
+
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes.
+    /// Returns `None` if there is not enough data.
+    ///
+    /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
+    /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
+    /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
+    pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
+        let min_fee_rate = self.rolling_min_fee(now);
+        self.estimator.estimate(
+            &self.graph,
+            &self.policy,
+            min_fee_rate,
+            target,
+            max_block_size,
+        )
+    }
+
+    /// Returns up to `max_bytes` of transactions in descending ancestor score, starting after the
+    /// cursor `after`, or from the top.
+    ///
+    /// Each transaction is preceded by its ancestors that have not been sent yet, so a peer that
+    /// processes pages in order never lacks a parent. An ancestor sent early may be repeated on a
+    /// later page. A transaction that, with its ancestors, exceeds a whole page is skipped and ends
+    /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
+    /// mempool's size.
+    pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
+        pagination::page(&self.graph, after, max_bytes)
+    }
+
+    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
+    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
+    pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
+        short_ids::by_short_ids(&self.graph, key, ids)
+    }
+
+    /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
+    /// children. Packages with a negative modified fee are excluded.
+    pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
+        block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops)
+    }
+
+    /// Removes the transactions that a pair replaces and links the pair, without trimming.
+    pub(super) fn insert_pair(&mut self, pair: Pair) {
+        let Pair {
+            parent,
+            mut child,
+            replaced,
+            ..
+        } = pair;
+        self.remove_replaced(&replaced);
+        // The child was validated while its parent was not yet in the mempool.
+        let mut inputs = child.tx.inputs.iter();
+        if inputs.any(|input| input.previous_output.txid == parent.txid) {
+            child.parents.insert(parent.txid);
+        }
+        self.graph.link(parent);
+        self.graph.link(child);
+    }
+
+    fn remove_replaced(&mut self, replaced: &Replaced) {
+        for txid in &replaced.direct {
+            self.remove_with_descendants(txid, RemovalReason::Replaced);
+        }
+    }
+
+    /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
+    /// own outputs, which reveal whether it is already confirmed.
+    pub fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+        admission::required_outpoints(tx, txid)
+    }
+
+    /// Runs every admission check except script verification. `now` is in Unix seconds.
+    ///
+    /// # Errors
+    /// Returns the first check that fails.
+    pub fn check(
+        &self,
+        tx: Arc<Transaction>,
+        txid: Txid,
+        view: &ChainView<'_>,
+        now: u64,
+        local: bool,
+    ) -> Result<Candidate, RejectError> {
+        let arrival = Arrival {
+            time: now,
+            local,
+            relay: local,
+            kind: AdmissionKind::New,
+            max_fee_rate: None,
+        };
+        self.validator().check_arrival(tx, txid, view, arrival, now)
+    }
+
+    /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
+    /// tip.
+    ///
+    /// # Errors
+    /// Returns the first check that fails.
+    pub fn check_without_coins(
+        &self,
+        spec: &ChainSpec,
+        tx: &Transaction,
+        txid: &Txid,
+        tip_height: u32,
+        median_time_past: u32,
+    ) -> Result<(), RejectError> {
+        self.validator()
+            .check_without_coins(spec, tx, txid, tip_height, median_time_past)
+    }
+
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
+    /// the ancestor and descendant limits.
+    pub fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        self.validator().fits_chain_limits(parents, size)
+    }
 }

@@ -1,42 +1,28 @@
-//! The last judgement of a batch, and what is taken of it.
+//! The second validation pass: accepts single transactions and packages, or tests acceptance.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use super::batch::{Batch, Origin};
-use super::{Task, verify_once};
+use super::batch::Batch;
+use super::handle::{Accepted, PackageResult};
+use super::{verify_once, view};
+use crate::chain::{ChainHandle, Clock};
+use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
-use crate::mempool::error::{MempoolError, RejectError};
-use crate::mempool::service::handle::{Accepted, Mode, PackageResult};
-use crate::primitives::{OutPoint, Txid};
+use crate::mempool::error::RejectError;
+use crate::mempool::pool::Pool;
+use crate::mempool::rbf::{self, Pair, PairError};
+use crate::primitives::{Coin, OutPoint, Txid, coins_of};
 
-impl Task {
-    /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
-    /// results.
-    pub(super) async fn finish(&mut self, mut batch: Batch) -> Result<(), MempoolError> {
-        self.catch_up().await?;
-        if self.revision != batch.revision {
-            batch.coins = self.coins_of_batch(&batch.items)?;
-        }
-        let outcome = match batch.mode {
-            Mode::Each => self.accept_each(&batch),
-            Mode::Package => self.accept_package(&batch),
-            Mode::DryRun => self.test_accept(&batch),
-        };
-        self.orphans_after_batch(&batch, &outcome.answers);
-        self.publish();
-        match batch.origin {
-            Origin::Submitted(_, reply) => {
-                // The caller may have dropped the receiver.
-                let _ = reply.send(outcome);
-            }
-            Origin::Restore => self.restoring.validated(),
-            Origin::Orphans => self.adopting = false,
-        }
-        Ok(())
-    }
+/// Runs the second validation pass on a batch and inserts the valid transactions.
+pub(super) struct Acceptor<'a> {
+    pub(super) pool: &'a mut Pool,
+    pub(super) chain: &'a ChainHandle,
+    pub(super) clock: &'a Clock,
+}
 
-    fn accept_each(&mut self, batch: &Batch) -> PackageResult {
+impl Acceptor<'_> {
+    pub(super) fn accept_each(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
         for index in &batch.order {
             outcome.answers[*index] = self.accept(batch, *index);
@@ -57,7 +43,7 @@ impl Task {
 
     /// Returns a successful result for a transaction that is already in the mempool.
     fn known(&self, txid: &Txid) -> Option<Accepted> {
-        let entry = self.pool.entries.get(txid)?;
+        let entry = self.pool.graph().get(txid)?;
         Some(Accepted {
             txid: *txid,
             fee: entry.fee,
@@ -67,7 +53,7 @@ impl Task {
     }
 
     /// Runs every admission check, including scripts.
-    pub(super) fn validate(
+    fn validate(
         &self,
         batch: &Batch,
         index: usize,
@@ -76,14 +62,16 @@ impl Task {
         let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
             let (tx, now) = (Arc::clone(&item.tx), (self.clock)());
-            self.pool.check_arrival(tx, item.txid, view, arrival, now)
+            self.pool
+                .validator()
+                .check_arrival(tx, item.txid, view, arrival, now)
         })?;
         self.verify(batch, index, &candidate)?;
         Ok(candidate)
     }
 
     /// Runs the final checks: scripts and `maxfeerate`.
-    pub(super) fn verify(
+    fn verify(
         &self,
         batch: &Batch,
         index: usize,
@@ -102,7 +90,7 @@ impl Task {
     }
 
     /// Validates each transaction with the earlier ones temporarily linked, then unlinks them.
-    fn test_accept(&mut self, batch: &Batch) -> PackageResult {
+    pub(super) fn test_accept(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
         let mut tried = Vec::new();
         for index in &batch.order {
@@ -132,7 +120,7 @@ impl Task {
     /// Accepts individually the transactions that pass alone. Those that pay too little are
     /// accepted with the child if their combined fee is sufficient, and otherwise all rejected
     /// (Bitcoin Core, `AcceptPackage`).
-    fn accept_package(&mut self, batch: &Batch) -> PackageResult {
+    pub(super) fn accept_package(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
         let mut low_fee: Vec<usize> = Vec::new();
         let mut replaced = HashSet::new();
@@ -202,12 +190,12 @@ impl Task {
             }
         }
         let txids: Vec<Txid> = members.iter().map(|accepted| accepted.txid).collect();
-        let sums = self.pool.sums(&txids);
+        let sums = self.pool.graph().sums(&txids);
         let result = match failure {
             Some(failure) => Err(failure),
             None => {
                 let last = low_fee[low_fee.len() - 1];
-                let enough = self.pool.check_package_fee(&sums, now);
+                let enough = self.pool.validator().check_package_fee(&sums, now);
                 enough.map_err(|error| (last, error))
             }
         };
@@ -226,7 +214,7 @@ impl Task {
     }
 
     /// Completes the insertion of a linked package, and records which members survived trimming.
-    pub(super) fn finish_package(
+    fn finish_package(
         &mut self,
         indexes: &[usize],
         members: Vec<Accepted>,
@@ -240,10 +228,90 @@ impl Task {
             self.pool.estimator.forget(txid);
         }
         for (index, accepted) in indexes.iter().zip(members) {
-            let kept = self.pool.entries.contains_key(&accepted.txid);
+            let kept = self.pool.graph().contains(&accepted.txid);
             let full = Err(RejectError::Full);
             outcome.answers[*index] = if kept { Ok(accepted) } else { full };
         }
+    }
+
+    /// Returns whether an item spends a coin that a mempool transaction also spends.
+    fn replaces(&self, batch: &Batch, index: usize) -> bool {
+        let mut inputs = batch.items[index].tx.inputs.iter();
+        inputs.any(|input| self.pool.spender(&input.previous_output).is_some())
+    }
+
+    /// Package RBF: accepts a parent and child in place of their conflicts, or accepts neither. All
+    /// checks run before the mempool changes (Bitcoin Core, `PackageMempoolChecks`).
+    fn replace_with_pair(
+        &mut self,
+        batch: &Batch,
+        indexes: [usize; 2],
+        outcome: &mut PackageResult,
+    ) {
+        let pair = match self.validate_pair(batch, indexes) {
+            Ok(pair) => pair,
+            Err((index, error)) => {
+                outcome.answers[index] = Err(error);
+                return;
+            }
+        };
+        let members = vec![Accepted::of(&pair.parent), Accepted::of(&pair.child)];
+        outcome.replaced.extend(&pair.replaced.all);
+        outcome.rate = Some(pair.sums.rate());
+        self.pool.insert_pair(pair);
+        self.finish_package(&indexes, members, outcome);
+    }
+
+    /// Validates a parent and child for package RBF. An error includes the index of the rejected
+    /// item.
+    fn validate_pair(
+        &self,
+        batch: &Batch,
+        [first, second]: [usize; 2],
+    ) -> Result<Pair, (usize, RejectError)> {
+        let parent = self.pre_checks(batch, first, &HashMap::new());
+        let parent = parent.map_err(|error| (first, error))?;
+        let height = parent.height.saturating_add(1);
+        let package_coins: HashMap<OutPoint, Coin> =
+            coins_of(&parent.tx, parent.txid, height, false).collect();
+        let child = self.pre_checks(batch, second, &package_coins);
+        let child = child.map_err(|error| (second, error))?;
+        let pair =
+            rbf::check_pair_replacement(&self.pool.validator(), parent, child, (self.clock)());
+        pair.map_err(|error| match error {
+            PairError::Parent(error) => (first, error),
+            PairError::Child(error) => (second, error),
+        })
+    }
+
+    /// Runs every check, including scripts, except minimum fees, chain limits and conflicts.
+    fn pre_checks(
+        &self,
+        batch: &Batch,
+        index: usize,
+        package_coins: &HashMap<OutPoint, Coin>,
+    ) -> Result<Candidate, RejectError> {
+        let item = &batch.items[index];
+        let candidate = self.with_view(&batch.coins, |view| {
+            let tx = Arc::clone(&item.tx);
+            self.pool
+                .validator()
+                .pre_checks(tx, item.txid, view, Some(package_coins), item.arrival)
+        })?;
+        self.verify(batch, index, &candidate)?;
+        Ok(candidate)
+    }
+
+    /// Calls `f` with a view of the current tip and the given coins.
+    fn with_view<T>(
+        &self,
+        coins: &HashMap<OutPoint, Coin>,
+        f: impl FnOnce(&ChainView<'_>) -> T,
+    ) -> T {
+        let reader = self.chain.reader();
+        let tip = reader.tip();
+        let median_time_at = |height| reader.median_time_at(height);
+        f(&view(reader, &tip, coins, &median_time_at))
     }
 }
 

@@ -1,23 +1,24 @@
-//! The way of a batch of transactions into the pool.
+//! Batches of transactions, their first validation pass, and parallel script verification.
 //!
-//! It is judged twice. First, by all rules but the scripts, to find whose signatures are worth verifying: nobody can make this node
-//! verify what it would refuse anyway. Those are verified on all cores, while the thread does other things. Then everything is
-//! judged again in order, since pool and chain may have changed, and taken.
+//! The first pass runs all checks except scripts, so that an attacker cannot make the node verify
+//! signatures of transactions it would reject anyway. Scripts are then verified on all cores while
+//! the mempool thread continues. The second pass, in `accept`, repeats the checks, because the
+//! mempool and the chain may have changed.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
-use super::{Task, verify_once, view};
-use crate::chain::SignatureCache;
+use super::{read_coins, verify_once, view};
+use crate::chain::{ChainHandle, ChainReader, SignatureCache};
 use crate::consensus::{RuleError, ScriptChecks};
-use crate::mempool::entry::{AdmissionKind, Arrival};
+use crate::mempool::entry::Arrival;
 use crate::mempool::error::MempoolError;
 use crate::mempool::pool::Pool;
-use crate::mempool::service::handle::{BatchRequest, Mode, PackageResult, TxSource, TxSubmission};
+use crate::mempool::service::handle::{Mode, PackageResult, TxSource};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
 /// Inputs per script verification job, about a millisecond of work.
@@ -56,146 +57,29 @@ pub(super) struct Batch {
 }
 
 /// The data needed to verify one transaction's scripts on another thread.
-struct ScriptInput {
+pub(super) struct ScriptInput {
     index: usize,
     txid: Txid,
     tx: Arc<Transaction>,
     key_hashes: Vec<PubkeyHash>,
 }
 
-impl Task {
-    pub(super) async fn on_submission(
-        &mut self,
-        submission: BatchRequest,
-    ) -> Result<(), MempoolError> {
-        let BatchRequest {
-            submissions,
-            source,
-            mode,
-            reply,
-        } = submission;
-        let now = (self.clock)();
-        let local = source == TxSource::Local;
-        let to_item = |(txid, TxSubmission { tx, max_fee_rate })| BatchItem {
-            txid,
-            tx,
-            arrival: Arrival {
-                time: now,
-                local,
-                relay: local,
-                kind: AdmissionKind::New,
-                max_fee_rate,
-            },
-        };
-        let items = submissions.into_iter().map(to_item).collect();
-        self.begin(items, mode, Origin::Submitted(source, reply))
-            .await
-    }
-
-    /// Runs the first validation pass on a batch and starts verifying its scripts.
-    /// [`Task::on_verified`] continues from there.
-    pub(super) async fn begin(
-        &mut self,
-        items: Vec<BatchItem>,
-        mode: Mode,
-        origin: Origin,
-    ) -> Result<(), MempoolError> {
-        self.finish_parents(&items).await?;
-        self.catch_up().await?;
-        let mut batch = Batch {
-            order: parents_first(&items),
-            scripts: vec![None; items.len()],
-            items,
-            mode,
-            origin,
-            coins: HashMap::new(),
-            revision: self.revision,
-        };
-        batch.coins = self.coins_of_batch(&batch.items)?;
-        let scripts = self.first_pass(&mut batch);
-        if scripts.is_empty() {
-            return self.finish(batch).await;
-        }
-        let jobs: Vec<_> = jobs(scripts)
-            .into_iter()
-            .map(|job| {
-                let cache = Arc::clone(self.chain.signature_cache());
-                spawn_blocking(move || verify_job(&cache, job))
-            })
-            .collect();
-        let txids = batch.items.iter().map(|item| item.txid);
-        self.in_flight.extend(txids);
-        self.verifying.spawn(async move {
-            for job in jobs {
-                for (index, result) in join(job.await) {
-                    batch.scripts[index] = Some(result);
-                }
-            }
-            batch
-        });
-        Ok(())
-    }
-
-    pub(super) async fn on_verified(
-        &mut self,
-        batch: Result<Batch, JoinError>,
-    ) -> Result<(), MempoolError> {
-        let batch = join(batch);
-        for item in &batch.items {
-            self.in_flight.remove(&item.txid);
-        }
-        self.finish(batch).await
-    }
-
-    /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
-    /// rejected for missing inputs.
-    async fn finish_parents(&mut self, items: &[BatchItem]) -> Result<(), MempoolError> {
-        let spends_from = |in_flight: &HashSet<Txid>| {
-            let mut inputs = items.iter().flat_map(|item| &item.tx.inputs);
-            inputs.any(|input| in_flight.contains(&input.previous_output.txid))
-        };
-        while spends_from(&self.in_flight)
-            && let Some(batch) = self.verifying.join_next().await
-        {
-            self.on_verified(batch).await?;
-        }
-        Ok(())
-    }
-
-    /// Fetches the UTXOs that a batch spends. For a transaction with a missing input, also looks up
-    /// its outputs, which reveal whether it is already confirmed.
-    pub(super) fn coins_of_batch(
-        &self,
-        items: &[BatchItem],
-    ) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
-        let in_mempool = |outpoint: &OutPoint| self.pool.entries.contains_key(&outpoint.txid);
-        let spent = items.iter().flat_map(|item| &item.tx.inputs);
-        let spent = spent.map(|input| input.previous_output);
-        let mut coins = self
-            .coins(spent.filter(|outpoint| !in_mempool(outpoint)))
-            .map_err(MempoolError::Storage)?;
-        let missing_inputs = items.iter().filter(|item| {
-            let mut spent = item.tx.inputs.iter().map(|input| input.previous_output);
-            spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
-        });
-        let made: Vec<OutPoint> = missing_inputs
-            .flat_map(|item| Pool::required_outpoints(&item.tx, item.txid))
-            .filter(|outpoint| !coins.contains_key(outpoint))
-            .collect();
-        coins.extend(self.coins(made).map_err(MempoolError::Storage)?);
-        Ok(coins)
-    }
-
+impl Batch {
     /// First validation pass: returns script jobs for the items that currently pass the other
     /// checks. Outputs within the batch count as coins, so that children are verified along with
     /// their parents.
-    fn first_pass(&self, batch: &mut Batch) -> Vec<ScriptInput> {
-        let now = (self.clock)();
-        let tip = self.reader.tip();
-        let reader = &self.reader;
+    pub(super) fn first_pass(
+        &mut self,
+        pool: &Pool,
+        chain: &ChainHandle,
+        now: u64,
+    ) -> Vec<ScriptInput> {
+        let (reader, validator) = (chain.reader(), pool.validator());
+        let tip = reader.tip();
+
         let median_time_at = |height| reader.median_time_at(height);
-        let view = view(reader, &tip, &batch.coins, &median_time_at);
-        let needed: HashSet<Txid> = batch
+        let view = view(reader, &tip, &self.coins, &median_time_at);
+        let needed: HashSet<Txid> = self
             .items
             .iter()
             .flat_map(|item| &item.tx.inputs)
@@ -203,29 +87,27 @@ impl Task {
             .collect();
         let mut made: HashMap<OutPoint, Coin> = HashMap::new();
         let mut to_verify = Vec::new();
-        for index in &batch.order {
-            let BatchItem { txid, tx, arrival } = &batch.items[*index];
+        for index in &self.order {
+            let BatchItem { txid, tx, arrival } = &self.items[*index];
             let is_child = tx
                 .inputs
                 .iter()
                 .any(|input| made.contains_key(&input.previous_output));
-            let together = is_child || batch.mode == Mode::Package;
+            let together = is_child || self.mode == Mode::Package;
             let candidate = if together {
                 let tx = Arc::clone(tx);
-                let examined = self
-                    .pool
-                    .pre_checks(tx, *txid, &view, Some(&made), *arrival);
+                let examined = validator.pre_checks(tx, *txid, &view, Some(&made), *arrival);
                 // In a package, fees are checked later for the package as a whole.
-                let checks_fee = batch.mode != Mode::Package;
+                let checks_fee = self.mode != Mode::Package;
                 examined.and_then(|candidate| {
                     if checks_fee {
-                        self.pool.check_own_fee(&candidate, now)?;
+                        validator.check_own_fee(&candidate, now)?;
                     }
                     Ok(candidate)
                 })
             } else {
                 let tx = Arc::clone(tx);
-                self.pool.check_arrival(tx, *txid, &view, *arrival, now)
+                validator.check_arrival(tx, *txid, &view, *arrival, now)
             };
             let Ok(candidate) = candidate else {
                 continue;
@@ -233,8 +115,8 @@ impl Task {
             if needed.contains(txid) {
                 made.extend(coins_of(tx, *txid, tip.height.saturating_add(1), false));
             }
-            if self.chain.signature_cache().contains(txid) {
-                batch.scripts[*index] = Some(Ok(()));
+            if chain.signature_cache().contains(txid) {
+                self.scripts[*index] = Some(Ok(()));
                 continue;
             }
             to_verify.push(ScriptInput {
@@ -249,6 +131,88 @@ impl Task {
             });
         }
         to_verify
+    }
+}
+
+/// Fetches the UTXOs that a batch spends. For a transaction with a missing input, also looks up
+/// its outputs, which reveal whether it is already confirmed.
+pub(super) fn fetch_coins(
+    pool: &Pool,
+    reader: &ChainReader,
+    items: &[BatchItem],
+) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
+    let in_mempool = |outpoint: &OutPoint| pool.graph().contains(&outpoint.txid);
+    let spent = items.iter().flat_map(|item| &item.tx.inputs);
+    let spent = spent.map(|input| input.previous_output);
+    let mut coins = read_coins(reader, spent.filter(|outpoint| !in_mempool(outpoint)))
+        .map_err(MempoolError::Storage)?;
+    let missing_inputs = items.iter().filter(|item| {
+        let mut spent = item.tx.inputs.iter().map(|input| input.previous_output);
+        spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
+    });
+    let made: Vec<OutPoint> = missing_inputs
+        .flat_map(|item| Pool::required_outpoints(&item.tx, item.txid))
+        .filter(|outpoint| !coins.contains_key(outpoint))
+        .collect();
+    coins.extend(read_coins(reader, made).map_err(MempoolError::Storage)?);
+    Ok(coins)
+}
+
+/// Verifies the scripts of batches on the runtime's blocking threads.
+#[derive(Default)]
+pub(super) struct ScriptVerifier {
+    verifying: JoinSet<Batch>,
+    /// The transactions of the batches being verified.
+    in_flight: HashSet<Txid>,
+}
+
+impl ScriptVerifier {
+    pub(super) fn batches_in_flight(&self) -> usize {
+        self.verifying.len()
+    }
+
+    /// Returns whether any of `items` spends from a transaction that is being verified.
+    pub(super) fn has_parent_of(&self, items: &[BatchItem]) -> bool {
+        let mut inputs = items.iter().flat_map(|item| &item.tx.inputs);
+        inputs.any(|input| self.in_flight.contains(&input.previous_output.txid))
+    }
+
+    pub(super) fn start(
+        &mut self,
+        mut batch: Batch,
+        scripts: Vec<ScriptInput>,
+        cache: &Arc<SignatureCache>,
+    ) {
+        let jobs: Vec<_> = jobs(scripts)
+            .into_iter()
+            .map(|job| {
+                let cache = Arc::clone(cache);
+                spawn_blocking(move || verify_job(&cache, job))
+            })
+            .collect();
+        let txids = batch.items.iter().map(|item| item.txid);
+        self.in_flight.extend(txids);
+        self.verifying.spawn(async move {
+            for job in jobs {
+                for (index, result) in join(job.await) {
+                    batch.scripts[index] = Some(result);
+                }
+            }
+            batch
+        });
+    }
+
+    /// Waits for the next verified batch, to be passed to [`Self::complete`]. Cancel safe.
+    pub(super) async fn join_next(&mut self) -> Option<Result<Batch, JoinError>> {
+        self.verifying.join_next().await
+    }
+
+    pub(super) fn complete(&mut self, batch: Result<Batch, JoinError>) -> Batch {
+        let batch = join(batch);
+        for item in &batch.items {
+            self.in_flight.remove(&item.txid);
+        }
+        batch
     }
 }
 
@@ -290,7 +254,7 @@ fn verify_job(
 }
 
 /// Returns the transactions' indexes, parents before children and otherwise in the given order.
-fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
+pub(super) fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
     let indexes: HashMap<Txid, usize> = transactions
         .iter()
         .enumerate()
@@ -324,6 +288,7 @@ fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mempool::entry::AdmissionKind;
     use crate::primitives::{Script, TxIn};
 
     fn spending(number: i32, parents: &[Txid]) -> BatchItem {

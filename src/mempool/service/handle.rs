@@ -77,7 +77,7 @@ pub struct PackageResult {
 
 impl PackageResult {
     /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
-    pub(crate) fn stopped(count: usize) -> Self {
+    pub(in crate::mempool) fn stopped(count: usize) -> Self {
         Self {
             answers: vec![Err(RejectError::Stopped); count],
             together: Vec::new(),
@@ -92,7 +92,7 @@ type Query = Box<dyn FnOnce(&Pool) + Send>;
 
 /// How to process a batch of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(in crate::mempool) enum Mode {
     /// Validate and accept each transaction individually.
     Each,
     /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
@@ -103,15 +103,15 @@ pub(crate) enum Mode {
 }
 
 /// A batch of transactions, with their txids, for the mempool thread to process.
-pub(crate) struct BatchRequest {
-    pub(crate) submissions: Vec<(Txid, TxSubmission)>,
-    pub(crate) source: TxSource,
-    pub(crate) mode: Mode,
-    pub(crate) reply: oneshot::Sender<PackageResult>,
+pub(in crate::mempool) struct BatchRequest {
+    pub(in crate::mempool) submissions: Vec<(Txid, TxSubmission)>,
+    pub(in crate::mempool) source: TxSource,
+    pub(in crate::mempool) mode: Mode,
+    pub(in crate::mempool) reply: oneshot::Sender<PackageResult>,
 }
 
 /// A request to the mempool thread.
-pub(crate) enum Command {
+pub(in crate::mempool) enum Command {
     /// Validate transactions and accept the valid ones.
     Submit(BatchRequest),
     /// Run a read-only query.
@@ -138,10 +138,10 @@ pub(crate) enum Command {
 /// The `_blocking` methods panic if called from within an async runtime.
 #[derive(Clone)]
 pub struct MempoolHandle {
-    pub(crate) commands: mpsc::Sender<Command>,
-    pub(crate) changed: watch::Receiver<u64>,
-    pub(crate) clock: Clock,
-    pub(crate) read_view: ReadView,
+    pub(in crate::mempool) commands: mpsc::Sender<Command>,
+    pub(in crate::mempool) changed: watch::Receiver<u64>,
+    pub(in crate::mempool) clock: Clock,
+    pub(in crate::mempool) read_view: ReadView,
 }
 
 /// Defines the async and the blocking form of a query.

@@ -1,4 +1,4 @@
-//! From one run of the node to the next: what waited is written when the task ends and judged anew when it starts.
+//! Saves the mempool on shutdown, and loads and revalidates it on startup or import.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::Task;
-use super::batch::{BatchItem, Origin};
+use super::batch::BatchItem;
+use crate::chain::Clock;
 use crate::mempool::entry::{AdmissionKind, Arrival};
-use crate::mempool::error::MempoolError;
 use crate::mempool::fee_estimator::Estimator;
 use crate::mempool::persist::{self, Saved};
-use crate::mempool::service::handle::Mode;
+use crate::mempool::pool::Pool;
 
 /// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
 /// commands.
@@ -37,41 +36,49 @@ pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
         .collect()
 }
 
-/// What files held and was not judged yet.
+/// Owns the mempool file, and the loaded transactions that are not yet validated.
 #[derive(Default)]
-pub(super) struct Restoring {
+pub(super) struct Loader {
+    file: Option<PathBuf>,
     queue: VecDeque<Saved>,
-    /// Those that are being judged.
+    /// The batch being validated.
     in_flight: Vec<Saved>,
-    /// Whoever waits for the end.
+    /// Importers to notify when the queue is empty.
     waiters: Vec<oneshot::Sender<()>>,
 }
 
-impl Restoring {
+impl Loader {
+    pub(super) fn new(file: Option<PathBuf>) -> Self {
+        Self {
+            file,
+            ..Self::default()
+        }
+    }
+
     /// Returns whether any transactions are queued or any importer awaits a reply.
     fn has_more(&self) -> bool {
         !self.queue.is_empty() || !self.waiters.is_empty()
     }
 
-    pub(super) fn validated(&mut self) {
+    pub(super) fn batch_done(&mut self) {
         self.in_flight.clear();
     }
-}
 
-impl Task {
-    pub(super) fn may_restore(&self) -> bool {
-        self.restoring.in_flight.is_empty() && (!self.pool.is_loaded || self.restoring.has_more())
+    /// Returns whether loading has work left and no batch is in flight.
+
+    pub(super) fn is_ready(&self, pool: &Pool) -> bool {
+        self.in_flight.is_empty() && (!pool.is_loaded || self.has_more())
     }
 
-    pub(super) fn load(&mut self) {
+    pub(super) fn load(&mut self, pool: &mut Pool, tip_height: u32) {
         let Some(path) = &self.file else {
             return;
         };
         let fees = fees_path(path);
         match Estimator::load(&fees) {
             Ok(mut estimator) => {
-                estimator.resume_at(self.reader.tip().height);
-                self.pool.estimator = estimator;
+                estimator.resume_at(tip_height);
+                pool.estimator = estimator;
             }
             Err(error) => {
                 let file = fees.display();
@@ -84,8 +91,8 @@ impl Task {
                     let file = path.display();
                     tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {corruption}");
                 }
-                self.pool.is_loaded = found.is_empty();
-                self.restoring.queue = found.into();
+                pool.is_loaded = found.is_empty();
+                self.queue = found.into();
             }
             Err(error) => {
                 let file = path.display();
@@ -95,38 +102,37 @@ impl Task {
     }
 
     /// Queues the transactions of an imported file. `reply` is signalled once the queue is empty.
-    pub(super) fn restore_also(&mut self, found: Vec<Saved>, reply: oneshot::Sender<()>) {
-        self.restoring.queue.extend(found);
-        self.restoring.waiters.push(reply);
+    pub(super) fn import(&mut self, found: Vec<Saved>, reply: oneshot::Sender<()>) {
+        self.queue.extend(found);
+        self.waiters.push(reply);
     }
 
     /// Dequeues the next batch to validate, skipping expired transactions. If none are left, marks
     /// loading as finished and returns an empty batch.
-    pub(super) async fn restore(&mut self) -> Result<(), MempoolError> {
-        let now = (self.clock)();
-        let oldest = now.saturating_sub(self.pool.policy.expiry);
+    pub(super) fn next_batch(&mut self, pool: &mut Pool, now: u64) -> Vec<BatchItem> {
+        let oldest = now.saturating_sub(pool.policy().expiry);
         let mut items = Vec::new();
         while items.len() < BATCH_SIZE {
-            let Some(saved) = self.restoring.queue.pop_front() else {
+            let Some(saved) = self.queue.pop_front() else {
                 break;
             };
             if saved.time <= oldest {
                 continue;
             }
             let txid = saved.tx.txid();
-            if saved.priority != 0 && self.pool.priority_of(&txid) == 0 {
+            if saved.priority != 0 && pool.priority_of(&txid) == 0 {
                 // This fails only if the operator has since filled the table with newer fee deltas.
-                let _ = self.pool.prioritise(txid, saved.priority);
+                let _ = pool.prioritise(txid, saved.priority);
             }
             // At startup, use the reorg limits, because the saved mempool may hold long chains that
             // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
             // so that a replacement can win again.
             let mut inputs = saved.tx.inputs.iter();
-            let has_conflict =
-                inputs.any(|input| self.pool.spender(&input.previous_output).is_some());
-            let kind = match self.pool.is_loaded || has_conflict {
-                true => AdmissionKind::New,
-                false => AdmissionKind::Readded,
+            let has_conflict = inputs.any(|input| pool.spender(&input.previous_output).is_some());
+            let kind = if pool.is_loaded || has_conflict {
+                AdmissionKind::New
+            } else {
+                AdmissionKind::Readded
             };
             items.push(BatchItem {
                 txid,
@@ -139,34 +145,34 @@ impl Task {
                     max_fee_rate: None,
                 },
             });
-            self.restoring.in_flight.push(saved);
+            self.in_flight.push(saved);
         }
         if !items.is_empty() {
-            return self.begin(items, Mode::Each, Origin::Restore).await;
+            return items;
         }
-        if !self.pool.is_loaded {
-            self.pool.is_loaded = true;
-            let count = self.pool.len();
+        if !pool.is_loaded {
+            pool.is_loaded = true;
+            let count = pool.len();
             tracing::info!(count, "loaded the saved mempool");
         }
-        for reply in self.restoring.waiters.drain(..) {
+        for reply in self.waiters.drain(..) {
             // The caller may have dropped the receiver.
             let _ = reply.send(());
         }
-        Ok(())
+        items
     }
 
     /// Writes the mempool file, including loaded transactions not yet validated, and `fees.dat`. A
     /// failure to write `fees.dat` is only logged, because the estimates are dispensable.
-    pub(super) fn save(&self) -> Result<PathBuf, String> {
+    pub(super) fn save(&self, pool: &Pool, clock: &Clock) -> Result<PathBuf, String> {
         let path = self.file.as_ref().ok_or("no mempool file is configured")?;
-        let entries = self.pool.to_save((self.clock)());
-        let Restoring {
+        let entries = pool.to_save(clock());
+        let Self {
             queue, in_flight, ..
-        } = &self.restoring;
+        } = self;
         let saved = persist::save(path, entries.iter().chain(in_flight).chain(queue));
         let fees = fees_path(path);
-        if let Err(error) = self.pool.estimator.save(&fees) {
+        if let Err(error) = pool.estimator.save(&fees) {
             let file = fees.display();
             tracing::warn!(%file, "cannot save fee estimates; the next start will use the previous file: {error}");
         }
@@ -176,9 +182,9 @@ impl Task {
         }
     }
 
-    pub(super) fn save_at_the_end(&self) {
+    pub(super) fn save_on_shutdown(&self, pool: &Pool, clock: &Clock) {
         if self.file.is_some()
-            && let Err(error) = self.save()
+            && let Err(error) = self.save(pool, clock)
         {
             tracing::warn!("cannot save the mempool: {error}");
         }

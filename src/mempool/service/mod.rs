@@ -1,24 +1,23 @@
-//! The OS thread `mempool`: the one owner of the pool.
+//! The `mempool` OS thread, which is the sole owner of the [`Pool`].
 //!
-//! It runs a small executor of its own, so that commands, events of the chain and verified batches wake it alike. Before each
-//! command it takes in what the chain has published. Signatures are verified on threads of that executor, one a core
-//! (`mempool-scripts`), while the thread goes on with other commands.
+//! It runs a single-threaded runtime that waits for commands, chain events and verified batches.
+//! Published chain events are applied before each query or submission. Scripts are verified on the
+//! runtime's blocking threads (`mempool-scripts`, one per core) while other commands proceed.
 
 mod accept;
 mod batch;
 pub(super) mod handle;
 mod load;
 mod orphans;
-mod package_rbf;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::JoinError;
 
 use crate::chain::{
     ChainEvent, ChainHandle, ChainReader, Clock, Event, EventReader, Lagged, PeerEvent,
@@ -26,17 +25,19 @@ use crate::chain::{
 };
 use crate::consensus::{RuleError, ScriptChecks};
 use crate::mempool::admission::ChainView;
-use crate::mempool::entry::Candidate;
+use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
 use crate::mempool::error::MempoolError;
-use crate::mempool::orphanage::Orphanage;
+
 use crate::mempool::policy::Policy;
 use crate::mempool::pool::Pool;
 use crate::mempool::read_view::ReadView;
 use crate::os::threads::{BUSY, yield_to_others};
 use crate::primitives::{Coin, OutPoint, Txid};
-use batch::Batch;
-use handle::{Command, MempoolHandle};
-use load::Restoring;
+use accept::Acceptor;
+use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
+use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource, TxSubmission};
+use load::Loader;
+use orphans::OrphanProcessor;
 
 pub use load::corrupt_files;
 
@@ -137,12 +138,9 @@ fn start(
         clock: Arc::clone(&clock),
         events,
         changed,
-        restoring: Restoring::default(),
-        file,
-        orphans: Orphanage::default(),
-        adopting: false,
-        verifying: JoinSet::new(),
-        in_flight: HashSet::new(),
+        loader: Loader::new(file),
+        orphans: OrphanProcessor::default(),
+        verifier: ScriptVerifier::default(),
         revision: 0,
     };
     let thread = thread::Builder::new()
@@ -160,6 +158,7 @@ fn start(
     Ok((handle, MempoolTask { thread, ended }))
 }
 
+/// The state of the mempool thread.
 struct Task {
     pool: Pool,
     read_view: ReadView,
@@ -168,30 +167,24 @@ struct Task {
     clock: Clock,
     events: EventReader,
     changed: watch::Sender<u64>,
-    restoring: Restoring,
-    file: Option<PathBuf>,
-    orphans: Orphanage,
-    /// Whether some of them are being judged again.
-    adopting: bool,
-    /// Batches whose scripts are being verified.
-    verifying: JoinSet<Batch>,
-    /// The transactions in these. What spends from one waits for the verdict on it.
-    in_flight: HashSet<Txid>,
-    /// A counter of the events of the chain: coins that were read at another count are read again.
+    loader: Loader,
+    orphans: OrphanProcessor,
+    verifier: ScriptVerifier,
+    /// Counts chain events. A batch's coins are read again if the count has changed.
     revision: u64,
 }
 
 impl Task {
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<(), MempoolError> {
-        self.load();
+        self.loader.load(&mut self.pool, self.reader.tip().height);
         loop {
             tokio::select! {
                 event = self.events.next() => {
                     self.on_event(event)?;
                     self.drain()?;
                 }
-                Some(batch) = self.verifying.join_next() => self.on_verified(batch).await?,
-                command = commands.recv(), if self.verifying.len() < MAX_BATCHES_IN_FLIGHT => match command {
+                Some(batch) = self.verifier.join_next() => self.on_verified(batch).await?,
+                command = commands.recv(), if self.verifier.batches_in_flight() < MAX_BATCHES_IN_FLIGHT => match command {
                     None | Some(Command::Stop) => break,
                     Some(command) => self.on_command(command).await?,
                 },
@@ -200,28 +193,135 @@ impl Task {
             self.publish();
         }
         // Finish the batches in flight, so that every submitter gets a reply.
-        while let Some(batch) = self.verifying.join_next().await {
+        while let Some(batch) = self.verifier.join_next().await {
             self.on_verified(batch).await?;
         }
         // Apply the remaining chain events, so that the file includes transactions from a
         // last-moment reorg.
         self.catch_up().await?;
         self.publish();
-        self.save_at_the_end();
+        self.loader.save_on_shutdown(&self.pool, &self.clock);
         Ok(())
     }
 
     /// Returns whether orphans or loaded transactions are ready for validation.
     fn has_background_work(&self) -> bool {
-        (!self.adopting && self.orphans.has_ready()) || self.may_restore()
+        self.orphans.is_ready() || self.loader.is_ready(&self.pool)
     }
 
     async fn run_background_work(&mut self) -> Result<(), MempoolError> {
-        if !self.adopting && self.orphans.has_ready() {
-            self.adopt().await?;
+        if self.orphans.is_ready() {
+            let items = self.orphans.next_batch((self.clock)());
+            if !items.is_empty() {
+                self.begin(items, Mode::Each, Origin::Orphans).await?;
+            }
         }
-        if self.may_restore() {
-            self.restore().await?;
+        if self.loader.is_ready(&self.pool) {
+            let items = self.loader.next_batch(&mut self.pool, (self.clock)());
+            if !items.is_empty() {
+                self.begin(items, Mode::Each, Origin::Restore).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn on_submission(&mut self, submission: BatchRequest) -> Result<(), MempoolError> {
+        let BatchRequest {
+            submissions,
+            source,
+            mode,
+            reply,
+        } = submission;
+        let now = (self.clock)();
+        let local = source == TxSource::Local;
+        let to_item = |(txid, TxSubmission { tx, max_fee_rate })| BatchItem {
+            txid,
+            tx,
+            arrival: Arrival {
+                time: now,
+                local,
+                relay: local,
+                kind: AdmissionKind::New,
+                max_fee_rate,
+            },
+        };
+        let items = submissions.into_iter().map(to_item).collect();
+        self.begin(items, mode, Origin::Submitted(source, reply))
+            .await
+    }
+
+    /// Runs the first validation pass on a batch and starts verifying its scripts.
+    /// [`Task::on_verified`] continues from there.
+    async fn begin(
+        &mut self,
+        items: Vec<BatchItem>,
+        mode: Mode,
+        origin: Origin,
+    ) -> Result<(), MempoolError> {
+        self.finish_parents(&items).await?;
+        self.catch_up().await?;
+        let mut batch = Batch {
+            order: parents_first(&items),
+            scripts: vec![None; items.len()],
+            items,
+            mode,
+            origin,
+            coins: HashMap::new(),
+            revision: self.revision,
+        };
+        batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
+        let scripts = batch.first_pass(&self.pool, &self.chain, (self.clock)());
+        if scripts.is_empty() {
+            return self.finish(batch).await;
+        }
+        self.verifier
+            .start(batch, scripts, self.chain.signature_cache());
+        Ok(())
+    }
+
+    async fn on_verified(&mut self, batch: Result<Batch, JoinError>) -> Result<(), MempoolError> {
+        let batch = self.verifier.complete(batch);
+        self.finish(batch).await
+    }
+
+    /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
+    /// rejected for missing inputs.
+    async fn finish_parents(&mut self, items: &[BatchItem]) -> Result<(), MempoolError> {
+        while self.verifier.has_parent_of(items)
+            && let Some(batch) = self.verifier.join_next().await
+        {
+            self.on_verified(batch).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
+    /// results.
+    async fn finish(&mut self, mut batch: Batch) -> Result<(), MempoolError> {
+        self.catch_up().await?;
+        if self.revision != batch.revision {
+            batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
+        }
+        let mut acceptor = Acceptor {
+            pool: &mut self.pool,
+            chain: &self.chain,
+            clock: &self.clock,
+        };
+        let outcome = match batch.mode {
+            Mode::Each => acceptor.accept_each(&batch),
+            Mode::Package => acceptor.accept_package(&batch),
+            Mode::DryRun => acceptor.test_accept(&batch),
+        };
+        self.orphans
+            .after_batch(&batch, &outcome.answers, &self.clock);
+        self.publish();
+        match batch.origin {
+            Origin::Submitted(_, reply) => {
+                // The caller may have dropped the receiver.
+                let _ = reply.send(outcome);
+            }
+            Origin::Restore => self.loader.batch_done(),
+            Origin::Orphans => self.orphans.batch_done(),
         }
         Ok(())
     }
@@ -243,12 +343,12 @@ impl Task {
                 self.notify_changed();
                 let _ = reply.send(result);
             }
-            Command::Restore(found, reply) => self.restore_also(found, reply),
+            Command::Restore(found, reply) => self.loader.import(found, reply),
             Command::Orphans(reply) => {
-                let _ = reply.send(self.orphans.list());
+                let _ = reply.send(self.orphans.orphanage.list());
             }
             Command::Save(reply) => {
-                let _ = reply.send(self.save());
+                let _ = reply.send(self.loader.save(&self.pool, &self.clock));
             }
             Command::Stop => {}
         }
@@ -289,7 +389,7 @@ impl Task {
                     missed = lagged.missed,
                     "mempool missed chain events; revalidating all transactions"
                 );
-                self.orphans.clear();
+                self.orphans.orphanage.clear();
                 self.revision += 1;
                 self.pool.request_full_revalidation();
                 return self.revalidate();
@@ -298,7 +398,7 @@ impl Task {
         let event = match &*event {
             Event::Chain(event) => event,
             Event::Peer(PeerEvent::Disconnected { peer, .. }) => {
-                self.orphans.remove_peer(peer);
+                self.orphans.orphanage.remove_peer(peer);
                 return Ok(());
             }
             Event::Peer(PeerEvent::Connected { .. }) | Event::Mempool(_) => return Ok(()),
@@ -311,7 +411,7 @@ impl Task {
                 block,
             } => {
                 self.pool.block_connected(*hash, *height, block);
-                self.orphans_after_block(block);
+                self.orphans.after_block(block);
             }
             ChainEvent::Disconnected { block, .. } => {
                 self.pool
@@ -329,7 +429,7 @@ impl Task {
                 }
                 let now = (self.clock)();
                 self.pool.expire(now);
-                self.orphans.expire(now);
+                self.orphans.orphanage.expire(now);
             }
             ChainEvent::Reorg { .. }
             | ChainEvent::HeadersAdvanced { .. }
@@ -356,7 +456,7 @@ impl Task {
     /// `TipChanged` event.
     fn run_revalidation(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
         let wanted = self.pool.outpoints_for_revalidation();
-        let coins = self.coins(wanted).map_err(MempoolError::Storage)?;
+        let coins = read_coins(&self.reader, wanted).map_err(MempoolError::Storage)?;
         // Check the database's tip first: it is updated before the block index, which holds the
         // counter.
         let stats = self.reader.coin_stats();
@@ -371,33 +471,6 @@ impl Task {
             verify_once(cache, candidate.txid(), &candidate.script_checks())
         });
         Ok(())
-    }
-
-    fn coins(
-        &self,
-        wanted: impl IntoIterator<Item = OutPoint>,
-    ) -> Result<HashMap<OutPoint, Coin>, String> {
-        let wanted: Vec<OutPoint> = wanted.into_iter().collect();
-        let coins = self
-            .reader
-            .coins(&wanted)
-            .map_err(|error| error.to_string())?;
-        Ok(wanted
-            .into_iter()
-            .zip(coins)
-            .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
-            .collect())
-    }
-
-    /// Calls `f` with a view of the current tip and the given coins.
-    fn with_view<T>(
-        &self,
-        coins: &HashMap<OutPoint, Coin>,
-        f: impl FnOnce(&ChainView<'_>) -> T,
-    ) -> T {
-        let tip = self.reader.tip();
-        let median_time_at = |height| self.reader.median_time_at(height);
-        f(&view(&self.reader, &tip, coins, &median_time_at))
     }
 
     fn publish(&mut self) {
@@ -415,6 +488,20 @@ impl Task {
         self.changed
             .send_modify(|count| *count = count.wrapping_add(1));
     }
+}
+
+/// Looks up outpoints in the UTXO set, omitting those that are not in it.
+fn read_coins(
+    reader: &ChainReader,
+    wanted: impl IntoIterator<Item = OutPoint>,
+) -> Result<HashMap<OutPoint, Coin>, String> {
+    let wanted: Vec<OutPoint> = wanted.into_iter().collect();
+    let coins = reader.coins(&wanted).map_err(|error| error.to_string())?;
+    Ok(wanted
+        .into_iter()
+        .zip(coins)
+        .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
+        .collect())
 }
 
 fn view<'a>(

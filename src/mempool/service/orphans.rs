@@ -1,45 +1,64 @@
-//! Orphans: kept when they come, judged again when what they spend from has come.
+//! Orphan reprocessing: stores orphans and revalidates them when their parents arrive.
 
-use super::Task;
 use super::batch::{Batch, BatchItem, Origin};
+use super::handle::{Accepted, Mode, TxSource};
+use crate::chain::Clock;
 use crate::mempool::entry::{AdmissionKind, Arrival};
-use crate::mempool::error::{MempoolError, RejectError};
-use crate::mempool::service::handle::{Accepted, Mode, TxSource};
+use crate::mempool::error::RejectError;
+use crate::mempool::orphanage::Orphanage;
 use crate::primitives::Block;
 
-impl Task {
+/// Feeds orphans back into validation, one batch at a time.
+#[derive(Default)]
+pub(super) struct OrphanProcessor {
+    pub(super) orphanage: Orphanage,
+    /// Whether a batch of orphans is being validated.
+    in_flight: bool,
+}
+
+impl OrphanProcessor {
+    /// Returns whether orphans are queued and no batch of them is in flight.
+    pub(super) fn is_ready(&self) -> bool {
+        !self.in_flight && self.orphanage.has_ready()
+    }
+
+    pub(super) const fn batch_done(&mut self) {
+        self.in_flight = false;
+    }
+
     /// Updates the orphanage after a batch: stores peers' transactions with missing inputs, queues
     /// the children of accepted transactions, and removes rejected orphans.
-    pub(super) fn orphans_after_batch(
+    pub(super) fn after_batch(
         &mut self,
         batch: &Batch,
-        answers: &[Result<Accepted, RejectError>],
+        results: &[Result<Accepted, RejectError>],
+        clock: &Clock,
     ) {
         if batch.mode == Mode::DryRun {
             return;
         }
-        let now = (self.clock)();
-        for (item, result) in batch.items.iter().zip(answers) {
+        let now = clock();
+        for (item, result) in batch.items.iter().zip(results) {
             match (result, &batch.origin) {
-                (Ok(accepted), _) => self.orphans.on_accepted(&item.txid, accepted.newly),
+                (Ok(accepted), _) => self.orphanage.on_accepted(&item.txid, accepted.newly),
                 (
                     Err(RejectError::MissingInputs { .. }),
                     Origin::Submitted(TxSource::Peer(peer), _),
                 ) => {
                     let tx = std::sync::Arc::clone(&item.tx);
-                    self.orphans.insert(item.txid, tx, peer, now);
+                    self.orphanage.insert(item.txid, tx, peer, now);
                 }
                 // Another parent is still missing, so keep the orphan.
                 (Err(RejectError::MissingInputs { .. }), Origin::Orphans) => {}
                 (Err(error), Origin::Orphans) => {
                     // An honest peer validates what it relays, so spend no more signature checks on
                     // this peer's orphans.
-                    let peer = self.orphans.peer_of(&item.txid);
+                    let peer = self.orphanage.peer_of(&item.txid);
                     if let Some(peer) = peer.filter(|_| error.is_misbehavior()) {
                         tracing::debug!(%peer, %error, "invalid orphan; dropping all orphans from this peer");
-                        self.orphans.remove_peer(&peer);
+                        self.orphanage.remove_peer(&peer);
                     }
-                    self.orphans.remove(&item.txid);
+                    self.orphanage.remove(&item.txid);
                 }
                 (Err(_), Origin::Submitted(..) | Origin::Restore) => {}
             }
@@ -47,18 +66,17 @@ impl Task {
     }
 
     /// Removes the orphans that a block confirms, and queues those whose parents it confirms.
-    pub(super) fn orphans_after_block(&mut self, block: &Block) {
-        if self.orphans.len() == 0 {
+    pub(super) fn after_block(&mut self, block: &Block) {
+        if self.orphanage.len() == 0 {
             return;
         }
         for tx in &block.transactions {
-            self.orphans.on_accepted(&tx.txid(), true);
+            self.orphanage.on_accepted(&tx.txid(), true);
         }
     }
 
     /// Dequeues the next batch of orphans to revalidate, and marks it as in flight.
-    pub(super) async fn adopt(&mut self) -> Result<(), MempoolError> {
-        let now = (self.clock)();
+    pub(super) fn next_batch(&mut self, now: u64) -> Vec<BatchItem> {
         let to_item = |(txid, tx)| BatchItem {
             txid,
             tx,
@@ -72,11 +90,13 @@ impl Task {
                 max_fee_rate: None,
             },
         };
-        let items: Vec<BatchItem> = self.orphans.next_batch().into_iter().map(to_item).collect();
-        if items.is_empty() {
-            return Ok(());
-        }
-        self.adopting = true;
-        self.begin(items, Mode::Each, Origin::Orphans).await
+        let items: Vec<BatchItem> = self
+            .orphanage
+            .next_batch()
+            .into_iter()
+            .map(to_item)
+            .collect();
+        self.in_flight = !items.is_empty();
+        items
     }
 }

@@ -21,29 +21,20 @@ fn table(first: &str) -> Vec<Vec<&'static str>> {
 #[test]
 fn limits_table_matches_the_default_policy() {
     let policy = Policy::default();
-    let found: BTreeMap<&str, &str> = table("limit")
+    let found: BTreeMap<&str, &str> = table("Limit")
         .iter()
         .map(|row| (row[0], row[1].split(' ').next().unwrap()))
         .collect();
     let limits = [
         ("minimum relay fee", policy.min_relay_fee),
-        ("step of fees", policy.incremental_fee),
-        ("largest transaction", policy.max_tx_size),
-        (
-            "signature operations of a transaction",
-            policy.max_tx_sigops,
-        ),
-        ("smallest output", policy.dust_limit.units()),
+        ("incremental relay fee", policy.incremental_fee),
+        ("transaction size", policy.max_tx_size),
+        ("sigops per transaction", policy.max_tx_sigops),
+        ("dust limit", policy.dust_limit.units()),
         ("ancestors", policy.max_ancestors),
         ("descendants", policy.max_descendants),
-        (
-            "bytes of ancestors, of descendants",
-            policy.max_package_size,
-        ),
-        (
-            "ancestors after a reorganisation",
-            policy.max_returning_ancestors,
-        ),
+        ("ancestor or descendant size", policy.max_package_size),
+        ("ancestors after a reorg", policy.max_returning_ancestors),
         ("memory", policy.max_usage),
         ("expiry", policy.expiry),
         ("replaced transactions", crate::mempool::rbf::MAX_REPLACED),
@@ -151,7 +142,7 @@ fn one_of_each() -> Vec<RejectError> {
 
 #[test]
 fn reasons_table_lists_every_reject_reason_once() {
-    let mut listed: Vec<&str> = table("reason")
+    let mut listed: Vec<&str> = table("Reason")
         .iter()
         .map(|row| row[0].trim_matches('`'))
         .collect();

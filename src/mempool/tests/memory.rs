@@ -106,8 +106,12 @@ fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
             fee,
         );
         let used = resident() - before;
-        println!("{used} bytes for {} estimated, {}", pool.usage, pool.len());
-        assert!(pool.usage <= limit && pool.usage > limit - 3_000);
+        println!(
+            "{used} bytes for {} estimated, {}",
+            pool.graph().usage(),
+            pool.len()
+        );
+        assert!(pool.graph().usage() <= limit && pool.graph().usage() > limit - 3_000);
         // Allow 10% for differences between allocators.
         assert!(used <= limit + limit / 10, "{used} bytes, {limit} allowed");
     }

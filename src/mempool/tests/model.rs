@@ -208,7 +208,7 @@ impl Model {
         self.check_sums();
         self.check_against_chain();
         assert!(
-            self.pool.usage <= self.pool.policy.max_usage,
+            self.pool.graph().usage() <= self.pool.policy().max_usage,
             "memory use is within the limit"
         );
         assert_eq!(self.pool.tip(), self.view().tip);
@@ -242,14 +242,18 @@ impl Model {
     }
 
     fn check_graph(&self) {
-        let entries = &self.pool.entries;
+        let entries = self.pool.graph().entries();
         let inputs: usize = entries.values().map(|entry| entry.tx.inputs.len()).sum();
-        assert_eq!(self.pool.spends.len(), inputs, "no coin is spent twice");
+        assert_eq!(
+            self.pool.graph().spends().len(),
+            inputs,
+            "no coin is spent twice"
+        );
         for (txid, entry) in entries {
             assert_eq!(*txid, entry.tx.txid());
             for (input, spent) in entry.tx.inputs.iter().zip(&entry.spent) {
                 let outpoint = input.previous_output;
-                assert_eq!(self.pool.spends.get(&outpoint), Some(txid));
+                assert_eq!(self.pool.graph().spends().get(&outpoint), Some(txid));
                 match entries.get(&outpoint.txid) {
                     Some(parent) => {
                         assert!(
@@ -289,7 +293,7 @@ impl Model {
     fn check_address_index(&self) {
         for key in (0..3).map(key_of) {
             let (mut received, mut spent, mut txids) = (0, 0, BTreeSet::new());
-            for (txid, entry) in &self.pool.entries {
+            for (txid, entry) in self.pool.graph().entries() {
                 let script = Script::p2pkh(&key);
                 let paid = entry.tx.outputs.iter();
                 let paid = paid.filter(|output| output.script_pubkey == script);
@@ -309,7 +313,7 @@ impl Model {
     }
 
     fn check_sums(&self) {
-        let entries = &self.pool.entries;
+        let entries = self.pool.graph().entries();
         let sum = |ids: &HashSet<Txid>| {
             ids.iter().fold(Package::default(), |mut sum, txid| {
                 sum.add(&entries[txid].own);
@@ -332,9 +336,9 @@ impl Model {
             .values()
             .map(|entry| i128::from(entry.priority))
             .sum::<i128>();
-        assert_eq!(self.pool.total, total);
+        assert_eq!(self.pool.graph().total(), total);
         assert_eq!(
-            self.pool.usage,
+            self.pool.graph().usage(),
             entries
                 .values()
                 .map(super::super::entry::Entry::usage)
@@ -349,7 +353,10 @@ impl Model {
             .map(super::super::entry::Entry::eviction_rank)
             .collect();
         assert_eq!(
-            (&self.pool.by_ancestor_score, &self.pool.by_descendant_score),
+            (
+                self.pool.graph().by_ancestor_score(),
+                self.pool.graph().by_descendant_score()
+            ),
             (&mining, &eviction)
         );
     }
@@ -357,7 +364,10 @@ impl Model {
     fn check_against_chain(&self) {
         let all = self.pool.transactions();
         self.check_block(all.iter().map(|(_, tx, _)| &**tx));
-        let exactly = (self.pool.total.size, self.pool.total.sigops);
+        let exactly = (
+            self.pool.graph().total().size,
+            self.pool.graph().total().sigops,
+        );
         for (bytes, sigops) in [exactly, (1000, 5), (300, u64::MAX), (0, 0)] {
             let template = self.pool.template(bytes, sigops).transactions;
             self.check_block(template.iter().map(|tx| &*tx.tx));

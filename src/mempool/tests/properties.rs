@@ -116,7 +116,7 @@ fn apply(model: &mut Model, step: &Step) {
         } => {
             let tx = arrival(model, sources, *outputs, *fee, *lock);
             let before = model.ids();
-            let was_full = model.pool.usage > model.pool.policy.max_usage / 2;
+            let was_full = model.pool.graph().usage() > model.pool.policy().max_usage / 2;
             match model.submit(&tx) {
                 Ok(()) => assert!(model.ids().contains(&tx.txid())),
                 Err(RejectError::Full) => assert!(was_full && !model.ids().contains(&tx.txid())),

@@ -114,7 +114,10 @@ fn templates_pay_as_much_as_the_best_set_of_small_mempools() {
         let dense = rng.below(95);
         let mut model = random_pool(&mut rng, dense);
         model.check();
-        let (bytes, sigops) = (model.pool.total.size, model.pool.total.sigops);
+        let (bytes, sigops) = (
+            model.pool.graph().total().size,
+            model.pool.graph().total().sigops,
+        );
         let parts = [(2, 10), (5, 10), (8, 10), (10, 4), (4, 5), (6, 6)];
         let capacities =
             parts.map(|(byte_part, sigop_part)| (bytes * byte_part / 10, sigops * sigop_part / 10));
@@ -157,7 +160,7 @@ fn siblings_pay_for_their_parent_together() {
         let child = make_tx(&[output(&parent, vout)], &[COIN_VALUE / 10 - 300]);
         model.submit(&child).unwrap();
     }
-    let cluster_size = model.pool.total.size;
+    let cluster_size = model.pool.graph().total().size;
     for number in 1..9 {
         let other = make_tx(&[initial_coin(number)], &[COIN_VALUE - 160]);
         model.submit(&other).unwrap();
