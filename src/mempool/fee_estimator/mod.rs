@@ -313,7 +313,7 @@ mod tests {
 
     /// Simulates `blocks` blocks with ten new transactions per fee rate in each. `delay` maps a fee
     /// rate to the blocks it takes to confirm.
-    pub(super) fn run(blocks: u32, rate_sum: &[u64], delay: &dyn Fn(u64) -> u32) -> Estimator {
+    pub(super) fn run(blocks: u32, rates: &[u64], delay: &dyn Fn(u64) -> u32) -> Estimator {
         let mut estimator = Estimator::default();
         let mut due: Vec<(u32, Txid)> = Vec::new();
         let mut number = 0;
@@ -325,7 +325,7 @@ mod tests {
                 }
                 *when > height
             });
-            for rate in rate_sum {
+            for rate in rates {
                 for _ in 0..10 {
                     estimator.arrived(txid(number), *rate, height);
                     due.push((height + delay(*rate), txid(number)));
@@ -428,8 +428,8 @@ mod tests {
 
     #[test]
     fn every_rate_has_a_bucket() {
-        let rate_sum = [0, 1, 99, 100, 109, 110, 1_000, 9_999_999, u64::MAX];
-        let buckets: Vec<usize> = rate_sum.iter().map(|rate| bucket_of(*rate)).collect();
+        let rates = [0, 1, 99, 100, 109, 110, 1_000, 9_999_999, u64::MAX];
+        let buckets: Vec<usize> = rates.iter().map(|rate| bucket_of(*rate)).collect();
         assert!(buckets.is_sorted(), "{buckets:?}");
         assert_eq!((buckets[0], buckets[8]), (0, BUCKETS - 1));
         assert_ne!(bucket_of(1_000), bucket_of(1_200));
