@@ -1,41 +1,40 @@
-//! What the waiting transactions mean for the holder of a key, without a look at the others.
+//! Index of mempool transactions by address (public key hash).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::entry::Entry;
-use super::pool::Pool;
+use super::graph::TxGraph;
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 
-/// What the waiting transactions would change for the holder of a key, in base units.
+/// The effect of the mempool's transactions on the balance of one address, in satoshis.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressDelta {
-    /// Outputs to the key.
+    /// Total value of unconfirmed outputs that pay the address.
     pub received: u128,
-    /// Coins of the key that are spent.
+    /// Total value of the address's coins that unconfirmed transactions spend.
     pub spent: u128,
-    /// The transactions that do either, each after those it depends on; [`AddressDelta::MOST`] of them where there are more.
+    /// The transactions involved, parents before children; at most [`AddressDelta::MAX_TXIDS`].
     pub txids: Vec<Txid>,
 }
 
 impl AddressDelta {
-    /// The most transactions that are named. Anybody may send thousands to one address.
-    pub const MOST: usize = 100;
+    /// Maximum length of `txids`. An attacker could send thousands of transactions to one address.
+    pub const MAX_TXIDS: usize = 100;
 }
 
-/// Which waiting transactions pay to a key or spend its coins.
+/// Maps each address to the mempool transactions that pay it or spend its coins.
 #[derive(Debug, Default)]
-pub(super) struct Keys(BTreeMap<(PubkeyHash, Txid), Share>);
+pub(super) struct AddressIndex(BTreeMap<(PubkeyHash, Txid), Amounts>);
 
-/// What one transaction does for one key, in base units.
+/// The satoshis that one transaction pays to and spends from one address.
 #[derive(Debug, Clone, Copy, Default)]
-struct Share {
+struct Amounts {
     received: u64,
     spent: u64,
 }
 
-impl Keys {
-    /// Takes in a transaction that comes.
+impl AddressIndex {
     pub(super) fn insert(&mut self, entry: &Entry) {
         for output in &entry.tx.outputs {
             if let (Some(key), Ok(value)) = (output.script_pubkey.as_p2pkh(), output.value.check())
@@ -44,12 +43,11 @@ impl Keys {
             }
         }
         for coin in &entry.spent {
-            let share = self.0.entry((coin.pubkey_hash, entry.txid)).or_default();
-            share.spent += coin.value.units();
+            let amounts = self.0.entry((coin.pubkey_hash, entry.txid)).or_default();
+            amounts.spent += coin.value.units();
         }
     }
 
-    /// Forgets one that leaves.
     pub(super) fn remove(&mut self, entry: &Entry) {
         let outputs = entry.tx.outputs.iter();
         let paid = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
@@ -63,32 +61,36 @@ impl Keys {
         self.0.clear();
     }
 
-    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Share)> {
-        let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0.range(all).map(|((_, txid), share)| (txid, share))
-    }
-}
-
-impl Pool {
-    /// What the waiting transactions would change for the holder of a key.
-    pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
+    /// Returns the effect of the mempool's transactions on the balance of an address.
+    pub(super) fn delta(&self, graph: &TxGraph, key: &PubkeyHash) -> AddressDelta {
         let mut delta = AddressDelta::default();
-        for (_, share) in self.keys.of(key) {
-            delta.received += u128::from(share.received);
-            delta.spent += u128::from(share.spent);
+        for (_, amounts) in self.of(key) {
+            delta.received += u128::from(amounts.received);
+            delta.spent += u128::from(amounts.spent);
         }
-        let some = self.keys.of(key).take(AddressDelta::MOST);
-        let some = self.in_order(some.map(|(txid, _)| txid));
+        let some = self.of(key).take(AddressDelta::MAX_TXIDS);
+        let some = graph.in_order(some.map(|(txid, _)| txid));
         delta.txids = some.into_iter().map(|entry| entry.txid).collect();
         delta
     }
 
-    /// The transactions that pay to a key or spend its coins, each after those it depends on.
-    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
-        let all = self.in_order(self.keys.of(key).map(|(txid, _)| txid));
+    /// Returns the transactions that pay an address or spend its coins, parents before children.
+    pub(super) fn transactions(
+        &self,
+        graph: &TxGraph,
+        key: &PubkeyHash,
+    ) -> Vec<(Txid, Arc<Transaction>)> {
+        let all = graph.in_order(self.of(key).map(|(txid, _)| txid));
         all.into_iter()
             .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
             .collect()
+    }
+
+    fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
+        let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
+        self.0
+            .range(all)
+            .map(|((_, txid), amounts)| (txid, amounts))
     }
 }
 
@@ -96,18 +98,18 @@ impl Pool {
 mod tests {
     use super::*;
     use crate::mempool::Policy;
-    use crate::mempool::tests::model::{COIN_VALUE, Model, first_coin, key_of, payment};
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, key_of, make_tx};
 
     #[test]
-    fn an_address_with_many_payments_has_an_answer_of_bounded_size() {
+    fn address_delta_lists_a_bounded_number_of_txids() {
         let count = 120;
         let mut model = Model::new(Policy::default(), count);
         for number in 0..count {
-            let tx = payment(&[first_coin(number)], &[COIN_VALUE]);
+            let tx = make_tx(&[initial_coin(number)], &[COIN_VALUE]);
             model.submit(&tx).unwrap();
         }
         let delta = model.pool.address_delta(&key_of(COIN_VALUE));
-        assert_eq!(delta.txids.len(), AddressDelta::MOST);
+        assert_eq!(delta.txids.len(), AddressDelta::MAX_TXIDS);
         let all = model.pool.address_transactions(&key_of(COIN_VALUE));
         assert_eq!(all.len(), usize::from(count));
         assert_eq!(delta.received, u128::from(count) * u128::from(COIN_VALUE));

@@ -1,48 +1,54 @@
-//! Whether a transaction may enter the pool.
+//! Consensus and policy checks for mempool admission (Bitcoin Core's `MemPoolAccept`).
 //!
-//! The order of the checks is that of their cost. What needs the chain's coins comes after what does not, so that nobody makes
-//! the node read its database for nothing; signatures come last.
+//! Checks run cheapest first. Those that need no UTXO lookup come first, so that an attacker cannot
+//! cause database reads for free. Signatures are verified last, by the caller.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::entry::{Arrival, Candidate, Occasion, Package, Replaced};
+use super::entry::{AdmissionKind, Arrival, Candidate, Package, Replaced};
 use super::error::RejectError;
-use super::pool::Pool;
+use super::eviction::RollingMinFee;
+use super::graph::TxGraph;
+use super::policy::Policy;
+use super::priority::FeeDeltas;
 use super::rate::fee_at;
+use super::rbf;
 use crate::consensus::{
     ChainSpec, RuleError, SpendContext, check_transaction_in_isolation,
     check_transaction_in_utxo_context, is_final,
 };
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, UtxoView};
 
-/// The chain as the pool sees it: the block that the next one builds on, and the coins that were asked for.
+/// The chain state that transactions are validated against: the tip and prefetched UTXOs.
 #[derive(Clone, Copy)]
 pub struct ChainView<'a> {
-    /// The rules.
+    /// The consensus parameters.
     pub spec: &'a ChainSpec,
-    /// The tip.
+    /// Hash of the tip.
     pub tip: BlockHash,
-    /// Its height.
+    /// Height of the tip.
     pub tip_height: u32,
-    /// The median time of the tip and the ten blocks before it, in seconds since 1970.
+    /// Median time past of the tip, in Unix seconds.
     pub median_time_past: u32,
-    /// The same of the block at a height of the active chain.
+    /// Returns the median time past of the active chain's block at a height.
     pub median_time_at: &'a dyn Fn(u32) -> u32,
-    /// The coins of the chain, as far as [`Pool::wanted_coins`] named them; one that is not in here does not exist.
+    /// The UTXOs fetched for [`Pool::required_outpoints`](super::Pool::required_outpoints). An
+    /// outpoint that is absent here counts as spent or nonexistent.
     pub coins: &'a HashMap<OutPoint, Coin>,
 }
 
-/// The coins of the pool over those of the chain.
-struct Coins<'a> {
-    pool: &'a Pool,
+/// Mempool outputs layered over the chain's UTXOs (Bitcoin Core's `CCoinsViewMemPool`).
+struct MempoolCoins<'a> {
+    graph: &'a TxGraph,
     view: &'a ChainView<'a>,
-    /// Coins of transactions that come with the one that is judged.
-    made: Option<&'a HashMap<OutPoint, Coin>>,
+    /// Outputs of other transactions in the same batch or package.
+    package_coins: Option<&'a HashMap<OutPoint, Coin>>,
 }
 
-impl Coins<'_> {
-    /// The fee and the spent coins of a transaction in the block after the tip.
+impl MempoolCoins<'_> {
+    /// Checks the inputs of `tx` for inclusion in the next block. Returns its fee and the coins it
+    /// spends.
     fn spend(&self, tx: &Transaction) -> Result<(Amount, Vec<Coin>), RuleError> {
         let view = self.view;
         let context = SpendContext {
@@ -54,9 +60,9 @@ impl Coins<'_> {
     }
 }
 
-impl UtxoView for Coins<'_> {
+impl UtxoView for MempoolCoins<'_> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        match self.pool.entries.get(&outpoint.txid) {
+        match self.graph.get(&outpoint.txid) {
             Some(parent) => {
                 let output = parent
                     .tx
@@ -65,37 +71,59 @@ impl UtxoView for Coins<'_> {
                 Some(Coin {
                     value: output.value.check().ok()?,
                     pubkey_hash: output.script_pubkey.as_p2pkh()?,
-                    // It would be in the next block at the earliest, so relative locks count from there (BIP68).
+                    // The parent confirms in the next block at the earliest, so BIP68 relative
+                    // locks count from that height.
                     height: self.view.tip_height + 1,
                     is_coinbase: false,
                 })
             }
             None => {
-                let made = self.made.and_then(|made| made.coin(outpoint));
-                made.or_else(|| self.view.coins.coin(outpoint))
+                let package_coins = self
+                    .package_coins
+                    .and_then(|package_coins| package_coins.coin(outpoint));
+                package_coins.or_else(|| self.view.coins.coin(outpoint))
             }
         }
     }
 }
 
-impl Pool {
-    /// The coins of the chain that judging `tx` needs: those it spends, and those it would make, which show that it is in the
-    /// chain already.
-    pub fn wanted_coins(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
-        let made = (0..)
-            .zip(&tx.outputs)
-            .map(move |(vout, _)| OutPoint { txid, vout });
-        tx.inputs
-            .iter()
-            .map(|input| input.previous_output)
-            .chain(made)
+/// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
+/// own outputs, which reveal whether it is already confirmed.
+pub(super) fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+    let created = (0..)
+        .zip(&tx.outputs)
+        .map(move |(vout, _)| OutPoint { txid, vout });
+    tx.inputs
+        .iter()
+        .map(|input| input.previous_output)
+        .chain(created)
+}
+
+/// A read-only view of the mempool state that admission checks need.
+pub(super) struct Validator<'a> {
+    pub(super) graph: &'a TxGraph,
+    pub(super) policy: &'a Policy,
+    pub(super) fee_deltas: &'a FeeDeltas,
+    pub(super) min_fee: &'a RollingMinFee,
+}
+
+impl Validator<'_> {
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
+    /// the ancestor and descendant limits.
+    pub(super) fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        let in_mempool = parents.iter().filter(|txid| self.graph.contains(txid));
+        let parents: BTreeSet<Txid> = in_mempool.copied().collect();
+        self.check_ancestors(&parents, self.policy.max_ancestors)
+            .and_then(|()| self.check_chain_limits(&parents, size, &Replaced::default()))
+            .is_ok()
     }
 
-    /// The checks that need no coins of the chain. `tip_height` and `median_time_past` are those of the tip.
+    /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
+    /// tip.
     ///
     /// # Errors
-    /// The first reason against it.
-    pub fn check_without_coins(
+    /// Returns the first check that fails.
+    pub(super) fn check_without_coins(
         &self,
         spec: &ChainSpec,
         tx: &Transaction,
@@ -108,20 +136,20 @@ impl Pool {
             return Err(RejectError::Coinbase);
         }
         self.check_standard(tx)?;
-        // BIP113: the lock time must have passed for the block after the tip.
+        // BIP113: the transaction must be final in the next block.
         if !is_final(tx, tip_height.saturating_add(1), median_time_past) {
             return Err(RejectError::NotFinal {
                 lock_time: tx.lock_time,
             });
         }
-        if self.entries.contains_key(txid) {
+        if self.graph.contains(txid) {
             return Err(RejectError::AlreadyInMempool);
         }
         Ok(())
     }
 
     fn check_standard(&self, tx: &Transaction) -> Result<(), RejectError> {
-        let policy = &self.policy;
+        let policy = self.policy;
         let found = tx.encoded_len() as u64;
         if found > policy.max_tx_size {
             let limit = policy.max_tx_size;
@@ -149,11 +177,11 @@ impl Pool {
         Ok(())
     }
 
-    /// First seen, first kept: for what comes back from a reorganisation.
+    /// Rejects any double spend of a mempool transaction, for cases in which RBF does not apply.
     fn check_conflicts(&self, tx: &Transaction) -> Result<(), RejectError> {
         for input in &tx.inputs {
             let outpoint = input.previous_output;
-            if let Some(other) = self.spends.get(&outpoint) {
+            if let Some(other) = self.graph.spender(&outpoint) {
                 return Err(RejectError::Conflict {
                     outpoint,
                     other: *other,
@@ -161,28 +189,6 @@ impl Pool {
             }
         }
         Ok(())
-    }
-
-    /// Every check but that of the scripts. `now` is in seconds since 1970.
-    ///
-    /// # Errors
-    /// The first reason against it.
-    pub fn check(
-        &self,
-        tx: Arc<Transaction>,
-        txid: Txid,
-        view: &ChainView<'_>,
-        now: u64,
-        local: bool,
-    ) -> Result<Candidate, RejectError> {
-        let arrival = Arrival {
-            time: now,
-            local,
-            relay: local,
-            occasion: Occasion::New,
-            max_fee_rate: None,
-        };
-        self.check_arrival(tx, txid, view, arrival, now)
     }
 
     pub(super) fn check_arrival(
@@ -193,19 +199,19 @@ impl Pool {
         arrival: Arrival,
         now: u64,
     ) -> Result<Candidate, RejectError> {
-        let mut candidate = self.examine(tx, txid, view, None, arrival)?;
-        candidate.replaced = self.check_place(&candidate, arrival.occasion, now)?;
+        let mut candidate = self.pre_checks(tx, txid, view, None, arrival)?;
+        candidate.replaced = self.check_policy(&candidate, arrival.kind, now)?;
         Ok(candidate)
     }
 
-    /// Every rule but those of its fee, of its place among the others and of its scripts. `made` has the coins of transactions that
-    /// come with it. What it replaces is not looked for.
-    pub(super) fn examine(
+    /// Runs every check except fees, chain limits, conflicts and scripts. `package_coins` holds the
+    /// outputs of other transactions in the same batch or package.
+    pub(super) fn pre_checks(
         &self,
         tx: Arc<Transaction>,
         txid: Txid,
         view: &ChainView<'_>,
-        made: Option<&HashMap<OutPoint, Coin>>,
+        package_coins: Option<&HashMap<OutPoint, Coin>>,
         arrival: Arrival,
     ) -> Result<Candidate, RejectError> {
         self.check_without_coins(
@@ -215,27 +221,28 @@ impl Pool {
             view.tip_height,
             view.median_time_past,
         )?;
-        // Core, `PreChecks`: an unspent output of it is in the chain, so it is.
+        // As in Core's `PreChecks`: if one of its outputs is in the UTXO set, the transaction is
+        // already confirmed.
         if (0..)
             .zip(&tx.outputs)
             .any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
         {
             return Err(RejectError::AlreadyKnown);
         }
-        let coins = Coins {
-            pool: self,
+        let coins = MempoolCoins {
+            graph: self.graph,
             view,
-            made,
+            package_coins,
         };
         let (fee, spent) = coins.spend(&tx)?;
         Ok(Candidate {
             txid,
             fee,
-            priority: self.priority_of(&txid),
+            priority: self.fee_deltas.get(&txid),
             size: tx.encoded_len() as u64,
             sigops: sigops(&tx),
             spent,
-            parents: self.parents_of(&tx),
+            parents: self.graph.parents_of(&tx),
             replaced: Replaced::default(),
             time: arrival.time,
             height: view.tip_height,
@@ -245,62 +252,60 @@ impl Pool {
         })
     }
 
-    /// Whether it pays enough and may stand where it would among those that wait; what goes when it comes.
-    fn check_place(
+    /// Checks fees, conflicts and chain limits, as far as they apply to this kind of admission.
+    /// Returns the transactions that the candidate would replace.
+    fn check_policy(
         &self,
         candidate: &Candidate,
-        occasion: Occasion,
+        kind: AdmissionKind,
         now: u64,
     ) -> Result<Replaced, RejectError> {
         let (parents, size) = (&candidate.parents, candidate.size);
         let none = Replaced::default();
-        match occasion {
-            Occasion::Returning => {
+        match kind {
+            AdmissionKind::Readded => {
                 self.check_conflicts(&candidate.tx)?;
                 self.check_ancestors(parents, self.policy.max_returning_ancestors)?;
                 Ok(none)
             }
-            Occasion::InPackage => {
+            AdmissionKind::InPackage => {
                 self.check_conflicts(&candidate.tx)?;
                 self.check_ancestors(parents, self.policy.max_ancestors)?;
-                self.check_family(parents, size, &none)?;
+                self.check_chain_limits(parents, size, &none)?;
                 Ok(none)
             }
-            Occasion::New => {
+            AdmissionKind::New => {
                 self.check_own_fee(candidate, now)?;
                 self.check_ancestors(parents, self.policy.max_ancestors)?;
-                let replaced = self.check_replacement(candidate)?;
-                self.check_family(parents, size, &replaced)?;
+                let replaced = rbf::check_replacement(self.graph, self.policy, candidate)?;
+                self.check_chain_limits(parents, size, &replaced)?;
                 Ok(replaced)
             }
         }
     }
 
-    /// Whether a transaction pays enough alone.
+    /// Checks that a transaction meets the minimum fee rates on its own.
     pub(super) fn check_own_fee(&self, candidate: &Candidate, now: u64) -> Result<(), RejectError> {
         self.check_fee(candidate.fee, &candidate.sums(), now)
     }
 
-    /// Whether a package pays enough as a whole.
+    /// Checks that a package meets the minimum fee rates as a whole.
     pub(super) fn check_package_fee(&self, sums: &Package, now: u64) -> Result<(), RejectError> {
         self.check_fee(sums.paid(), sums, now)
     }
 
-    fn parents_of(&self, tx: &Transaction) -> BTreeSet<Txid> {
-        let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
-        sources
-            .filter(|txid| self.entries.contains_key(txid))
-            .collect()
-    }
-
-    /// `fee` is what is told; what counts is that of the sums.
+    /// Compares the modified fee in `sums` with both minimum rates. `fee` is used only in the
+    /// error.
     fn check_fee(&self, fee: Amount, sums: &Package, now: u64) -> Result<(), RejectError> {
         let required = fee_at(self.policy.min_relay_fee, sums.size);
         if sums.fee < required.into() {
             let required = amount(required);
             return Err(RejectError::FeeTooLow { fee, required });
         }
-        let required = fee_at(self.floor_at(now), sums.size);
+        let required = fee_at(
+            self.min_fee.rate_at(self.graph, self.policy, now),
+            sums.size,
+        );
         if sums.fee < required.into() {
             let required = amount(required);
             return Err(RejectError::BelowFloor { fee, required });
@@ -309,62 +314,58 @@ impl Pool {
     }
 
     fn check_ancestors(&self, parents: &BTreeSet<Txid>, limit: u64) -> Result<(), RejectError> {
-        let found = self.ancestors_of(parents).len() as u64 + 1;
+        let found = self.graph.ancestors_of(parents).len() as u64 + 1;
         if found > limit {
             return Err(RejectError::TooLongChain { found, limit });
         }
         Ok(())
     }
 
-    /// The limits of a family of unconfirmed transactions beyond the number of ancestors: their bytes, and the descendants of each
-    /// ancestor, without those that are replaced.
-    fn check_family(
+    /// Checks the total ancestor size, and each ancestor's descendant count and size. Transactions
+    /// about to be replaced are not counted.
+    fn check_chain_limits(
         &self,
         parents: &BTreeSet<Txid>,
         size: u64,
         replaced: &Replaced,
     ) -> Result<(), RejectError> {
-        let policy = &self.policy;
-        let mut above = size;
-        for txid in self.ancestors_of(parents) {
-            let Some(ancestor) = self.entries.get(&txid) else {
+        let policy = self.policy;
+        let mut ancestor_size = size;
+        for txid in self.graph.ancestors_of(parents) {
+            let Some(ancestor) = self.graph.get(&txid) else {
                 continue;
             };
-            above += ancestor.own.size;
-            let mut below = ancestor.descendants;
+            ancestor_size += ancestor.own.size;
+            let mut descendants = ancestor.descendants;
             if !replaced.all.is_empty() {
-                for gone in self.descendants_of(&txid) {
-                    if let Some(gone) = self.entries.get(&gone)
-                        && replaced.all.contains(&gone.txid)
+                for evicted in self.graph.descendants_of(&txid) {
+                    if let Some(evicted) = self.graph.get(&evicted)
+                        && replaced.all.contains(&evicted.txid)
                     {
-                        below.subtract(&gone.own);
+                        descendants.subtract(&evicted.own);
                     }
                 }
             }
-            if below.count + 1 > policy.max_descendants {
+            if descendants.count + 1 > policy.max_descendants {
                 return Err(RejectError::TooManyDescendants {
                     ancestor: txid,
-                    found: below.count + 1,
+                    found: descendants.count + 1,
                     limit: policy.max_descendants,
                 });
             }
-            check_package_size(below.size + size, policy.max_package_size)?;
+            check_package_size(descendants.size + size, policy.max_package_size)?;
         }
-        check_package_size(above, policy.max_package_size)
+        check_package_size(ancestor_size, policy.max_package_size)
     }
 
-    /// Whether the limits of unconfirmed families leave room for a transaction of so many bytes that spends outputs of these.
-    pub fn has_room_below(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
-        let here = parents.iter().filter(|txid| self.get(txid).is_some());
-        let parents: BTreeSet<Txid> = here.copied().collect();
-        self.check_ancestors(&parents, self.policy.max_ancestors)
-            .and_then(|()| self.check_family(&parents, size, &Replaced::default()))
-            .is_ok()
-    }
-
-    /// The limits of a family that is a parent and its child alone.
-    pub(super) fn check_pair(&self, parent: &Txid, sums: &Package) -> Result<(), RejectError> {
-        let (policy, found) = (&self.policy, sums.count);
+    /// Checks the ancestor and descendant limits for a parent and child with no other mempool
+    /// relatives.
+    pub(super) fn check_pair_limits(
+        &self,
+        parent: &Txid,
+        sums: &Package,
+    ) -> Result<(), RejectError> {
+        let (policy, found) = (self.policy, sums.count);
         if found > policy.max_ancestors {
             let limit = policy.max_ancestors;
             return Err(RejectError::TooLongChain { found, limit });
@@ -381,9 +382,9 @@ impl Pool {
 }
 
 impl Candidate {
-    /// Whether it pays no more than its sender means to, in base units for 1000 bytes: a slip of the decimal point is not sent. The
-    /// last of all checks, as in Bitcoin Core.
-    pub(super) fn check_highest_fee(&self, max_rate: Option<u64>) -> Result<(), RejectError> {
+    /// Enforces the submitter's `maxfeerate`, in sat/kvB, which guards against a mistyped fee. As
+    /// in Bitcoin Core, this check runs last.
+    pub(super) fn check_max_fee_rate(&self, max_rate: Option<u64>) -> Result<(), RejectError> {
         let Some(max_rate) = max_rate else {
             return Ok(());
         };
@@ -399,8 +400,9 @@ impl Candidate {
         })
     }
 
-    /// Among several that are tried out nothing is replaced (Bitcoin Core, `testmempoolaccept` of many).
-    pub(super) fn replaces_nothing(&self) -> Result<(), RejectError> {
+    /// Rejects a replacement. As in Bitcoin Core, `testmempoolaccept` allows no RBF when it is
+    /// given several transactions.
+    pub(super) fn check_no_replacement(&self) -> Result<(), RejectError> {
         match self.replaced.direct.first() {
             Some(other) => Err(RejectError::ReplacementInPackage { other: *other }),
             None => Ok(()),
@@ -419,7 +421,7 @@ const fn check_package_size(found: u64, limit: u64) -> Result<(), RejectError> {
     Ok(())
 }
 
-/// One for each P2PKH output, none in the pushes of an input script.
+/// Counts signature operations: one per P2PKH output. Input scripts contain only pushes.
 fn sigops(tx: &Transaction) -> u64 {
     tx.outputs.len() as u64
 }

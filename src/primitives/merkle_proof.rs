@@ -1,32 +1,33 @@
-//! Proofs that transactions are in a block: the part of its merkle tree that leads to them (BIP37's `merkleblock`).
+//! Merkle inclusion proofs in the format of BIP37's `merkleblock` (a partial merkle tree).
 //!
-//! The tree is walked from the root, left before right. For each node on the way a bit says whether a wanted transaction is
-//! below it: then its children follow, or at the bottom its id; else its hash alone.
+//! The tree is traversed depth-first, left before right. One flag bit per visited node says whether
+//! its subtree contains a matched transaction. The traversal descends into flagged inner nodes, and
+//! stores the hash of every other visited node.
 
 use super::block::BlockHeader;
 use super::codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 use super::hash::{MerkleRoot, Txid, sha256d};
 
-/// The most transactions that a block could have: those of the largest block of any network, each as short as one can be. Bounds the
-/// height of the tree that a proof may claim.
+/// Upper bound on transactions per block: the largest block of any network divided by the smallest
+/// transaction. Limits the tree height that a proof can claim.
 const MAX_TRANSACTIONS: u32 = 4_000_000 / 60;
 
-/// A proof.
+/// A proof that some transactions are included in a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MerkleProof {
-    /// The header of the block.
+    /// The block's header.
     pub header: BlockHeader,
-    /// How many transactions it claims the block to have.
+    /// The number of transactions in the block, as claimed by the proof.
     pub count: u32,
     hashes: Vec<[u8; 32]>,
     bits: Vec<bool>,
 }
 
 impl MerkleProof {
-    /// The proof for the wanted ones of a block's transactions.
+    /// Builds a proof for those of a block's `txids` that match `wanted`.
     ///
     /// # Panics
-    /// With more transactions than 32 bits count; a block of 32-bit size has fewer.
+    /// Panics if there are more than `u32::MAX` txids, which no block can hold.
     pub fn new(header: BlockHeader, txids: &[Txid], wanted: impl Fn(&Txid) -> bool) -> Self {
         let mut level: Vec<([u8; 32], bool)> = txids
             .iter()
@@ -50,28 +51,29 @@ impl MerkleProof {
             hashes: Vec::new(),
             bits: Vec::new(),
         };
-        proof.describe(&levels, levels.len() - 1, 0);
+        proof.build(&levels, levels.len() - 1, 0);
         proof
     }
 
-    fn describe(&mut self, levels: &[Vec<([u8; 32], bool)>], level: usize, at: usize) {
-        let Some((hash, leads)) = levels.get(level).and_then(|nodes| nodes.get(at)) else {
+    fn build(&mut self, levels: &[Vec<([u8; 32], bool)>], level: usize, at: usize) {
+        let Some((hash, has_match)) = levels.get(level).and_then(|nodes| nodes.get(at)) else {
             return;
         };
-        self.bits.push(*leads);
-        match (leads, level.checked_sub(1)) {
+        self.bits.push(*has_match);
+        match (has_match, level.checked_sub(1)) {
             (true, Some(below)) => {
-                self.describe(levels, below, 2 * at);
-                self.describe(levels, below, 2 * at + 1);
+                self.build(levels, below, 2 * at);
+                self.build(levels, below, 2 * at + 1);
             }
             (true, None) | (false, _) => self.hashes.push(*hash),
         }
     }
 
-    /// The transactions that the proof shows to be in the block of its header, in block order; `None` where it shows nothing.
+    /// Verifies the proof and returns the matched txids in block order, or `None` if it is invalid.
     ///
     /// # Security
-    /// The caller compares [`count`](Self::count) with the block's: an inner node could pass for a transaction otherwise.
+    /// The caller must compare [`count`](Self::count) with the block's real transaction count.
+    /// Otherwise an inner node could pass as a transaction.
     pub fn txids(&self) -> Option<Vec<Txid>> {
         let fits = (1..=MAX_TRANSACTIONS).contains(&self.count)
             && u32::try_from(self.hashes.len()).is_ok_and(|hashes| hashes <= self.count)
@@ -80,16 +82,17 @@ impl MerkleProof {
             return None;
         }
         let height = u32::BITS - (self.count - 1).leading_zeros();
-        let mut walk = Walk {
+        let mut traversal = Traversal {
             count: self.count,
             bits: self.bits.iter(),
             hashes: self.hashes.iter(),
             found: Vec::new(),
         };
-        let root = walk.node(height, 0)?;
-        // Everything is used but the bits that fill the last byte.
-        let all_used = walk.hashes.next().is_none() && walk.bits.len() < 8;
-        (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root).then_some(walk.found)
+        let root = traversal.node(height, 0)?;
+        // All hashes and bits must be consumed, except the last byte's padding.
+        let all_used = traversal.hashes.next().is_none() && traversal.bits.len() < 8;
+        (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root)
+            .then_some(traversal.found)
     }
 }
 
@@ -97,21 +100,22 @@ fn parent(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
     sha256d(&[&left[..], right].concat())
 }
 
-/// A walk over the tree of a proof.
-struct Walk<'a> {
+/// State of the depth-first traversal that verifies a proof.
+struct Traversal<'a> {
     count: u32,
     bits: std::slice::Iter<'a, bool>,
     hashes: std::slice::Iter<'a, [u8; 32]>,
     found: Vec<Txid>,
 }
 
-impl Walk<'_> {
-    /// The hash of the node at a height above the bottom; `None` where the proof is no tree.
+impl Traversal<'_> {
+    /// Computes the hash of the node at `height` above the leaves, or returns `None` if the proof
+    /// is malformed.
     fn node(&mut self, height: u32, at: u32) -> Option<[u8; 32]> {
-        let leads = *self.bits.next()?;
-        let Some(below) = height.checked_sub(1).filter(|_| leads) else {
+        let has_match = *self.bits.next()?;
+        let Some(below) = height.checked_sub(1).filter(|_| has_match) else {
             let hash = *self.hashes.next()?;
-            if leads {
+            if has_match {
                 self.found.push(Txid::from_bytes(hash));
             }
             return Some(hash);
@@ -122,7 +126,7 @@ impl Walk<'_> {
             return Some(parent(&left, &left));
         }
         let right = self.node(below, 2 * at + 1)?;
-        // Two equal subtrees could hide how many transactions there are (CVE-2012-2459).
+        // Identical siblings could misrepresent the transaction count (CVE-2012-2459).
         (left != right).then(|| parent(&left, &right))
     }
 }
@@ -162,7 +166,7 @@ impl Decode for MerkleProof {
         let count = u32::decode(reader)?;
         let hashes = reader.list::<Txid>()?;
         let bytes = reader.var_bytes()?;
-        // Reserved at once: while a vector grows, it takes its memory one and a half times.
+        // Preallocate, because a growing vector briefly needs 1.5 times its final memory.
         let mut bits = Vec::with_capacity(8 * bytes.len());
         for byte in bytes {
             bits.extend((0..8).map(|at| byte >> at & 1 == 1));
@@ -200,21 +204,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_proof_shows_what_it_was_made_for(count in 1_u32..200, seed in any::<u64>()) {
+        fn proof_round_trips_and_yields_the_matched_txids(count in 1_u32..200, seed in any::<u64>()) {
             let all = txids(count);
             let is_wanted = |txid: &Txid| seed >> (txid.as_bytes()[0] % 64) & 1 == 1;
             let wanted: Vec<Txid> = all.iter().copied().filter(|txid| is_wanted(txid)).collect();
             let proof = MerkleProof::new(header(&all), &all, is_wanted);
             let bytes = proof.to_bytes();
             prop_assert_eq!(bytes.len(), proof.encoded_len());
-            let read = MerkleProof::from_bytes(&bytes).expect("it was just written");
+            let read = MerkleProof::from_bytes(&bytes).expect("an encoded proof decodes");
             prop_assert_eq!(read.to_bytes(), bytes);
             prop_assert_eq!(read.txids(), Some(wanted.clone()));
             prop_assert_eq!(proof.txids(), Some(wanted));
         }
 
         #[test]
-        fn a_changed_proof_shows_nothing_that_is_not_there(count in 1_u32..40, at in any::<prop::sample::Index>(), bit in 0_u8..8) {
+        fn corrupted_proof_never_yields_a_foreign_txid(count in 1_u32..40, at in any::<prop::sample::Index>(), bit in 0_u8..8) {
             let all = txids(count);
             let wanted = [all[0]];
             let proof = MerkleProof::new(header(&all), &all, |txid| wanted.contains(txid));
@@ -222,14 +226,15 @@ mod tests {
             let at = at.index(bytes.len());
             bytes[at] ^= 1 << bit;
             if let Ok(Some(found)) = MerkleProof::from_bytes(&bytes).map(|read| read.txids()) {
-                // Another bit may point at another transaction; the header's other fields are the caller's to compare.
+                // A flipped flag bit may match another of the block's transactions. Checking the
+                // other header fields is the caller's job.
                 prop_assert!(found.iter().all(|txid| all.contains(txid)), "{at}");
             }
         }
     }
 
     #[test]
-    fn more_transactions_than_a_block_can_have_are_refused() {
+    fn impossible_transaction_count_is_rejected() {
         let all = txids(1);
         let mut proof = MerkleProof::new(header(&all), &all, |_| true);
         assert_eq!(proof.txids(), Some(all));
@@ -239,11 +244,11 @@ mod tests {
         }
     }
 
-    // B25: the 64 bytes of a transaction, or the two hashes of a node, can be shown as another level of the tree (CVE-2017-12842).
-    // Such a proof fits its root, and its count alone gives it away: whoever checks it compares that with the block's.
+    // B25 (CVE-2017-12842): a 64-byte transaction can pose as an inner node, and an inner node as a
+    // transaction. Such a proof matches the root, and only its transaction count exposes it.
     #[test]
-    fn b25_a_proof_of_another_depth_has_another_count() {
-        // The block's one transaction is 64 bytes, and is shown as a node over two transactions.
+    fn b25_proof_with_wrong_depth_has_wrong_transaction_count() {
+        // The block's only transaction has 64 bytes and poses as the parent of two txids.
         let halves = txids(2);
         let whole = [halves[0].as_bytes().as_slice(), halves[1].as_bytes()].concat();
         let all = [Txid::from_bytes(sha256d(&whole))];
@@ -254,11 +259,11 @@ mod tests {
             bits: vec![true, true, false],
         };
         assert_eq!(deeper.txids(), Some(vec![halves[0]]));
-        // Read at the block's own count it is no tree.
+        // With the block's real count, the proof is invalid.
         let honest = MerkleProof { count: 1, ..deeper };
         assert_eq!(honest.txids(), None);
 
-        // A node over two of four transactions is shown as a transaction.
+        // In a block of four transactions, an inner node poses as a txid.
         let all = txids(4);
         let level: Vec<[u8; 32]> = all
             .chunks(2)

@@ -1,8 +1,9 @@
-//! MuHash3072, Bitcoin Core's digest of a set that does not depend on the order in which the elements came (`crypto/muhash.h`).
+//! MuHash3072, Bitcoin Core's order-independent set hash (`crypto/muhash.h`).
 //!
-//! An element is hashed with SHA-256, the hash is stretched by ChaCha20 to a number of 3072 bits, and these numbers are multiplied
-//! modulo 2^3072 − 1103717. Other than the sum in [`CoinAccumulator`](super::CoinAccumulator) it is a commitment: nobody finds two
-//! sets of one digest, and it is compared with what other nodes tell. It costs some microseconds an element.
+//! Each element is hashed with SHA-256 and expanded by ChaCha20 to a 3072-bit number. The numbers
+//! are multiplied modulo 2^3072 − 1103717. Unlike [`CoinAccumulator`](super::CoinAccumulator), it
+//! is collision resistant, so it can be compared between nodes. It costs a few microseconds per
+//! element.
 
 use chacha20::ChaCha20;
 use chacha20::cipher::{KeyIvInit, StreamCipher};
@@ -10,19 +11,19 @@ use crypto_bigint::{Limb, U3072};
 
 use super::hash::sha256;
 
-/// By how much the modulus is below 2^3072: it is the largest safe prime there.
-const BELOW: Limb = Limb(1_103_717);
+/// The modulus is 2^3072 minus this value: the largest 3072-bit safe prime.
+const MODULUS_OFFSET: Limb = Limb(1_103_717);
 
-/// Bytes of a number.
+/// Length of a 3072-bit number in bytes.
 const LEN: usize = 3072 / 8;
 
-/// What ChaCha20 begins with, beside the key.
+/// The ChaCha20 nonce.
 const NONCE: [u8; 12] = [0; 12];
 
-/// A set of byte strings, as the product of their numbers. Its default is the empty set.
+/// The hash state of a multiset of byte strings. The default is the empty set.
 ///
 /// # Invariants
-/// The product is below the modulus, and so has one form.
+/// The product is always fully reduced, so equal sets have equal representations.
 #[derive(Debug, Clone)]
 pub struct MuHash(U3072);
 
@@ -33,19 +34,19 @@ impl Default for MuHash {
 }
 
 impl MuHash {
-    /// Adds an element. One that is added twice counts twice.
+    /// Adds an element. Duplicates count separately.
     pub fn insert(&mut self, element: &[u8]) {
-        self.0 = self.0.mul_mod_special(&number(element), BELOW);
+        self.0 = self.0.mul_mod_special(&number(element), MODULUS_OFFSET);
     }
 
-    /// The digest: SHA-256 of the product.
+    /// Returns the digest: the SHA-256 of the product.
     #[must_use]
     pub fn finish(&self) -> [u8; 32] {
         sha256(self.0.to_le_bytes().as_ref())
     }
 }
 
-/// The number that stands for an element.
+/// Maps an element to its 3072-bit number.
 fn number(element: &[u8]) -> U3072 {
     let key = sha256(element);
     let mut bytes = [0; LEN];
@@ -73,32 +74,32 @@ mod tests {
         digest
     }
 
-    /// As Bitcoin Core shows it.
+    /// Formats a digest byte-reversed, as Bitcoin Core displays it.
     fn shown(mut digest: [u8; 32]) -> String {
         digest.reverse();
         hex::encode(digest)
     }
 
-    /// The number whose product with `number` is 1: `number` to the power of the modulus less 2, by Fermat's little theorem.
+    /// Computes the modular inverse as `number`^(p − 2), by Fermat's little theorem.
     fn inverse(number: &U3072) -> U3072 {
         let exponent = U3072::MAX.wrapping_sub(&U3072::from_u32(1_103_718));
         let mut power = U3072::ONE;
         for bit in (0..3072).rev() {
-            power = power.mul_mod_special(&power, BELOW);
+            power = power.mul_mod_special(&power, MODULUS_OFFSET);
             if exponent.bit_vartime(bit) {
-                power = power.mul_mod_special(number, BELOW);
+                power = power.mul_mod_special(number, MODULUS_OFFSET);
             }
         }
         power
     }
 
-    /// Those of `muhash_tests` in Bitcoin Core's `src/test/crypto_tests.cpp`; the first is also in its
-    /// `test/functional/test_framework/crypto/muhash.py`.
+    /// Vectors from `muhash_tests` in Bitcoin Core's `src/test/crypto_tests.cpp`. The first is also
+    /// in its `test/functional/test_framework/crypto/muhash.py`.
     #[test]
     fn bitcoin_cores_vectors() {
         let mut quotient = of(&[element(0), element(1)]);
         let divisor = inverse(&number(&element(2)));
-        quotient.0 = quotient.0.mul_mod_special(&divisor, BELOW);
+        quotient.0 = quotient.0.mul_mod_special(&divisor, MODULUS_OFFSET);
         assert_eq!(
             shown(quotient.finish()),
             "10d312b100cbd32ada024a6646e40d3482fcff103668d2625f10002a607d5863"
@@ -115,8 +116,8 @@ mod tests {
             )
         );
 
-        // A number that is not below the modulus.
-        let reduced = MuHash(U3072::MAX.mul_mod_special(&U3072::ONE, BELOW));
+        // A value above the modulus must be reduced.
+        let reduced = MuHash(U3072::MAX.mul_mod_special(&U3072::ONE, MODULUS_OFFSET));
         assert_eq!(
             hex::encode(reduced.finish()),
             "3a31e6903aff0de9f62f9a9f7f8b861de76ce2cda09822b90014319ae5dc2271"
@@ -124,10 +125,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_out_again_leaves_nothing() {
+    fn dividing_out_an_element_gives_the_empty_set() {
         let divisor = inverse(&number(&element(7)));
         let mut digest = of(&[element(7)]);
-        digest.0 = digest.0.mul_mod_special(&divisor, BELOW);
+        digest.0 = digest.0.mul_mod_special(&divisor, MODULUS_OFFSET);
         assert_eq!(digest.finish(), MuHash::default().finish());
     }
 
@@ -135,7 +136,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_order_does_not_matter_and_the_product_is_that_of_another_library(
+        fn digest_is_order_independent_and_matches_ruint(
             bytes in prop::collection::vec(any::<[u8; 32]>(), 0..6),
         ) {
             let modulus = Number::MAX - Number::from(1_103_716_u64);

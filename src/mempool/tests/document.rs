@@ -1,4 +1,4 @@
-//! `docs/mempool.md` says what the code does.
+//! Checks that the tables in `docs/mempool.md` match the code.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::primitives::{Amount, OutPoint, Txid};
 
 const DOCUMENT: &str = include_str!("../../../docs/mempool.md");
 
-/// The rows of the table whose head begins with `first`, as cells.
+/// Returns the cells of each row of the table whose first column is headed `first`.
 fn table(first: &str) -> Vec<Vec<&'static str>> {
     let lines = DOCUMENT
         .lines()
@@ -19,37 +19,25 @@ fn table(first: &str) -> Vec<Vec<&'static str>> {
 }
 
 #[test]
-fn the_table_of_limits_has_the_defaults() {
+fn limits_table_matches_the_default_policy() {
     let policy = Policy::default();
-    let found: BTreeMap<&str, &str> = table("limit")
+    let found: BTreeMap<&str, &str> = table("Limit")
         .iter()
         .map(|row| (row[0], row[1].split(' ').next().unwrap()))
         .collect();
     let limits = [
         ("minimum relay fee", policy.min_relay_fee),
-        ("step of fees", policy.incremental_fee),
-        ("largest transaction", policy.max_tx_size),
-        (
-            "signature operations of a transaction",
-            policy.max_tx_sigops,
-        ),
-        ("smallest output", policy.dust_limit.units()),
+        ("incremental relay fee", policy.incremental_fee),
+        ("transaction size", policy.max_tx_size),
+        ("sigops per transaction", policy.max_tx_sigops),
+        ("dust limit", policy.dust_limit.units()),
         ("ancestors", policy.max_ancestors),
         ("descendants", policy.max_descendants),
-        (
-            "bytes of ancestors, of descendants",
-            policy.max_package_size,
-        ),
-        (
-            "ancestors after a reorganisation",
-            policy.max_returning_ancestors,
-        ),
+        ("ancestor or descendant size", policy.max_package_size),
+        ("ancestors after a reorg", policy.max_returning_ancestors),
         ("memory", policy.max_usage),
         ("expiry", policy.expiry),
-        (
-            "replaced transactions",
-            crate::mempool::replace::MAX_REPLACED,
-        ),
+        ("replaced transactions", crate::mempool::rbf::MAX_REPLACED),
     ];
     assert_eq!(found.len(), limits.len());
     for (name, value) in limits {
@@ -57,7 +45,8 @@ fn the_table_of_limits_has_the_defaults() {
     }
 }
 
-/// One refusal of each kind but the rules of the chain. A new kind does not compile here until it is listed.
+/// Returns one error of each variant except `Rule`. The exhaustive match below fails to compile
+/// when a variant is added, as a reminder to list it.
 fn one_of_each() -> Vec<RejectError> {
     let (outpoint, txid, zero) = (OutPoint::NULL, Txid::ZERO, Amount::ZERO);
     let all = vec![
@@ -152,8 +141,8 @@ fn one_of_each() -> Vec<RejectError> {
 }
 
 #[test]
-fn the_table_of_reasons_has_every_reason_once() {
-    let mut listed: Vec<&str> = table("reason")
+fn reasons_table_lists_every_reject_reason_once() {
+    let mut listed: Vec<&str> = table("Reason")
         .iter()
         .map(|row| row[0].trim_matches('`'))
         .collect();
@@ -163,7 +152,7 @@ fn the_table_of_reasons_has_every_reason_once() {
         .collect();
     listed.sort_unstable();
     reasons.sort_unstable();
-    // Several kinds may have one reason.
+    // Several variants can share a reject reason.
     reasons.dedup();
     assert_eq!(listed, reasons);
     let rule = RejectError::from(RuleError::NoInputs);

@@ -1,14 +1,14 @@
-//! Laws of the mempool: the pure pool over a made-up chain of coins, and the task over a real chain.
+//! Mempool tests: `Pool` on a simulated UTXO set, and the mempool thread on a real chain.
 
 mod document;
 mod estimates;
-mod intake;
-mod laws;
 #[cfg(target_os = "linux")]
 mod memory;
 pub(super) mod model;
 mod odd_scripts;
+mod properties;
+mod rbf;
 mod reorg;
-mod replacement;
 mod rules;
+mod submission;
 mod templates;

@@ -1,4 +1,4 @@
-//! A chain that is only a map of coins, under a pool, and the invariants that must hold after every step.
+//! A `Pool` on a simulated chain that is only a UTXO map, with checks of the mempool's invariants.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use crate::primitives::{
     Script, Transaction, TxIn, TxOut, Txid,
 };
 
-/// What every coin of the chain is worth at the start.
+/// Value of each initial coin, in satoshis.
 pub const COIN_VALUE: u64 = 1_000_000;
-/// The time at the start.
+/// The initial clock value, in Unix seconds.
 pub const NOW: u64 = 2_000_000_000;
 
-/// The key that an output of so many base units pays to.
+/// Returns the key hash that [`make_tx`] uses for an output of `units` satoshis.
 pub fn key_of(units: u64) -> PubkeyHash {
     PubkeyHash::from_bytes([(units % 3) as u8; 20])
 }
 
-/// Nobody checks scripts here, so the scripts are empty.
-pub fn payment(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
+/// Builds a transaction with empty input scripts, which the model does not verify.
+pub fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
     Transaction {
         version: 2,
         inputs: inputs
@@ -51,8 +51,8 @@ pub fn output(tx: &Transaction, vout: u32) -> OutPoint {
     }
 }
 
-/// Number `number` of the coins that the chain has at the start.
-pub fn first_coin(number: u8) -> OutPoint {
+/// Returns the outpoint of the initial coin with this number.
+pub fn initial_coin(number: u8) -> OutPoint {
     OutPoint {
         txid: Txid::from_bytes([number; 32]),
         vout: 7,
@@ -66,7 +66,7 @@ struct Connected {
 
 type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
 
-/// A pool over a chain of coins.
+/// A pool and the simulated chain under it.
 pub struct Model {
     pub spec: ChainSpec,
     pub pool: Pool,
@@ -74,13 +74,13 @@ pub struct Model {
     pub height: u32,
     pub now: u64,
     blocks: Vec<Connected>,
-    /// The ids in the pool as its events tell them.
-    told: HashSet<Txid>,
+    /// The mempool's txids, reconstructed from its events.
+    from_events: HashSet<Txid>,
     made: u32,
 }
 
 impl Model {
-    /// With `count` coins in the chain.
+    /// Creates a model with `count` initial coins.
     pub fn new(policy: Policy, count: u8) -> Self {
         let coin = Coin {
             value: Amount::from_units(COIN_VALUE).unwrap(),
@@ -92,12 +92,12 @@ impl Model {
             spec: ChainSpec::regtest(),
             pool: Pool::new(policy, BlockHash::ZERO),
             coins: (0..count)
-                .map(|number| (first_coin(number), coin))
+                .map(|number| (initial_coin(number), coin))
                 .collect(),
             height: 100,
             now: NOW,
             blocks: Vec::new(),
-            told: HashSet::new(),
+            from_events: HashSet::new(),
             made: 0,
         }
     }
@@ -121,11 +121,11 @@ impl Model {
         self.pool.ids().collect()
     }
 
-    /// Connects a block of `transactions`, which the chain has the coins for.
+    /// Connects a block of `transactions`, whose inputs must exist.
     pub fn connect(&mut self, transactions: Vec<Transaction>) {
         self.made += 1;
         self.height += 1;
-        let mut coinbase = payment(&[OutPoint::NULL], &[COIN_VALUE]);
+        let mut coinbase = make_tx(&[OutPoint::NULL], &[COIN_VALUE]);
         coinbase.inputs[0].script_sig = Script::from(self.made.to_le_bytes().to_vec());
         let mut header = self.spec.genesis_block().header;
         header.prev_block = self.view().tip;
@@ -161,13 +161,14 @@ impl Model {
         self.blocks.push(Connected { block, spent });
     }
 
-    /// Disconnects the tip; the pool settles with [`Model::settle`]. Returns false at the bottom.
+    /// Disconnects the tip, or returns false if no block is left. Call [`Model::revalidate`]
+    /// afterwards.
     pub fn disconnect(&mut self) -> bool {
         let Some(Connected { block, spent }) = self.blocks.pop() else {
             return false;
         };
         self.height -= 1;
-        // A coin made and spent in this block comes back by its spender and goes with its maker.
+        // A coin created and spent within the block is restored here and removed again below.
         self.coins.extend(spent);
         for tx in &block.transactions {
             for (vout, _) in (0..).zip(&tx.outputs) {
@@ -182,32 +183,33 @@ impl Model {
         true
     }
 
-    pub fn settle(&mut self) {
+    pub fn revalidate(&mut self) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         let (height, median) = (view.tip_height, view.median_time_past);
-        self.pool.doubt(&self.spec, height, median, self.now);
-        self.let_back(Pool::settle);
+        self.pool
+            .prepare_revalidation(&self.spec, height, median, self.now);
+        self.run_revalidation(Pool::revalidate);
     }
 
     pub fn readmit(&mut self) {
-        self.let_back(Pool::readmit);
+        self.run_revalidation(Pool::readmit);
     }
 
-    fn let_back(&mut self, step: Step) {
+    fn run_revalidation(&mut self, step: Step) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         step(&mut self.pool, &view, self.now, &mut |_| Ok(()));
     }
 
-    /// Panics where an invariant does not hold.
+    /// Asserts all of the mempool's invariants.
     pub fn check(&mut self) {
         self.check_events();
         self.check_graph();
-        self.check_keys();
+        self.check_address_index();
         self.check_sums();
         self.check_against_chain();
         assert!(
-            self.pool.usage <= self.pool.policy.max_usage,
-            "the byte limit"
+            self.pool.graph().usage() <= self.pool.policy().max_usage,
+            "memory use is within the limit"
         );
         assert_eq!(self.pool.tip(), self.view().tip);
     }
@@ -217,33 +219,41 @@ impl Model {
             match event {
                 MempoolEvent::Added { txid, tx, .. } => {
                     assert_eq!(txid, tx.txid());
-                    assert!(self.told.insert(txid), "told twice");
+                    assert!(self.from_events.insert(txid), "duplicate Added event");
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    assert!(self.told.remove(&txid), "removed but not there")
+                    assert!(
+                        self.from_events.remove(&txid),
+                        "Removed event without Added event"
+                    )
                 }
             }
         }
-        assert_eq!(self.told, self.pool.ids().collect::<HashSet<_>>());
+        assert_eq!(self.from_events, self.pool.ids().collect::<HashSet<_>>());
     }
 
-    /// [`Model::check`] while there are priorities, which decide what a template takes.
+    /// Like [`Model::check`], but skips the template checks, because fee deltas can exclude
+    /// transactions.
     pub fn check_graph_with_priorities(&mut self) {
         self.check_events();
         self.check_graph();
-        self.check_keys();
+        self.check_address_index();
         self.check_sums();
     }
 
     fn check_graph(&self) {
-        let entries = &self.pool.entries;
+        let entries = self.pool.graph().entries();
         let inputs: usize = entries.values().map(|entry| entry.tx.inputs.len()).sum();
-        assert_eq!(self.pool.spends.len(), inputs, "no coin is spent twice");
+        assert_eq!(
+            self.pool.graph().spends().len(),
+            inputs,
+            "no coin is spent twice"
+        );
         for (txid, entry) in entries {
             assert_eq!(*txid, entry.tx.txid());
             for (input, spent) in entry.tx.inputs.iter().zip(&entry.spent) {
                 let outpoint = input.previous_output;
-                assert_eq!(self.pool.spends.get(&outpoint), Some(txid));
+                assert_eq!(self.pool.graph().spends().get(&outpoint), Some(txid));
                 match entries.get(&outpoint.txid) {
                     Some(parent) => {
                         assert!(
@@ -273,17 +283,17 @@ impl Model {
             for (vout, _) in (0..).zip(&entry.tx.outputs) {
                 assert!(
                     !self.coins.contains_key(&OutPoint { txid: *txid, vout }),
-                    "nothing is in the chain"
+                    "no mempool transaction is confirmed"
                 );
             }
         }
     }
 
-    /// What is told of a key is what a look at every transaction finds.
-    fn check_keys(&self) {
+    /// Asserts that the address index agrees with a scan of all entries.
+    fn check_address_index(&self) {
         for key in (0..3).map(key_of) {
             let (mut received, mut spent, mut txids) = (0, 0, BTreeSet::new());
-            for (txid, entry) in &self.pool.entries {
+            for (txid, entry) in self.pool.graph().entries() {
                 let script = Script::p2pkh(&key);
                 let paid = entry.tx.outputs.iter();
                 let paid = paid.filter(|output| output.script_pubkey == script);
@@ -303,7 +313,7 @@ impl Model {
     }
 
     fn check_sums(&self) {
-        let entries = &self.pool.entries;
+        let entries = self.pool.graph().entries();
         let sum = |ids: &HashSet<Txid>| {
             ids.iter().fold(Package::default(), |mut sum, txid| {
                 sum.add(&entries[txid].own);
@@ -326,9 +336,9 @@ impl Model {
             .values()
             .map(|entry| i128::from(entry.priority))
             .sum::<i128>();
-        assert_eq!(self.pool.total, total);
+        assert_eq!(self.pool.graph().total(), total);
         assert_eq!(
-            self.pool.usage,
+            self.pool.graph().usage(),
             entries
                 .values()
                 .map(super::super::entry::Entry::usage)
@@ -338,20 +348,26 @@ impl Model {
             .values()
             .map(super::super::entry::Entry::mining_rank)
             .collect();
-        let keeping: BTreeSet<_> = entries
+        let eviction: BTreeSet<_> = entries
             .values()
-            .map(super::super::entry::Entry::keeping_rank)
+            .map(super::super::entry::Entry::eviction_rank)
             .collect();
         assert_eq!(
-            (&self.pool.for_mining, &self.pool.for_keeping),
-            (&mining, &keeping)
+            (
+                self.pool.graph().by_ancestor_score(),
+                self.pool.graph().by_descendant_score()
+            ),
+            (&mining, &eviction)
         );
     }
 
     fn check_against_chain(&self) {
         let all = self.pool.transactions();
         self.check_block(all.iter().map(|(_, tx, _)| &**tx));
-        let exactly = (self.pool.total.size, self.pool.total.sigops);
+        let exactly = (
+            self.pool.graph().total().size,
+            self.pool.graph().total().sigops,
+        );
         for (bytes, sigops) in [exactly, (1000, 5), (300, u64::MAX), (0, 0)] {
             let template = self.pool.template(bytes, sigops).transactions;
             self.check_block(template.iter().map(|tx| &*tx.tx));
@@ -361,13 +377,13 @@ impl Model {
                 assert_eq!(
                     template.len(),
                     all.len(),
-                    "with room for all, all are taken"
+                    "a large enough template includes every transaction"
                 );
             }
         }
     }
 
-    /// The transactions are valid in this order in the next block.
+    /// Asserts that the transactions are valid, in this order, in the next block.
     fn check_block<'a>(&self, transactions: impl Iterator<Item = &'a Transaction>) {
         let mut coins = self.coins.clone();
         let view = self.view();

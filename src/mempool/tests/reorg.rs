@@ -1,4 +1,4 @@
-//! The task over a real chain: what waits follows the chain's blocks.
+//! Blocks, reorgs and restarts, tested through the mempool thread on a real chain.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::chain::testing::{TestChain, coinbase_coin, pay};
 use crate::chain::{ChainEvent, Event};
 use crate::consensus::ChainSpec;
-use crate::mempool::handle::Command;
+use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{
     MempoolEvent, MempoolHandle, Policy, RejectError, RemovalReason, TxSource, spawn,
@@ -15,7 +15,7 @@ use crate::mempool::{
 };
 use crate::primitives::{Block, COIN, OutPoint, Transaction};
 
-/// A chain with a mempool. Both end when it is dropped.
+/// A test chain with a mempool. Both shut down on drop.
 pub struct Node {
     mempool: Option<Running>,
     pub chain: TestChain,
@@ -41,7 +41,7 @@ impl Node {
         self.mempool.as_ref().unwrap().handle()
     }
 
-    pub fn take(&self, tx: &Transaction) {
+    pub fn submit(&self, tx: &Transaction) {
         let accepted = self
             .mempool()
             .submit_blocking(tx.clone(), TxSource::Local)
@@ -49,20 +49,20 @@ impl Node {
         assert!(accepted.newly);
     }
 
-    /// Ends the mempool and starts it with its file.
+    /// Stops the mempool, restarts it from `file`, and waits until the file is loaded.
     fn restart(&mut self, file: &Path) {
         self.mempool = None;
         let (chain, clock) = (self.chain.handle().clone(), self.chain.as_clock());
         let started = spawn_with_file(chain, Policy::default(), clock, file.to_owned()).unwrap();
         let end = Instant::now() + Duration::from_secs(60);
         while !started.0.info_blocking().unwrap().is_loaded {
-            assert!(Instant::now() < end, "the file is not taken in");
+            assert!(Instant::now() < end, "timed out loading the mempool file");
             std::thread::yield_now();
         }
         self.mempool = Some(started.into());
     }
 
-    pub fn waits(&self, transactions: &[&Transaction]) {
+    pub fn assert_mempool(&self, transactions: &[&Transaction]) {
         let mut found = self.mempool().ids_blocking();
         let mut expected: Vec<_> = transactions.iter().map(|tx| tx.txid()).collect();
         found.sort();
@@ -78,11 +78,11 @@ impl Node {
     }
 }
 
-/// What waits when the node stops waits again after the next start, and what a block took meanwhile does not.
+/// A restart restores the mempool, except for transactions that were confirmed in the meantime.
 #[test]
-fn t13_what_waited_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("mempool.dat");
+fn t13_mempool_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
     let blocks = node.chain.extend(4);
     node.restart(&file);
@@ -94,7 +94,7 @@ fn t13_what_waited_is_there_after_a_restart() {
     let child = pay(2, &[made], &[(3, 48 * COIN)]);
     let other = pay(1, &[coinbase_coin(&blocks[1])], &[(2, 49 * COIN)]);
     for tx in [&parent, &child, &other] {
-        node.take(tx);
+        node.submit(tx);
     }
     let before = node.mempool().entries_blocking();
     node.restart(&file);
@@ -109,51 +109,51 @@ fn t13_what_waited_is_there_after_a_restart() {
     node.mempool = Some(again.unwrap().into());
     node.block(&blocks[3], &[&parent], 7);
     node.restart(&file);
-    node.waits(&[&child, &other]);
+    node.assert_mempool(&[&child, &other]);
     assert!(node.mempool().save_blocking().unwrap() == file);
 
-    // The parent comes back from its block just before the end.
+    // A reorg re-adds the parent just before shutdown.
     let held = node.mempool().hold_blocking();
     let fifth = node.block(&blocks[3], &[], 8);
     node.block(&fifth, &[], 8);
     node.mempool().stop_blocking();
     drop(held);
     node.restart(&file);
-    node.waits(&[&parent, &child, &other]);
+    node.assert_mempool(&[&parent, &child, &other]);
 }
 
-/// Of the payments that a reorganisation had returned, a start kept no more than are taken anew.
+/// A chain re-added by a reorg may exceed the normal ancestor limit. A restart must keep all of it.
 #[test]
-fn t13_a_long_chain_that_came_back_is_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("mempool.dat");
+fn t13_long_chain_from_a_reorg_survives_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
     let blocks = node.chain.extend(3);
     node.restart(&file);
-    let mut payments = vec![pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)])];
-    while payments.len() < 30 {
+    let mut chain_txs = vec![pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)])];
+    while chain_txs.len() < 30 {
         let coin = OutPoint {
-            txid: payments[payments.len() - 1].txid(),
+            txid: chain_txs[chain_txs.len() - 1].txid(),
             vout: 0,
         };
-        payments.push(pay(2, &[coin], &[(2, COIN)]));
+        chain_txs.push(pay(2, &[coin], &[(2, COIN)]));
     }
-    let payments: Vec<_> = payments.iter().collect();
-    node.block(&blocks[2], &payments, 1);
+    let chain_txs: Vec<_> = chain_txs.iter().collect();
+    node.block(&blocks[2], &chain_txs, 1);
     let fourth = node.block(&blocks[2], &[], 2);
     node.block(&fourth, &[], 2);
-    node.waits(&payments);
+    node.assert_mempool(&chain_txs);
     node.restart(&file);
-    node.waits(&payments);
+    node.assert_mempool(&chain_txs);
 }
 
-/// Each start asked for ten blocks more before any fee could be estimated.
+/// Without `fees.dat`, every restart would need ten more blocks before the first estimate.
 #[test]
-fn t13_fee_estimates_are_there_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
+fn t13_fee_estimates_survive_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
     let chain = TestChain::new();
     let start = || -> Running {
-        let file = folder.path().join("mempool.dat");
+        let file = dir.path().join("mempool.dat");
         let (handle, clock) = (chain.handle().clone(), chain.as_clock());
         let started = spawn_with_file(handle, Policy::default(), clock, file);
         started.unwrap().into()
@@ -165,14 +165,14 @@ fn t13_fee_estimates_are_there_after_a_restart() {
     let running = start();
     assert_eq!(estimate(&running), None);
     chain.extend(12);
-    let least = Some(Policy::default().incremental_fee);
-    assert_eq!(estimate(&running), least);
+    let minimum = Some(Policy::default().incremental_fee);
+    assert_eq!(estimate(&running), minimum);
     drop(running);
-    assert_eq!(estimate(&start()), least);
+    assert_eq!(estimate(&start()), minimum);
 }
 
 #[test]
-fn a_payment_waits_confirms_and_is_then_known() {
+fn transaction_is_accepted_confirmed_and_then_already_known() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let mut events = node.chain.handle().subscribe();
@@ -185,49 +185,49 @@ fn a_payment_waits_confirms_and_is_then_known() {
         }],
         &[(3, 49 * COIN)],
     );
-    // The child first: within one batch the order does not matter.
-    let answers = node.mempool().submit_many_blocking(
+    // The child comes first: order within a batch does not matter.
+    let results = node.mempool().submit_many_blocking(
         vec![child.clone(), parent.clone()],
         TxSource::Peer("a peer".into()),
     );
     assert!(
-        answers
+        results
             .iter()
-            .all(|answer| answer.as_ref().is_ok_and(|accepted| accepted.newly))
+            .all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly))
     );
-    assert_eq!(answers[1].as_ref().unwrap().fee.units(), COIN);
+    assert_eq!(results[1].as_ref().unwrap().fee.units(), COIN);
     let again = node
         .mempool()
         .submit_blocking(parent.clone(), TxSource::Local)
         .unwrap();
     assert!(!again.newly);
-    node.waits(&[&parent, &child]);
+    node.assert_mempool(&[&parent, &child]);
     assert_eq!(
         node.mempool().spends_blocking(coinbase_coin(&blocks[0])),
         Some(parent.txid())
     );
     node.block(&blocks[2], &[&parent, &child], 0);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     let error = node
         .mempool()
         .submit_blocking(child.clone(), TxSource::Local)
         .unwrap_err();
     assert_eq!(error, RejectError::AlreadyKnown);
-    let mut told = Vec::new();
+    let mut seen = Vec::new();
     while let Some(Ok((_, event))) = events.try_next() {
         match &*event {
             Event::Mempool(MempoolEvent::Added { txid, local, .. }) => {
-                told.push((*txid, Some(*local), None))
+                seen.push((*txid, Some(*local), None))
             }
             Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
-                told.push((*txid, None, Some(*reason)))
+                seen.push((*txid, None, Some(*reason)))
             }
             Event::Chain(_) | Event::Peer(_) => {}
         }
     }
     let gone = Some(RemovalReason::Confirmed);
     assert_eq!(
-        told,
+        seen,
         [
             (parent.txid(), Some(false), None),
             (child.txid(), Some(false), None),
@@ -237,14 +237,15 @@ fn a_payment_waits_confirms_and_is_then_known() {
     );
 }
 
-/// A reorganisation brings a payment back, drops what lost its coin, and keeps out what the new branch has or contradicts.
+/// A reorg re-adds a disconnected transaction, evicts entries whose inputs are gone, and does not
+/// re-add transactions that the new branch confirms or double-spends.
 ///
 /// ```text
-/// 1 ── 2 ── 3a {back, lost, both}          (pool: follows lost)
-///       └── 3b {both, other} ── 4b         (other spends what lost spends)
+/// 1 ── 2 ── 3a {back, lost, both}          (mempool: follows, a child of lost)
+///       └── 3b {both, other} ── 4b         (other conflicts with lost)
 /// ```
 #[test]
-fn t10_a_reorganisation_returns_what_is_still_valid() {
+fn t10_reorg_returns_valid_transactions_to_the_mempool() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let coin = |index: usize| coinbase_coin(&blocks[index]);
@@ -261,14 +262,14 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
         &[(3, COIN)],
     );
     let first = node.block(&blocks[3], &[&back, &lost, &both], 1);
-    // The coin of a block that will be disconnected.
+    // Spends the coinbase of the block that will be disconnected.
     let on_first = pay(1, &[coinbase_coin(&first)], &[(3, COIN)]);
-    node.take(&follows);
-    node.take(&on_first);
+    node.submit(&follows);
+    node.submit(&on_first);
     let second = node.block(&blocks[3], &[&both, &other], 2);
-    node.waits(&[&follows, &on_first]);
+    node.assert_mempool(&[&follows, &on_first]);
     node.block(&second, &[], 3);
-    node.waits(&[&back]);
+    node.assert_mempool(&[&back]);
     let error = node
         .mempool()
         .submit_blocking(lost, TxSource::Peer("a peer".into()))
@@ -276,28 +277,29 @@ fn t10_a_reorganisation_returns_what_is_still_valid() {
     assert_eq!(error.reject_reason(), "missing-inputs");
 }
 
-/// What was made here lost that mark with its block, and was announced no more when a reorganisation had brought it back.
+/// A local transaction must keep its flag through confirmation and a reorg, or it would no longer
+/// be rebroadcast.
 #[test]
-fn t10_what_was_made_here_is_still_so_when_it_comes_back() {
+fn t10_reorg_preserves_the_local_flag() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let [ours, theirs] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, COIN)]));
-    node.take(&ours);
+    node.submit(&ours);
     let peer = TxSource::Peer("a peer".into());
-    let taken = node.mempool().submit_blocking(theirs.clone(), peer);
-    taken.unwrap();
+    let accepted = node.mempool().submit_blocking(theirs.clone(), peer);
+    accepted.unwrap();
     node.block(&blocks[2], &[&ours, &theirs], 1);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
     let fourth = node.block(&blocks[2], &[], 2);
     node.block(&fourth, &[], 2);
-    node.waits(&[&ours, &theirs]);
+    node.assert_mempool(&[&ours, &theirs]);
     for entry in node.mempool().entries_blocking() {
         assert_eq!(entry.local, entry.txid == ours.txid());
     }
 }
 
-/// Payments of the first two rewards, and one that spends from both.
-fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
+/// Returns transactions that spend the first two coinbases, and a child of both.
+fn two_parents_and_child(blocks: &[Block]) -> [Transaction; 3] {
     let [one, other] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
     let coins = [&one, &other].map(|tx| OutPoint {
         txid: tx.txid(),
@@ -307,22 +309,22 @@ fn two_and_their_heir(blocks: &[Block]) -> [Transaction; 3] {
     [one, other, both]
 }
 
-/// A second reorganisation came before the mempool had taken in the first. What spent a coin of the branch between them was judged
-/// on the last one, where that coin was not yet back, and was lost.
+/// A second reorg happens before the mempool has processed the first. Revalidating at the
+/// intermediate tip would drop `both`, because `other` has not yet been re-added.
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4a {one}                 (pool: other; both, which spends from one and other)
+/// 1 ── 2 ── 3 ── 4a {one}                 (mempool: other; both, a child of one and other)
 ///           ├─── 4b {other} ── 5b
 ///           └─── 4c ── 5c ── 6c
 /// ```
 #[test]
-fn t10_nothing_is_lost_between_two_reorganisations() {
+fn t10_consecutive_reorgs_lose_no_transactions() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
-    let [one, other, both] = two_and_their_heir(&blocks);
+    let [one, other, both] = two_parents_and_child(&blocks);
     node.block(&blocks[2], &[&one], 1);
-    node.take(&other);
-    node.take(&both);
+    node.submit(&other);
+    node.submit(&both);
     let held = node.mempool().hold_blocking();
     let fourth = node.block(&blocks[2], &[&other], 2);
     node.block(&fourth, &[], 2);
@@ -332,25 +334,26 @@ fn t10_nothing_is_lost_between_two_reorganisations() {
     }
     assert_eq!(node.chain.reader().tip().hash, tip.hash());
     drop(held);
-    node.waits(&[&one, &other, &both]);
+    node.assert_mempool(&[&one, &other, &both]);
 }
 
-/// The second reorganisation came while the mempool took in the first, between its look at the tip and at the coins.
+/// A second reorg happens while the mempool processes the first, between its reads of the tip and
+/// of the UTXO set.
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4a {one}                 (pool: other; both, which spends from one and other)
+/// 1 ── 2 ── 3 ── 4a {one}                 (mempool: other; both, a child of one and other)
 ///           ├─── 4b {other} ── 5b
-///           └─── 4c ── 5c ── 6c           (comes when the mempool looks at the clock)
+///           └─── 4c ── 5c ── 6c           (submitted when the mempool reads the clock)
 /// ```
 #[test]
-fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
+fn t10_reorg_during_revalidation_loses_no_transactions() {
     let chain = TestChain::new();
     let (handle, time) = (chain.handle().clone(), chain.as_clock());
     let coming: Arc<Mutex<Vec<Block>>> = Arc::default();
     let next = Arc::clone(&coming);
     let clock = Arc::new(move || {
         let blocks = std::mem::take(&mut *next.lock().unwrap());
-        // On the mempool's own thread nobody may wait for an answer.
+        // Blocking calls panic inside the mempool thread's runtime, so use another thread.
         std::thread::scope(|scope| {
             for block in blocks {
                 let submitted = scope.spawn(|| handle.submit_block_blocking(block));
@@ -365,10 +368,10 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
         chain,
     };
     let blocks = node.chain.extend(3);
-    let [one, other, both] = two_and_their_heir(&blocks);
+    let [one, other, both] = two_parents_and_child(&blocks);
     node.block(&blocks[2], &[&one], 1);
-    node.take(&other);
-    node.take(&both);
+    node.submit(&other);
+    node.submit(&both);
     let fourth = node.block(&blocks[2], &[&other], 2);
     let mut parent = blocks[2].hash();
     let mut last = Vec::new();
@@ -381,19 +384,19 @@ fn t10_nothing_is_lost_where_a_reorganisation_is_overtaken() {
     }
     *coming.lock().unwrap() = last;
     node.block(&fourth, &[], 2);
-    node.waits(&[&one, &other, &both]);
+    node.assert_mempool(&[&one, &other, &both]);
     assert_eq!(node.chain.reader().tip().hash, parent);
 }
 
-/// What was accepted for one height is in a block at another, where it may not be: only its scripts were judged for good
-/// (CVE-2026-40880).
+/// Mempool acceptance caches only script validity. A block that includes the transaction at a lower
+/// height must still fail the contextual checks (CVE-2026-40880).
 ///
 /// ```text
-/// 1 ── 2 ── 3 ── 4           (pool: spends the reward of 2, mature from 5 on)
-///           └── 4b {it} ── 5b
+/// 1 ── 2 ── 3 ── 4           (mempool: spend, of coinbase 2, which matures at 5)
+///           └── 4b {spend} ── 5b
 /// ```
 #[test]
-fn t12_a_block_is_judged_at_its_own_height() {
+fn t12_mempool_acceptance_does_not_skip_contextual_block_checks() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 3,
@@ -402,7 +405,7 @@ fn t12_a_block_is_judged_at_its_own_height() {
     let node = Node::over(TestChain::with_spec(spec), Policy::default());
     let blocks = node.chain.extend(4);
     let spend = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN)]);
-    node.take(&spend);
+    node.submit(&spend);
     let verified = node.chain.handle().signature_cache();
     assert!(verified.contains(&spend.txid()));
     let early = node.block(&blocks[2], &[&spend], 1);
@@ -411,13 +414,13 @@ fn t12_a_block_is_judged_at_its_own_height() {
     assert_eq!(node.chain.reader().tip().hash, blocks[3].hash());
     let info = node.chain.reader().header_info(&early.hash()).unwrap();
     assert!(info.is_invalid);
-    node.waits(&[&spend]);
+    node.assert_mempool(&[&spend]);
     node.block(&blocks[3], &[&spend], 2);
-    node.waits(&[]);
+    node.assert_mempool(&[]);
 }
 
 #[test]
-fn a_wrong_signature_is_the_senders_fault() {
+fn invalid_signature_is_misbehavior() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let stolen = pay(2, &[coinbase_coin(&blocks[0])], &[(2, COIN)]);
@@ -426,12 +429,12 @@ fn a_wrong_signature_is_the_senders_fault() {
         .submit_blocking(stolen, TxSource::Peer("a peer".into()))
         .unwrap_err();
     assert_eq!(error.reject_reason(), "mandatory-script-verify-flag-failed");
-    assert!(error.is_senders_fault());
-    node.waits(&[]);
+    assert!(error.is_misbehavior());
+    node.assert_mempool(&[]);
 }
 
 #[test]
-fn after_the_end_answers_say_so() {
+fn stopped_mempool_rejects_submissions_and_returns_empty_results() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let handle = node.mempool().clone();
@@ -444,46 +447,42 @@ fn after_the_end_answers_say_so() {
     assert!(handle.ids_blocking().is_empty() && handle.info_blocking().is_none());
 }
 
-// S2: a panic ends the thread, and its owner learns of it.
+// S2: a panic stops the mempool thread and propagates to the caller of `join`.
 #[test]
-fn s02_a_panic_reaches_whoever_joins() {
+fn s02_thread_panic_propagates_to_join() {
     let mut node = Node::new();
     let (handle, task) = node.mempool.take().unwrap().into_parts();
-    let question = Command::Ask(Box::new(|_| panic!("injected")));
-    handle.commands.blocking_send(question).ok().unwrap();
+    let query = Command::Query(Box::new(|_| panic!("injected")));
+    handle.commands.blocking_send(query).ok().unwrap();
     let joined = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| task.join()));
-    let panic = joined.expect_err("it panicked");
+    let panic = joined.expect_err("join resumes the panic");
     assert_eq!(panic.downcast_ref::<&str>(), Some(&"injected"));
     assert!(handle.ids_blocking().is_empty());
 }
 
-/// The thread is kept busy while more happens than the log of events keeps: it must judge everything anew.
+/// The thread is blocked until the event log overflows, so it must revalidate the whole mempool.
 ///
 /// ```text
-/// pool: confirmed   conflicted   waiting
-/// missed block: confirmed, other (spends what conflicted spends)
+/// mempool: confirmed   conflicted   unaffected
+/// missed block: confirmed, other (conflicts with conflicted)
 /// ```
 #[test]
-fn missed_events_are_made_up_for() {
+fn missed_events_trigger_full_revalidation() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let paying = |index: usize, to| pay(1, &[coinbase_coin(&blocks[index])], &[(to, COIN)]);
-    let (confirmed, conflicted, waiting, other) =
+    let (confirmed, conflicted, unaffected, other) =
         (paying(0, 2), paying(1, 2), paying(2, 2), paying(1, 3));
-    for tx in [&confirmed, &conflicted, &waiting] {
-        node.take(tx);
+    for tx in [&confirmed, &conflicted, &unaffected] {
+        node.submit(tx);
     }
     let (entered, has_entered) = std::sync::mpsc::channel();
     let (release, released) = std::sync::mpsc::channel::<()>();
-    let question = Command::Ask(Box::new(move |_| {
+    let query = Command::Query(Box::new(move |_| {
         entered.send(()).unwrap();
         released.recv().unwrap();
     }));
-    node.mempool()
-        .commands
-        .blocking_send(question)
-        .ok()
-        .unwrap();
+    node.mempool().commands.blocking_send(query).ok().unwrap();
     has_entered.recv().unwrap();
     node.block(&blocks[3], &[&confirmed, &other], 0);
     for height in 0..10_000 {
@@ -491,5 +490,5 @@ fn missed_events_are_made_up_for() {
         node.chain.handle().events().publish(event);
     }
     release.send(()).unwrap();
-    node.waits(&[&waiting]);
+    node.assert_mempool(&[&unaffected]);
 }

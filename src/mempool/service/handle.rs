@@ -1,0 +1,520 @@
+//! [`MempoolHandle`] and the commands it sends to the mempool thread, each with a oneshot reply.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::chain::Clock;
+use crate::mempool::addresses::AddressDelta;
+use crate::mempool::block_assembly::TemplateTransactions;
+use crate::mempool::entry::EntryInfo;
+use crate::mempool::error::RejectError;
+use crate::mempool::fee_estimator::FeeEstimate;
+use crate::mempool::orphanage::{OrphanInfo, PeerName};
+use crate::mempool::pagination::{Cursor, Page};
+use crate::mempool::persist::{self, Saved};
+use crate::mempool::pool::{MempoolInfo, Pool};
+use crate::mempool::priority::{Priority, TooManyPriorities};
+use crate::mempool::rate::FeeRate;
+use crate::mempool::read_view::ReadView;
+use crate::primitives::{Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid};
+
+/// The origin of a submitted transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TxSource {
+    /// This node's wallet or RPC server.
+    Local,
+    /// A peer. Transactions with missing inputs are kept as orphans, within the peer's quota.
+    Peer(PeerName),
+}
+
+/// A transaction to submit, with an optional fee limit.
+#[derive(Debug, Clone)]
+pub struct TxSubmission {
+    /// The transaction.
+    pub tx: Arc<Transaction>,
+    /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
+    pub max_fee_rate: Option<u64>,
+}
+
+impl TxSubmission {
+    /// Creates a submission without a fee limit.
+    pub const fn new(tx: Arc<Transaction>) -> Self {
+        Self {
+            tx,
+            max_fee_rate: None,
+        }
+    }
+}
+
+/// A transaction that was accepted or was already in the mempool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Accepted {
+    /// The txid.
+    pub txid: Txid,
+    /// The base fee.
+    pub fee: Amount,
+    /// Serialized size in bytes.
+    pub size: u64,
+    /// False if the transaction was already in the mempool.
+    pub newly: bool,
+}
+
+/// The result of submitting a package.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PackageResult {
+    /// The result for each transaction, in submission order.
+    pub answers: Vec<Result<Accepted, RejectError>>,
+    /// The transactions accepted on their combined fee rate, because some paid too little alone.
+    pub together: Vec<Txid>,
+    /// The combined fee rate of `together`.
+    pub rate: Option<FeeRate>,
+    /// The transactions that the package replaced.
+    pub replaced: Vec<Txid>,
+}
+
+impl PackageResult {
+    /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
+    pub(in crate::mempool) fn stopped(count: usize) -> Self {
+        Self {
+            answers: vec![Err(RejectError::Stopped); count],
+            together: Vec::new(),
+            rate: None,
+            replaced: Vec::new(),
+        }
+    }
+}
+
+/// A read-only closure that runs on the mempool thread.
+type Query = Box<dyn FnOnce(&Pool) + Send>;
+
+/// How to process a batch of transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::mempool) enum Mode {
+    /// Validate and accept each transaction individually.
+    Each,
+    /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
+    Package,
+    /// Validate each transaction as if the earlier ones were accepted, but change nothing
+    /// (`testmempoolaccept`).
+    DryRun,
+}
+
+/// A batch of transactions, with their txids, for the mempool thread to process.
+pub(in crate::mempool) struct BatchRequest {
+    pub(in crate::mempool) submissions: Vec<(Txid, TxSubmission)>,
+    pub(in crate::mempool) source: TxSource,
+    pub(in crate::mempool) mode: Mode,
+    pub(in crate::mempool) reply: oneshot::Sender<PackageResult>,
+}
+
+/// A request to the mempool thread.
+pub(in crate::mempool) enum Command {
+    /// Validate transactions and accept the valid ones.
+    Submit(BatchRequest),
+    /// Run a read-only query.
+    Query(Query),
+    /// Add to a transaction's fee delta.
+    Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
+    /// Validate transactions read from a mempool file, and reply when all are processed.
+    Restore(Vec<Saved>, oneshot::Sender<()>),
+    /// List the orphans.
+    Orphans(oneshot::Sender<Vec<OrphanInfo>>),
+    /// Write the mempool file, and reply with its path or an error message.
+    Save(oneshot::Sender<Result<PathBuf, String>>),
+    /// Shut the thread down.
+    Stop,
+}
+
+/// A cloneable handle to the mempool thread.
+///
+/// The thread answers each query after applying all chain events published before it. Once the
+/// thread has stopped, queries return empty results and submissions fail with
+/// [`RejectError::Stopped`].
+///
+/// # Panics
+/// The `_blocking` methods panic if called from within an async runtime.
+#[derive(Clone)]
+pub struct MempoolHandle {
+    pub(in crate::mempool) commands: mpsc::Sender<Command>,
+    pub(in crate::mempool) changed: watch::Receiver<u64>,
+    pub(in crate::mempool) clock: Clock,
+    pub(in crate::mempool) read_view: ReadView,
+}
+
+/// Defines the async and the blocking form of a query.
+macro_rules! query {
+    ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $output:ty, |$pool:ident| $body:expr) => {
+        $(#[$doc])*
+        pub async fn $name(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.send(query).await {
+                Ok(()) => response.await.unwrap_or_default(),
+                Err(_) => <$output>::default(),
+            }
+        }
+
+        #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
+        pub fn $blocking(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.blocking_send(query) {
+                Ok(()) => response.blocking_recv().unwrap_or_default(),
+                Err(_) => <$output>::default(),
+            }
+        }
+    };
+}
+
+fn query_command<A: Send + 'static>(
+    query: impl FnOnce(&Pool) -> A + Send + 'static,
+) -> (Command, oneshot::Receiver<A>) {
+    let (reply, response) = oneshot::channel();
+    let query = move |pool: &Pool| {
+        // The caller may have dropped the receiver.
+        let _ = reply.send(query(pool));
+    };
+    (Command::Query(Box::new(query)), response)
+}
+
+impl MempoolHandle {
+    /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
+    /// stale; [`MempoolHandle::get`] is exact.
+    #[must_use]
+    pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.read_view.get(txid)
+    }
+
+    query! {
+        /// Returns a transaction if it is in the mempool.
+        get, get_blocking, (txid: Txid) -> Option<Arc<Transaction>>, |pool| pool.get(&txid).cloned()
+    }
+    query! {
+        /// Returns whether a transaction is in the mempool.
+        contains, contains_blocking, (txid: Txid) -> bool, |pool| pool.get(&txid).is_some()
+    }
+    query! {
+        /// Returns all txids, highest ancestor score first.
+        ids, ids_blocking, () -> Vec<Txid>, |pool| pool.ids().collect()
+    }
+    query! {
+        /// Returns the `count` txids with the highest ancestor scores, highest first.
+        first_ids, first_ids_blocking, (count: usize) -> Vec<Txid>, |pool| pool.ids().take(count).collect()
+    }
+    query! {
+        /// Returns the details of a mempool transaction.
+        entry, entry_blocking, (txid: Txid) -> Option<EntryInfo>, |pool| pool.entry(&txid)
+    }
+    query! {
+        /// Returns the details of all transactions, highest ancestor score first.
+        entries, entries_blocking, () -> Vec<EntryInfo>, |pool| pool.entries()
+    }
+    query! {
+        /// Returns all transactions with their arrival times in Unix seconds, parents before
+        /// children.
+        transactions, transactions_blocking, () -> Vec<(Txid, Arc<Transaction>, u64)>, |pool| pool.transactions()
+    }
+    query! {
+        /// Returns the locally submitted transactions, parents before children.
+        local_transactions, local_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.local_transactions()
+    }
+    query! {
+        /// Returns one page of the mempool; see [`Pool::page`].
+        page, page_blocking, (after: Option<Cursor>, max_bytes: u64) -> Page, |pool| pool.page(after, max_bytes)
+    }
+    query! {
+        /// Returns the mempool transaction that spends an outpoint.
+        spends, spends_blocking, (outpoint: OutPoint) -> Option<Txid>, |pool| pool.spender(&outpoint)
+    }
+    query! {
+        /// Returns the effect of the mempool's transactions on the balance of an address.
+        address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
+    }
+    query! {
+        /// Returns the transactions that pay an address or spend its coins, parents before
+        /// children.
+        address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
+        |pool| pool.address_transactions(&key)
+    }
+    query! {
+        /// Looks up transactions by BIP152 short ID; see [`Pool::by_short_ids`]. Returns an empty
+        /// list once the mempool has stopped.
+        by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
+        |pool| pool.by_short_ids(&key, &ids)
+    }
+    query! {
+        /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
+        /// once the mempool has stopped.
+        template, template_blocking, (max_bytes: u64, max_sigops: u64) -> Option<TemplateTransactions>,
+        |pool| Some(pool.template(max_bytes, max_sigops))
+    }
+
+    /// Returns mempool statistics, or `None` once the mempool has stopped.
+    pub async fn info(&self) -> Option<MempoolInfo> {
+        let (query, response) = self.info_command();
+        self.commands.send(query).await.ok()?;
+        response.await.ok()
+    }
+
+    /// Blocking form of [`Self::info`].
+    pub fn info_blocking(&self) -> Option<MempoolInfo> {
+        let (query, response) = self.info_command();
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
+    }
+
+    fn info_command(&self) -> (Command, oneshot::Receiver<MempoolInfo>) {
+        let now = (self.clock)();
+        query_command(move |pool| pool.info(now))
+    }
+
+    query! {
+        /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
+        ancestors, ancestors_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.ancestors(&txid)
+    }
+    query! {
+        /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
+        descendants, descendants_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.descendants(&txid)
+    }
+    query! {
+        /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
+        /// within the ancestor and descendant limits.
+        fits_chain_limits, fits_chain_limits_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
+        |pool| pool.fits_chain_limits(&parents, size)
+    }
+    query! {
+        /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
+        ids_at, ids_at_blocking, () -> (Vec<Txid>, u64), |pool| (pool.ids().collect(), pool.sequence())
+    }
+    query! {
+        /// Returns the mempool transaction, if any, that spends each outpoint.
+        spenders, spenders_blocking, (outpoints: Vec<OutPoint>) -> Vec<Option<Txid>>,
+        |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
+    }
+    query! {
+        /// Returns all fee deltas set by `prioritisetransaction`.
+        priorities, priorities_blocking, () -> Vec<Priority>, |pool| pool.priorities()
+    }
+
+    /// Validates a transaction and adds it to the mempool. If it is already there, the call
+    /// succeeds with [`Accepted::newly`] set to false.
+    ///
+    /// # Errors
+    /// Returns the reject reason.
+    pub async fn submit(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+        source: TxSource,
+    ) -> Result<Accepted, RejectError> {
+        single_result(self.submit_many(vec![tx.into()], source).await)
+    }
+
+    /// Blocking form of [`Self::submit`].
+    ///
+    /// # Errors
+    /// Returns the reject reason.
+    pub fn submit_blocking(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+        source: TxSource,
+    ) -> Result<Accepted, RejectError> {
+        single_result(self.submit_many_blocking(vec![tx.into()], source))
+    }
+
+    /// Submits a batch, which is faster than one at a time because signatures are verified in
+    /// parallel. Children may precede their parents. Results are in submission order.
+    pub async fn submit_many<T: Into<Arc<Transaction>>>(
+        &self,
+        transactions: Vec<T>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
+        let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
+        match self.commands.send(command).await {
+            Ok(()) => {
+                response
+                    .await
+                    .unwrap_or_else(|_| PackageResult::stopped(count))
+                    .answers
+            }
+            Err(_) => PackageResult::stopped(count).answers,
+        }
+    }
+
+    /// Blocking form of [`Self::submit_many`].
+    pub fn submit_many_blocking<T: Into<Arc<Transaction>>>(
+        &self,
+        transactions: Vec<T>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
+        self.submit_with_fee_limits_blocking(submissions.collect(), source)
+    }
+
+    /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
+    pub fn submit_with_fee_limits_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        self.send_blocking(submit_command(submissions, source, Mode::Each))
+            .answers
+    }
+
+    /// Validates each transaction as if the earlier ones were accepted, without changing the
+    /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
+    /// [`RejectError::AlreadyInMempool`].
+    pub fn test_accept_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::DryRun))
+            .answers
+    }
+
+    /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
+    /// little alone are accepted only if the child pays for them.
+    pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::Package))
+    }
+
+    fn send_blocking(
+        &self,
+        (command, response, count): (Command, oneshot::Receiver<PackageResult>, usize),
+    ) -> PackageResult {
+        match self.commands.blocking_send(command) {
+            Ok(()) => response
+                .blocking_recv()
+                .unwrap_or_else(|_| PackageResult::stopped(count)),
+            Err(_) => PackageResult::stopped(count),
+        }
+    }
+
+    /// Returns the orphan transactions, oldest first.
+    pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
+        let (reply, response) = oneshot::channel();
+        match self.commands.blocking_send(Command::Orphans(reply)) {
+            Ok(()) => response.blocking_recv().unwrap_or_default(),
+            Err(_) => Vec::new(),
+        }
+    }
+
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
+    ///
+    /// # Errors
+    /// Returns a message if there are too many fee deltas or the mempool has stopped.
+    pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
+        let (reply, response) = oneshot::channel();
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Prioritise(txid, delta, reply))
+            .map_err(|_| stopped())?;
+        let result = response.blocking_recv().map_err(|_| stopped())?;
+        result.map_err(|error| error.to_string())
+    }
+
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
+    /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
+    pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
+        let now = (self.clock)();
+        let (query, response) =
+            query_command(move |pool| pool.estimate_fee(target, max_block_size, now));
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()?
+    }
+
+    /// Writes the mempool file now, as at shutdown, and returns its path.
+    ///
+    /// # Errors
+    /// Returns a message if no file is configured, the write fails or the mempool has stopped.
+    pub fn save_blocking(&self) -> Result<PathBuf, String> {
+        let (reply, response) = oneshot::channel();
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Save(reply))
+            .map_err(|_| stopped())?;
+        response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
+    /// processed. If `as_new` is set, the current time replaces the stored arrival times. Stored
+    /// fee deltas are ignored.
+    ///
+    /// # Errors
+    /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
+    pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
+        if !path.is_file() {
+            return Err(format!("file not found: {}", path.display()));
+        }
+        let (mut saved_txs, corruption) = persist::load(path)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        if let Some(corruption) = corruption {
+            return Err(format!("{} is corrupt: {corruption}", path.display()));
+        }
+        let now = (self.clock)();
+        for saved in &mut saved_txs {
+            if as_new {
+                saved.time = now;
+            }
+            saved.priority = 0;
+        }
+        let (reply, response) = oneshot::channel();
+        let stopped = |_| RejectError::Stopped.to_string();
+        let sent = self
+            .commands
+            .blocking_send(Command::Restore(saved_txs, reply));
+        sent.map_err(|_| RejectError::Stopped.to_string())?;
+        response.blocking_recv().map_err(stopped)
+    }
+
+    /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
+    /// change.
+    pub fn changed(&self) -> watch::Receiver<u64> {
+        self.changed.clone()
+    }
+
+    /// Asks the mempool thread to stop. Commands sent earlier are still processed.
+    pub async fn stop(&self) {
+        // Sending fails only if the thread has already stopped.
+        let _ = self.commands.send(Command::Stop).await;
+    }
+
+    /// Blocking form of [`Self::stop`].
+    pub fn stop_blocking(&self) {
+        let _ = self.commands.blocking_send(Command::Stop);
+    }
+}
+
+/// Builds a submit command. Also returns the reply receiver and the number of transactions.
+fn submit_command(
+    submissions: Vec<TxSubmission>,
+    source: TxSource,
+    mode: Mode,
+) -> (Command, oneshot::Receiver<PackageResult>, usize) {
+    let (reply, response) = oneshot::channel();
+    let count = submissions.len();
+    // Hash on the caller's thread, to keep this work off the single mempool thread.
+    let submissions = submissions
+        .into_iter()
+        .map(|submission| (submission.tx.txid(), submission));
+    let command = Command::Submit(BatchRequest {
+        submissions: submissions.collect(),
+        source,
+        mode,
+        reply,
+    });
+    (command, response, count)
+}
+
+fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
+    answers
+        .into_iter()
+        .next()
+        .unwrap_or(Err(RejectError::Stopped))
+}
