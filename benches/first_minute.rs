@@ -1,7 +1,8 @@
-//! The first minute of a node, measured on the real binary: `cargo bench --profile release --bench first_minute`.
+//! Startup benchmark of the `quarry` binary: `cargo bench --profile release --bench first_minute`.
 //!
-//! From an empty data folder: how long until the RPC answers, how long until the first block is mined, and how much memory an
-//! idle node has. Each is measured several times; medians and extremes are printed.
+//! Starting from an empty data directory, measures the time until the RPC server responds, the time
+//! until the first block is mined, and the memory of an idle node. Prints the median, minimum and
+//! maximum of several runs.
 
 #[path = "shared/node.rs"]
 mod node;
@@ -14,9 +15,9 @@ use node::Running;
 use tempfile::TempDir;
 
 const CHAIN: &str = "dev";
-/// Starts that are measured.
+/// Number of measured starts.
 const RUNS: usize = 5;
-/// How long an idle node runs before its memory is read.
+/// Time that the idle node runs before its memory is sampled.
 const IDLE: Duration = Duration::from_secs(20);
 
 fn main() {
@@ -48,7 +49,7 @@ fn start(flags: &[&str]) -> (TempDir, Running, Instant) {
     (dir, node, begin)
 }
 
-/// Resident memory of a process (`VmRSS` of `/proc/<pid>/status`).
+/// Returns a process's resident memory in MiB (`VmRSS` in `/proc/<pid>/status`).
 fn resident_mib(pid: u32) -> f64 {
     let status =
         fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux tells a process's memory");

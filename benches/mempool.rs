@@ -1,8 +1,9 @@
-//! How many payments a second the mempool takes, with every signature verified, and how soon a mempool of 300 MB answers:
-//! `make bench-mempool`.
+//! Mempool benchmarks: `make bench-mempool`. Measures accepted transactions per second with full
+//! signature verification, and the latency of operations on a 300 MB mempool.
 //!
-//! Payments have one input and two outputs. By RPC they come to a node in batches of 500 `sendrawtransaction`; by gossip in
-//! messages of 256, from the bytes to the verdict. Client and node share the machine's cores.
+//! Transactions have one input and two outputs. The RPC part sends batches of 500
+//! `sendrawtransaction` calls to a node. The gossip part times messages of 256 transactions from
+//! decoding to the validation result. Client and node share the machine's cores.
 
 #[path = "shared/chain.rs"]
 mod chain;
@@ -29,23 +30,23 @@ use chain::{Chain, owner, pay, pay_all};
 use http::Client;
 use tempfile::TempDir;
 
-/// The name of the network.
+/// Name of the benchmark's chain.
 const CHAIN: &str = "bench-mempool";
 const EASY: CompactTarget = CompactTarget(0x207f_ffff);
-/// Payments of each way and number of senders.
+/// Transactions per measurement (each combination of transport and sender count).
 const PAYMENTS: usize = 20_000;
-/// Payments of an HTTP request.
+/// Transactions per HTTP request.
 const BATCH: usize = 500;
-/// Payments of a gossiped message.
+/// Transactions per gossip message.
 const MESSAGE: usize = 256;
 const FEE: u64 = 1_000;
-/// What the large mempool may take, in bytes.
+/// Memory limit of the large mempool, in bytes.
 const LARGE: u64 = 300_000_000;
-/// Coins for it.
+/// Number of coins, and so of transactions, used to fill the large mempool.
 const MANY: usize = 120_000;
-/// How often each of its answers is timed.
+/// Number of samples per operation on the large mempool.
 const ROUNDS: usize = 200;
-/// Payments of a block that comes and goes, and how often one does.
+/// Transactions in each of the `BLOCKS` blocks that are connected and then disconnected.
 const IN_BLOCK: usize = 2_000;
 const BLOCKS: usize = 15;
 
@@ -70,7 +71,7 @@ fn to_us(_: usize) -> [quarry::primitives::PubkeyHash; 2] {
     [owner(), owner()]
 }
 
-/// Shares out work to so many threads; payments a second.
+/// Distributes `work` over `senders` threads and returns the throughput in transactions per second.
 fn rate<T: Send>(
     senders: usize,
     work: Vec<T>,
@@ -132,7 +133,7 @@ fn body(payments: &[Transaction]) -> String {
     format!("[{}]", calls.collect::<Vec<_>>().join(","))
 }
 
-/// A mempool over a chain.
+/// A running mempool, stopped on drop.
 struct Pool {
     handle: MempoolHandle,
     task: Option<MempoolTask>,
@@ -197,7 +198,7 @@ fn large() {
             fee,
         )
     };
-    // Almost full, so that what is measured first pushes nothing out.
+    // Stay just below the limit, so that the first measurements involve no eviction.
     let filled = MANY - 5_000;
     let start = Instant::now();
     fill(&pool, &payments[..filled]);
@@ -231,7 +232,8 @@ fn large() {
     templates(&pool, &chain);
 }
 
-/// How long a mempool of 300 MB is busy with a block that comes, and with one that is taken back; and what it says of an address.
+/// Measures how long a 300 MB mempool takes to process a connected block, a disconnected block and
+/// an address query.
 fn reorg() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
     eprintln!("making {MANY} coins and payments");
@@ -278,7 +280,7 @@ fn submit(pool: &Pool, tx: Transaction) {
     answer.expect("it pays enough");
 }
 
-/// Resident memory of this process in bytes; none where the system does not tell.
+/// Returns this process's resident memory in bytes, or 0 if it is unavailable.
 fn resident() -> f64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
@@ -286,7 +288,8 @@ fn resident() -> f64 {
     1024.0 * kib.unwrap_or_default()
 }
 
-/// What is worth least may be pushed out by what comes after it, so refusals of a full pool count as taken.
+/// Submits transactions and ignores the results, because a full mempool may reject or evict those
+/// with the lowest fee rate.
 fn fill(pool: &Pool, payments: &[Transaction]) {
     for batch in payments.chunks(BATCH) {
         pool.handle
@@ -315,7 +318,7 @@ fn templates(pool: &Pool, chain: &Chain) {
     });
 }
 
-/// Times something again and again.
+/// Times `run` on each input and prints a summary.
 fn report<T>(what: &str, rounds: impl Iterator<Item = T>, mut run: impl FnMut(T)) {
     let rounds: Vec<T> = rounds.collect();
     let times = rounds.into_iter().map(|round| {

@@ -1,4 +1,4 @@
-//! Blocks that no node has made: valid on regtest, of coinbases and payments that the caller chooses.
+//! Builds valid regtest blocks from caller-supplied transactions, without a node.
 
 use quarry::consensus::{BLOCK_VERSION, ChainSpec, height_push};
 use quarry::primitives::{
@@ -6,7 +6,7 @@ use quarry::primitives::{
     TxOut,
 };
 
-/// A coinbase for a height. `extra` stands behind the height in its script.
+/// Builds a coinbase whose scriptSig is the BIP34 height followed by `extra`.
 pub fn coinbase(height: u32, extra: &[u8], reward: TxOut) -> Transaction {
     let mut script = height_push(height);
     script.extend_from_slice(extra);
@@ -22,7 +22,7 @@ pub fn coinbase(height: u32, extra: &[u8], reward: TxOut) -> Transaction {
     }
 }
 
-/// Finds the block of these transactions, the coinbase first.
+/// Mines a block with `transactions`, the first of which must be the coinbase.
 pub fn mine(
     spec: &ChainSpec,
     prev_block: BlockHash,

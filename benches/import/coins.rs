@@ -1,12 +1,15 @@
-//! What a block costs where there are few and many coins.
+//! Measures how the CPU cost of connecting a block grows with the size of the UTXO set.
 //!
-//! Every size has as many blocks, of payments that spend from all over its coins, and is imported in turns with the others, each
-//! time into a copy of the same folder. The importer reads them from a pipe, and is timed over the second half: by then its caches
-//! are full, and neither start nor stop is in it. The system has the folder in its memory, as it has the files of the other parts: a
-//! run is repeated whose database was read from the disk.
+//! Each UTXO set size gets the same number of blocks, whose transactions spend coins from all over
+//! the set. The sizes are imported alternately, each run into a fresh copy of that size's data
+//! directory. The importer reads the blocks from a pipe and is timed over the second half only,
+//! which excludes startup, shutdown and cache warm-up. The data directory is in the page cache,
+//! like the files of the other benchmark parts; a run that reads its database from disk is
+//! repeated.
 //!
-//! Each size has as many signatures, too. What they take on Quarry's threads for them says how quick the machine is at that moment,
-//! and costs are compared in it; the kernel's are compared as they are.
+//! All sizes also have the same number of signatures. Quarry's costs are normalized by the CPU time
+//! of its script verification threads, which cancels variations in machine speed. The costs of
+//! `bitcoinkernel` are not normalized.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -21,45 +24,50 @@ use crate::files::Files;
 use crate::run::{Cost, Importer, disk_reads, peak_mib, process_cpu, thread_cpu};
 use crate::{median, node};
 
-/// Sizes of the set of coins.
+/// UTXO set sizes, in coins.
 const SIZES: [usize; 3] = [100_000, 1_000_000, 10_000_000];
-/// Blocks that spend from the set, the first half to fill the caches, and payments a block: together they spend the smallest set.
+/// Number of spending blocks; the first half warms the caches. With `TXS_PER_BLOCK` transactions
+/// each, they spend as many coins as the smallest set has.
 const BLOCKS: usize = 40;
 const IN_BLOCK: usize = 2_000;
-/// How often a process is looked at that is to come to rest, and in how many looks in a row it must do next to nothing.
+/// Interval at which a process's CPU time is polled. The process counts as idle after `IDLE_POLLS`
+/// consecutive polls with almost no CPU use.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 const QUIET_LOOKS: usize = 3;
-/// The same while files are merged: it does little, too, while the disk writes them.
+/// Consecutive idle polls required after compaction, which also uses little CPU while it waits for
+/// disk writes.
 const MERGED_LOOKS: usize = 20;
-/// What an importer may read from the disk over the second half, in bytes, and how often a run is repeated at most.
+/// Maximum bytes that an importer may read from disk during the timed half. A run that reads more
+/// is repeated, up to `TRIES` attempts.
 const MOST_READ: u64 = 1 << 20;
 const TRIES: usize = 10;
 
-/// A folder with a set of coins.
+/// A data directory with a UTXO set of one size, and its measurements.
 struct Set {
     size: usize,
     importer: Importer,
     folder: TempDir,
-    /// The blocks that spend from it.
+    /// File with the blocks that spend from the set.
     tail: PathBuf,
-    /// What a block costs, run by run.
+    /// Cost per block in each run.
     each: Vec<BlockCost>,
     peak: f64,
 }
 
-/// Milliseconds of all cores.
+/// CPU time per block in milliseconds, summed over all cores.
 #[derive(Clone, Copy)]
 struct BlockCost {
-    /// Without the merging of files.
+    /// Total, excluding compaction.
     all: f64,
-    /// Of it, what Quarry's threads for signatures took.
+    /// The part of `all` spent in Quarry's script verification threads.
     signatures: f64,
-    /// RocksDB merges files now and then, for many blocks at once.
+    /// RocksDB compaction, which runs occasionally and covers many blocks at once.
     merging: f64,
 }
 
 impl BlockCost {
-    /// The cost of a block at the speed that the machine has where a block's signatures take as long as `other`'s.
+    /// Returns this cost scaled to the machine speed of run `other`, using signature verification
+    /// time as the reference.
     fn at_speed_of(&self, other: &Self) -> f64 {
         match self.signatures > 0.0 {
             true => self.all * other.signatures / self.signatures,
@@ -94,7 +102,8 @@ pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
 }
 
 impl Set {
-    /// Makes the coins, and waits until the database has merged what that left: RocksDB goes on with it whenever it is open.
+    /// Creates the UTXO set and waits for pending compactions, which RocksDB would otherwise resume
+    /// during the measurement.
     fn make(name: &str, importer: &Importer, files: &Files, size: usize) -> Self {
         let (base, tail) = files.large_set(size, BLOCKS, IN_BLOCK);
         let folder = TempDir::new().expect("a folder");
@@ -116,7 +125,7 @@ impl Set {
         }
     }
 
-    /// Imports the blocks into a copy of the folder, until the system keeps what it has read meanwhile.
+    /// Measures one run, repeating it until the database is served from the page cache.
     fn spend(&mut self) {
         for _ in 0..TRIES {
             let (cost, read) = self.spend_once();
@@ -131,7 +140,8 @@ impl Set {
         panic!("the system does not keep {} coins in its memory", self.size);
     }
 
-    /// What a block costs, and what was read from the disk for them.
+    /// Imports the blocks into a copy of the data directory. Returns the cost per block and the
+    /// bytes read from disk.
     fn spend_once(&mut self) -> (BlockCost, u64) {
         let copy = TempDir::new().expect("a folder");
         system(
@@ -154,7 +164,8 @@ impl Set {
                 thread_cpu(importer.id(), "rocksdb:low"),
             ]
         };
-        // The blocks have the same size, more or less; what is cut there is finished with the second half.
+        // The blocks are about equal in size. A block split by the midpoint completes in the second
+        // half.
         let (first, second) = blocks.split_at(blocks.len() / 2);
         let (before, read_before) = (half(first), disk_reads(importer.id()));
         let (after, read_after) = (half(second), disk_reads(importer.id()));
@@ -172,7 +183,7 @@ impl Set {
     }
 }
 
-/// Has the system take every file of a folder into its memory.
+/// Reads every file under `dir`, to load it into the page cache.
 fn read_all(folder: &Path) {
     for entry in fs::read_dir(folder).expect("it can be listed") {
         let path = entry.expect("it can be listed").path();
@@ -188,7 +199,7 @@ fn system(program: &str, flags: &[&str], paths: &[&Path]) {
     assert!(status.is_ok_and(|status| status.success()), "{program}");
 }
 
-/// Waits until a process does nothing any more, so many looks in a row.
+/// Waits until a process has been idle for `polls` consecutive polls.
 fn rest(pid: u32, looks: usize) {
     let (mut quiet, mut now) = (0, process_cpu(pid));
     while quiet < looks {

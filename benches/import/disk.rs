@@ -1,4 +1,4 @@
-//! How many bytes reach the disk for each byte of a block that is stored.
+//! Measures write amplification: bytes written to disk per byte of stored block data.
 
 use std::fs;
 
@@ -6,16 +6,16 @@ use quarry::primitives::{BlockHash, ChainId, sha256};
 use quarry::storage::{Durability, Store};
 use tempfile::TempDir;
 
-/// Blocks, and the length of each.
+/// Number of blocks, each `LENGTH` bytes long.
 const BLOCKS: u32 = 2_000;
 const LENGTH: usize = 1_000_000;
-/// Blocks that are written at once, as in an import.
+/// Blocks per write batch, as in an import.
 const AT_ONCE: u32 = 8;
 
 pub fn measure() {
     println!("\n{BLOCKS} bodies of {LENGTH} bytes, written per byte stored (log, tables, merges)");
     let by_height: fn(u32, &BlockHash) -> u32 = |number, _| number;
-    // As if keys began with the hash.
+    // Simulates database keys that start with the block hash instead of the height.
     let by_hash: fn(u32, &BlockHash) -> u32 = |_, hash| {
         let [a, b, c, d, ..] = *hash.as_bytes();
         u32::from_be_bytes([a, b, c, d])
@@ -41,7 +41,7 @@ pub fn measure() {
     }
 }
 
-/// Bytes that cannot be compressed.
+/// Returns incompressible pseudo-random bytes.
 fn noise(seed: u32) -> Vec<u8> {
     let mut state = u64::from(seed) + 1;
     let numbers = std::iter::from_fn(|| {
@@ -53,7 +53,7 @@ fn noise(seed: u32) -> Vec<u8> {
     numbers.flatten().take(LENGTH).collect()
 }
 
-/// `write_bytes` of `/proc/self/io`.
+/// Returns the bytes that this process has written to disk (`write_bytes` in `/proc/self/io`).
 fn written() -> f64 {
     let io = fs::read_to_string("/proc/self/io").expect("Linux tells what a process writes");
     let line = io

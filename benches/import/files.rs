@@ -1,4 +1,5 @@
-//! The block files that imports are timed with: made from a seed, kept in a folder by their parameters, valid on regtest.
+//! Generates the regtest block files for the import benchmarks. Files are deterministic, and are
+//! cached in a directory under names that encode their parameters.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -15,18 +16,20 @@ use quarry::primitives::{
 
 use crate::block;
 
-/// A change of what the files hold makes new names.
+/// Part of each file name. Increment it when the generated content changes, to invalidate cached
+/// files.
 const VERSION: u32 = 1;
-/// Keys that coins belong to; each is used about as often as an active address is.
+/// Number of keys that own coins, chosen so that each is reused about as often as an active
+/// address.
 const KEYS: usize = 100_000;
-/// Outputs of a transaction that makes coins: one below the limit of a block's signature operations, which its coinbase takes.
+/// Outputs per fan-out transaction: the block sigop limit, less one for the coinbase.
 const FAN_OUT: usize = 19_999;
-/// The maturity of regtest's coinbases.
+/// Coinbase maturity on regtest.
 const MATURITY: u32 = 100;
-/// What a payment leaves to the miner, in base units.
+/// Fee per transaction, in satoshis.
 const FEE: u64 = 200;
 
-/// A pseudo-random sequence (splitmix64); files must not depend on a library's version.
+/// A SplitMix64 PRNG, implemented here so that the files do not depend on a library version.
 #[derive(Clone)]
 struct Random(u64);
 
@@ -44,7 +47,7 @@ impl Random {
     }
 }
 
-/// A coin that can be spent.
+/// A spendable coin and the index of its key.
 #[derive(Clone, Copy)]
 struct Owned {
     outpoint: OutPoint,
@@ -70,13 +73,13 @@ impl Keys {
     }
 }
 
-/// A chain that grows block by block.
+/// A chain under construction.
 #[derive(Clone)]
 struct Chain {
     spec: ChainSpec,
     tip: BlockHash,
     height: u32,
-    /// Coinbases by height − 1.
+    /// Coinbase outputs, indexed by height − 1.
     coinbases: Vec<Owned>,
     salt: u32,
 }
@@ -116,7 +119,7 @@ impl Chain {
         block
     }
 
-    /// A transaction that splits the coinbase of the block of `number` into `count` coins.
+    /// Builds a transaction that splits the coinbase output with index `number` into `count` coins.
     fn fan_out(&self, keys: &Keys, number: usize, count: usize) -> (Transaction, Txid, u64) {
         let coin = self.coinbases[number];
         let units = (coin.units - FEE) / count as u64;
@@ -133,7 +136,7 @@ impl Chain {
     }
 }
 
-/// The key of an output of a fan-out.
+/// Returns the key index for an output of fan-out transaction `number`.
 fn key_of(number: usize, output: usize) -> usize {
     Random((number as u64) << 32 | output as u64).below(KEYS)
 }
@@ -154,7 +157,8 @@ fn output(units: u64, script_pubkey: Script) -> TxOut {
     }
 }
 
-/// A signed payment of `coins` to two keys, and the coins it makes.
+/// Builds a signed transaction that spends `coins` to two random keys. Returns it with its new
+/// coins.
 fn payment(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
     let units: u64 = coins.iter().map(|coin| coin.units).sum::<u64>() - FEE;
     let first = units / 4 + random.next() % (units / 2);
@@ -184,12 +188,13 @@ fn payment(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [
     (tx, made)
 }
 
-/// Every fourth payment spends two coins, so that a hundred have 125 signatures.
+/// Returns the input count of transaction `number`. Every fourth has two, so 100 transactions have
+/// 125 signatures.
 fn inputs_of(number: usize) -> usize {
     if number % 4 == 3 { 2 } else { 1 }
 }
 
-/// A file that is being written; complete only under its final name.
+/// Writes a block file under a temporary name and renames it when complete.
 struct Writer {
     out: BufWriter<File>,
     partial: PathBuf,
@@ -218,7 +223,7 @@ impl Writer {
     }
 }
 
-/// The folder of the files, and keys that are made when the first file needs them.
+/// The block file cache, with signing keys that are generated on first use.
 pub struct Files {
     folder: PathBuf,
     keys: std::cell::OnceCell<Keys>,
@@ -237,7 +242,7 @@ impl Files {
         self.keys.get_or_init(Keys::new)
     }
 
-    /// The path of a file, and whether it is still to be made.
+    /// Returns a cached file's path, and whether the file must still be generated.
     fn place(&self, name: &str) -> (PathBuf, bool) {
         let path = self.folder.join(format!("v{VERSION}-{name}.dat"));
         let missing = !path.exists();
@@ -247,7 +252,8 @@ impl Files {
         (path, missing)
     }
 
-    /// `payments` payments of one and two inputs, `in_block` a block, behind the blocks that make their coins.
+    /// Returns a file with funding blocks followed by `tx_count` transactions of one or two inputs,
+    /// `txs_per_block` per block.
     pub fn payments(&self, payments: usize, in_block: usize) -> PathBuf {
         let (path, missing) = self.place(&format!("payments-{payments}-{in_block}"));
         if missing {
@@ -276,7 +282,7 @@ impl Files {
         path
     }
 
-    /// Blocks that hold a coinbase only.
+    /// Returns a file of coinbase-only blocks.
     pub fn empty(&self, blocks: u32) -> PathBuf {
         let (path, missing) = self.place(&format!("empty-{blocks}"));
         if missing {
@@ -290,11 +296,15 @@ impl Files {
         path
     }
 
+    /// Returns a file that triggers a reorg of `depth` blocks:
+    ///
     /// ```text
     /// coins ── a1 ── … ── a(depth)
     ///      └── b1 ── … ── b(depth) ── b(depth + 1)
     /// ```
-    /// Each block has `in_block` payments; b's are a's, as after a real split, where both sides mine what everybody sent.
+    ///
+    /// Each block has `txs_per_block` transactions. Both branches contain the same ones, as after a
+    /// real split in which both sides saw the same transactions.
     pub fn reorg(&self, depth: u32, in_block: usize) -> PathBuf {
         let (path, missing) = self.place(&format!("reorg-{depth}-{in_block}"));
         if missing {
@@ -327,7 +337,8 @@ impl Files {
         path
     }
 
-    /// Two files: `coins` coins, and `blocks` blocks of `in_block` payments that spend coins from all over them.
+    /// Returns two files. The first creates `coins` coins; the second has `blocks` blocks of
+    /// `txs_per_block` transactions that spend random coins from that set.
     pub fn large_set(&self, coins: usize, blocks: usize, in_block: usize) -> (PathBuf, PathBuf) {
         let (base, base_missing) = self.place(&format!("coins-{coins}"));
         let (tail, tail_missing) = self.place(&format!("coins-{coins}-then-{blocks}x{in_block}"));
@@ -360,7 +371,7 @@ impl Files {
         (base, tail)
     }
 
-    /// At least `wanted` coins that can be spent.
+    /// Emits funding blocks through `put` and returns `wanted` spendable coins.
     fn make_coins(
         &self,
         chain: &mut Chain,
@@ -373,7 +384,7 @@ impl Files {
     }
 }
 
-/// Coins by number, without holding them all.
+/// Derives any coin of a large UTXO set from its index, without storing all the coins.
 struct LargeSet {
     fans: Vec<(Txid, u64)>,
 }

@@ -1,4 +1,5 @@
-//! What an empty block costs at growing heights, in one process: the engine itself, without start and stop.
+//! Measures the cost of connecting an empty block at increasing heights. Runs in-process, so
+//! startup and shutdown are excluded.
 
 use std::time::Instant;
 
@@ -9,9 +10,9 @@ use tempfile::TempDir;
 
 use crate::block;
 
-/// Where the cost is taken.
+/// Heights at which the cost is measured.
 const HEIGHTS: [u32; 3] = [1_000, 50_000, 200_000];
-/// Over how many blocks.
+/// Number of blocks averaged per measurement.
 const SPAN: u32 = 1_000;
 
 pub fn measure() {

@@ -1,10 +1,17 @@
-//! Imports of block files, timed: `make bench-import`.
+//! Block import benchmarks: `make bench-import`.
 //!
-//! Each file is imported by Quarry, by an older Quarry if `QUARRY_BEFORE` names one, and by Bitcoin Core's kernel if
-//! `QUARRY_KERNEL_IMPORT` names its importer (`tests/oracle`). All check every signature and write to the disk. Runs alternate,
-//! each is a process of its own on a new folder, the time is from its start to its exit, and the file is in the page cache.
-//! `QUARRY_BENCH` chooses parts by name: `payments empty reorg deep coins height disk sync long-sync`; `QUARRY_BENCH_RUNS` says
-//! how often.
+//! Each block file is imported by Quarry and by the optional programs below. All of them verify
+//! every signature and write to disk. Runs alternate between the programs. Each run is a separate
+//! process with a new data directory, timed from start to exit, with the block file in the page
+//! cache.
+//!
+//! Environment variables:
+//!
+//! - `QUARRY_BENCH`: the parts to run, from `payments empty reorg deep coins height disk sync
+//!   long-sync`.
+//! - `QUARRY_BENCH_RUNS`: the number of runs.
+//! - `QUARRY_BEFORE`: an older `quarry` binary to compare with.
+//! - `QUARRY_KERNEL_IMPORT`: the `bitcoinkernel` importer (`tests/oracle`) to compare with.
 
 mod block;
 mod coins;
@@ -23,17 +30,17 @@ use files::Files;
 use run::{Cost, Importer};
 use tempfile::TempDir;
 
-/// Runs of each side on each file.
+/// Default number of runs per importer and file.
 const RUNS: usize = 5;
-/// Payments of the file of payments, and how many of them a block has.
+/// Total transactions and transactions per block in the `payments` and `sync` parts.
 const PAYMENTS: (usize, usize) = (100_000, 2_000);
-/// Blocks of the file of empty blocks.
+/// Number of blocks in the `empty` part.
 const EMPTY: u32 = 300;
-/// Blocks of the long chain of empty ones: a month of the built-in network.
+/// Number of empty blocks in the `long-sync` part: one month of the `dev` network.
 const LONG: u32 = 260_000;
-/// Depth of the reorg, and payments a block.
+/// Depth and transactions per block in the `reorg` part.
 const REORG: (u32, usize) = (100, 20);
-/// The same of a partition under full load.
+/// Depth and transactions per block in the `deep` part, which models a partition under full load.
 const DEEP: (u32, usize) = (100, 2_000);
 
 fn main() {
@@ -99,7 +106,7 @@ fn main() {
     }
 }
 
-/// Initial sync beside the import of the same file, by each Quarry.
+/// Compares initial block download with importing the same file, for each Quarry binary.
 fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
     println!("\nsync of {what}, from two peers on this machine");
     let (names, programs): (Vec<&str>, Vec<&Path>) = sides
@@ -120,7 +127,8 @@ fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], ru
     }
 }
 
-/// Who is compared; the first is what the others are divided by.
+/// Returns the importers to compare. The first, the current Quarry, is the numerator of the printed
+/// ratios.
 fn sides() -> Vec<(&'static str, Importer)> {
     let quarry = PathBuf::from(env!("CARGO_BIN_EXE_quarry"));
     let mut sides = vec![("quarry", Importer::Quarry(quarry))];
@@ -161,7 +169,7 @@ fn print_cost(name: &str, costs: &[Cost], ratio: &str) {
     );
 }
 
-/// The median, and the extremes as text.
+/// Returns the median of one cost field, and its range as text.
 fn summary(costs: &[Cost], of: impl Fn(&Cost) -> f64) -> (f64, String) {
     median(costs.iter().map(of).collect())
 }

@@ -1,4 +1,4 @@
-//! One run of an importer: a process of its own on a new data folder, timed from start to exit.
+//! Runs an importer as a child process and measures its time, CPU and memory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,33 +6,34 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How often a process is looked at.
+/// Interval at which the child process is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
-/// Clock ticks a second in `/proc` (`USER_HZ`), the same on every Linux that Rust runs on.
+/// Clock ticks per second in `/proc` (`USER_HZ`), the same on every Linux target that Rust
+/// supports.
 const TICKS: f64 = 100.0;
 
-/// Who imports.
+/// A program that imports block files.
 #[derive(Clone)]
 pub enum Importer {
     /// A `quarry` binary.
     Quarry(PathBuf),
-    /// The importer of Bitcoin Core's kernel.
+    /// The `bitcoinkernel` importer.
     Kernel(PathBuf),
 }
 
-/// What a run took.
+/// The resources used by one run.
 #[derive(Debug, Clone, Copy)]
 pub struct Cost {
     /// Seconds from start to exit.
     pub wall: f64,
-    /// Seconds of all cores.
+    /// CPU seconds, summed over all cores.
     pub cpu: f64,
-    /// The most memory that was resident, in MiB.
+    /// Peak resident memory in MiB.
     pub peak: f64,
 }
 
 impl Importer {
-    /// Starts to import `file` into `datadir`.
+    /// Spawns the process that imports `file` into `datadir`.
     pub fn start(&self, datadir: &Path, file: &Path) -> Child {
         let mut command = match self {
             Self::Quarry(program) => {
@@ -53,9 +54,9 @@ impl Importer {
         command.spawn().expect("the importer starts")
     }
 
-    /// Imports `file` into `datadir`.
+    /// Imports `file` into `datadir` and returns the cost.
     pub fn run(&self, datadir: &Path, file: &Path) -> Cost {
-        // The file is in the page cache for every side.
+        // Load the file into the page cache, so that all importers start equal.
         let bytes = fs::read(file).expect("the file was made");
         drop(bytes);
         let cpu_before = children_cpu();
@@ -80,7 +81,7 @@ impl Importer {
     }
 }
 
-/// `VmHWM` of `/proc/<pid>/status`.
+/// Returns a child's peak resident memory in MiB (`VmHWM` in `/proc/<pid>/status`).
 pub fn peak_mib(child: &Child) -> Option<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", child.id())).ok()?;
     let line = status.lines().find(|line| line.starts_with("VmHWM:"))?;
@@ -88,17 +89,18 @@ pub fn peak_mib(child: &Child) -> Option<f64> {
     Some(kib / 1024.0)
 }
 
-/// `cutime` and `cstime` of `/proc/self/stat`: the time of all children that were waited for.
+/// Returns the CPU seconds of all reaped child processes (`cutime` + `cstime` in
+/// `/proc/self/stat`).
 pub fn children_cpu() -> f64 {
     cpu("self", 16)
 }
 
-/// The time of a process.
+/// Returns a process's user and system CPU seconds.
 pub fn process_cpu(pid: u32) -> f64 {
     cpu(&pid.to_string(), 14)
 }
 
-/// Bytes that a process has had read from the disk (`read_bytes` of `/proc/<pid>/io`).
+/// Returns the bytes that a process has read from disk (`read_bytes` in `/proc/<pid>/io`).
 pub fn disk_reads(pid: u32) -> u64 {
     let counts = fs::read_to_string(format!("/proc/{pid}/io"));
     let counts = counts.expect("Linux tells what a process reads");
@@ -108,7 +110,7 @@ pub fn disk_reads(pid: u32) -> u64 {
     read.expect("a number")
 }
 
-/// The time of a process's threads whose names begin so.
+/// Returns the CPU seconds of a process's threads whose names start with `name`.
 pub fn thread_cpu(pid: u32, name: &str) -> f64 {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("Linux tells of threads");
     let threads = tasks.map(|task| task.expect("it can be listed").file_name());
@@ -123,11 +125,12 @@ pub fn thread_cpu(pid: u32, name: &str) -> f64 {
         .sum()
 }
 
-/// The sum of two fields of `/proc/<pid>/stat`, `first` (as numbered in the manual) and the one behind it.
+/// Sums the fields `first` and `first + 1` of `/proc/<pid>/stat`, numbered as in proc(5), and
+/// converts them to seconds.
 fn cpu(pid: &str, first: usize) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
     let stat = stat.expect("Linux tells a process's times");
-    // The name may have spaces; behind it is field 3.
+    // The process name may contain spaces, so split after it; the next field is number 3.
     let fields = stat.rsplit(')').next().unwrap_or_default();
     let ticks = |field: usize| -> f64 {
         let field = fields.split_whitespace().nth(field - 3);

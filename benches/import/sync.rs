@@ -1,7 +1,9 @@
-//! Initial sync from two peers on this machine, beside the import of the same blocks: what the network adds.
+//! Measures network overhead by comparing initial block download from two local peers with
+//! importing the same blocks.
 //!
-//! The two peers are nodes that have imported the file. A run of sync is a third node on a new folder, timed from its start until
-//! its RPC tells the height of the file's last block; all share the machine's cores.
+//! Both peers have imported the file. A sync run starts a third node with a new data directory and
+//! times it until its RPC reports the height of the file's last block. All nodes share the
+//! machine's cores.
 
 use std::path::Path;
 use std::time::Instant;
@@ -11,18 +13,18 @@ use tempfile::TempDir;
 use crate::node::{self, Running};
 use crate::run::{Cost, Importer, children_cpu, peak_mib, process_cpu};
 
-/// What is measured of one program.
+/// The measurements of one Quarry binary.
 #[derive(Default)]
 pub struct Costs {
     pub imports: Vec<Cost>,
     pub syncs: Vec<Cost>,
-    /// Seconds of all cores that the peers spent on each sync.
+    /// CPU seconds that the two peers spent serving each sync.
     pub serving: Vec<f64>,
 }
 
 const CHAIN: &str = "regtest";
 
-/// A peer that has the whole chain. Its process ends when it is dropped.
+/// A peer with the full chain. Dropping it kills its process.
 struct Source {
     node: Running,
     _dir: TempDir,
@@ -49,7 +51,8 @@ impl Source {
     }
 }
 
-/// Imports and syncs of each program, in turns. Each syncs from peers of its own kind.
+/// Alternates imports and syncs for each binary. Each binary syncs from peers that run the same
+/// binary.
 pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
     let sources: Vec<_> = programs
         .iter()

@@ -1,5 +1,6 @@
-//! How many blocks a second are generated, many with one call and one with each call, in turns, so that the ratio is of one machine
-//! at one time; and how soon a generation ends that is not wanted any more.
+//! Measures on-demand block generation: blocks per second in one call and with one call per block,
+//! and the latency of cancellation. The two modes alternate, so that both see the same machine
+//! load.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -12,21 +13,21 @@ use tempfile::TempDir;
 use crate::milliseconds;
 use crate::node::Node;
 
-/// How often the end of a generation is timed.
+/// Number of cancellation latency samples.
 const CANCELS: u64 = 100;
-/// Blocks that are generated with one call.
+/// Blocks generated per run.
 const BLOCKS: u32 = 1000;
-/// How often they are.
+/// Number of runs per mode.
 const RUNS: usize = 5;
 
-/// Prints both.
+/// Prints the cancellation latency and the block rates.
 pub fn measure() {
     let ended = generation_ends();
     println!("\na generation ends after {}", milliseconds(&ended));
     blocks_a_second();
 }
 
-/// How long a generation takes to end that would find nothing in this age of the world.
+/// Measures how long it takes to cancel generation against an unreachable target.
 fn generation_ends() -> Spread {
     let spec = ChainSpec {
         pow_limit: CompactTarget(0x1000_ffff),

@@ -1,8 +1,8 @@
-//! How soon miners follow, and how many blocks a second are generated: `make bench-mining`.
+//! Mining latency and block generation benchmarks: `make bench-mining`.
 //!
-//! New work and the end of the search are timed for each kernel that works here, also with threads that rest three quarters of
-//! their time, and with those that yield to everything else, as they do in a node. Then a new tip, with many waiting transactions
-//! (`new_tip`). Blocks are generated on a chain that syncs to the disk (`generated`).
+//! For each available kernel, measures how quickly mining threads switch work and stop: at full
+//! speed, at a 25% CPU share, and at nice 19 as in a node. `new_tip` then measures template latency
+//! with a large mempool, and `generated` measures block generation on a chain with fsync enabled.
 
 mod generated;
 mod new_tip;
@@ -15,14 +15,14 @@ use quarry::miner::{
     CpuShare, Kernel, MinerConfig, Niceness, Spread, ThreadCount, measure_latency,
 };
 
-/// How often each is timed.
+/// Number of latency rounds per configuration.
 const ROUNDS: NonZeroUsize = NonZeroUsize::new(500).expect("it is above 0");
 
 fn main() {
     println!(
         "threads  kernel     share  nice   new work, median / 99 % / worst   end, median / 99 % / worst"
     );
-    // With a core left for the thread that gives the work, as by default, and with none.
+    // Measure with a spare core for the controller thread (the default) and without one.
     let mut counts = vec![ThreadCount::default(), ThreadCount::all_cores()];
     counts.dedup();
     for threads in counts {

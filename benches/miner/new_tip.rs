@@ -1,7 +1,9 @@
-//! How soon miners have work for a new tip while many transactions wait: the node's own threads, and external ones by Stratum.
+//! Measures how quickly CPU threads and Stratum miners get work for a new tip while the mempool is
+//! large.
 //!
-//! Blocks are found at a difficulty at which miners are given an empty block before the mempool has chosen. Each takes a megabyte
-//! of what waits. Times are from the event of the new tip, which follows the disk.
+//! The difficulty is high enough that miners get an empty template before the mempool has selected
+//! transactions. Each block takes 1 MB from the mempool. Times are measured from the tip event,
+//! which is published after the disk write.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -32,24 +34,26 @@ use tokio_util::sync::CancellationToken;
 use crate::milliseconds;
 use crate::node::Node;
 
-/// A target that takes 2^27 hashes: more than a second of what miners are taken to have of whom nothing is known.
+/// A target that needs 2^27 hashes, which takes over a second at the hash rate assumed for
+/// unmeasured miners.
 const SLOW: CompactTarget = CompactTarget(0x1d20_0000);
-/// Transactions that make the coins, each in a block of its own, and the coins of each, of which as many blocks have room.
+/// Number of fan-out transactions, each in its own block and with `COINS` outputs, about as many as
+/// a block allows.
 const FAN_OUTS: u32 = 3;
 const COINS: u32 = 19_000;
-/// New tips that are timed, fewer than what waits can fill.
+/// Number of measured tip changes; the mempool can fill more blocks than this.
 const TIPS: usize = 9;
-/// What a payment leaves to the miner, in base units.
+/// Fee per transaction, in satoshis.
 const FEE: u64 = 1000;
-/// How often the threads' work is looked at.
+/// Interval at which the CPU miner's template is polled.
 const LOOK: Duration = Duration::from_micros(50);
-/// How long work may take to come after its tip.
+/// Time allowed for work to arrive after a tip change.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Something that was seen, about a tip.
+/// An observed tip change or template.
 enum Seen {
     Tip,
-    /// Work of the threads or of Stratum, with or without transactions.
+    /// A template for the CPU miner or for Stratum; `full` means that it has transactions.
     Work {
         stratum: bool,
         full: bool,
@@ -58,7 +62,7 @@ enum Seen {
 
 type Sightings = Sender<(Instant, BlockHash, Seen)>;
 
-/// Prints how soon there is work.
+/// Runs the benchmark and prints the template latencies.
 pub fn measure() {
     let key = SecretKey::from_bytes(&[7; 32]).expect("a small number is a key");
     let folder = TempDir::new().expect("a folder");
@@ -73,7 +77,7 @@ pub fn measure() {
     let runtime = Runtime::new().expect("threads");
     let cancel = CancellationToken::new();
     let (sightings, seen) = channel();
-    // Without its handle the server gives no work.
+    // Keep the handle: the server stops publishing work once it is dropped.
     let stratum = serve(&node, &runtime, &cancel);
     listen(stratum.info().listening, sightings.clone());
     let (miner, task) = mine(&node);
@@ -133,7 +137,7 @@ fn spec(key: &SecretKey) -> ChainSpec {
     spec
 }
 
-/// Lets more wait than the blocks take.
+/// Fills the mempool with more transactions than the measured blocks can hold.
 fn fill_mempool(node: &Node, key: &SecretKey) {
     let (hash, clock, never) = (
         key.public_key().pubkey_hash(),
@@ -159,7 +163,7 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
     }
 }
 
-/// Pays an output of `from` on, to the same key.
+/// Builds a transaction that spends output `vout` of `from` back to the same key.
 fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
     let script = Script::p2pkh(&key.public_key().pubkey_hash());
     let output = |units: &u64| TxOut {
@@ -185,7 +189,8 @@ fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> T
     tx
 }
 
-/// A miner of one thread that hardly searches, so that it finds nothing and leaves the processor to what is timed.
+/// Starts one mining thread at the minimum CPU share, so that it finds no block and does not
+/// disturb the measurement.
 fn mine(node: &Node) -> (MinerHandle, quarry::miner::MinerTask) {
     let config = MinerConfig {
         threads: ThreadCount::new(1).expect("one"),
@@ -258,7 +263,7 @@ fn serve(node: &Node, runtime: &Runtime, cancel: &CancellationToken) -> StratumH
     })
 }
 
-/// A miner that listens for jobs.
+/// Connects a Stratum client that records the arrival time of each job.
 fn listen(address: SocketAddr, sightings: Sightings) {
     let mut stream = TcpStream::connect(address).expect("it listens");
     let lines = concat!(
@@ -278,7 +283,7 @@ fn listen(address: SocketAddr, sightings: Sightings) {
             let params = &message["params"];
             let mut parent = [0; 32];
             hex::decode_to_slice(params[1].as_str().expect("a text"), &mut parent).expect("a hash");
-            // Each word of four bytes is turned round.
+            // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
             parent.chunks_mut(4).for_each(<[u8]>::reverse);
             let full = params[4]
                 .as_array()

@@ -1,4 +1,4 @@
-//! What is mined on.
+//! An in-process chain and mempool for the mining benchmarks.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +9,7 @@ use quarry::mempool::{self, MempoolHandle, Policy};
 use quarry::miner::generate_blocking;
 use quarry::primitives::{BlockHash, PubkeyHash};
 
-/// A chain with a mempool; both end when it is dropped.
+/// A chain and its mempool, both stopped on drop.
 pub struct Node {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
@@ -28,7 +28,7 @@ impl Node {
         }
     }
 
-    /// Generates so many blocks with one call; returns the last one's hash.
+    /// Generates `count` blocks in one call and returns the hash of the last.
     pub fn generate(
         &self,
         count: u32,

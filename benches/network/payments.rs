@@ -1,9 +1,12 @@
-//! How many payments a second five nodes on this machine take: `make bench-payments`. `QUARRY_BENCH_RATE` (2000) payments a second
-//! for `QUARRY_BENCH_SECONDS` (60); `QUARRY_BENCH_RATE=most` looks for the highest rate at which none is lost.
+//! Transaction throughput of five local nodes: `make bench-payments`.
 //!
-//! The nodes are real (chain, mempool, network), stand in a ring, and share this process and its cores. Payments enter at all of
-//! them in turn, made beforehand; every ten seconds a block of at most 4 MB takes what waits. In the end each must be in a block or
-//! in the mempool of every node, and every link must be the one that was there at the start.
+//! Sends `QUARRY_BENCH_RATE` (default 2000) transactions per second for `QUARRY_BENCH_SECONDS`
+//! (default 60). `QUARRY_BENCH_RATE=most` searches for the highest rate at which none is lost.
+//!
+//! The nodes (real chain, mempool and network) form a ring and share this process and its cores.
+//! Pre-signed transactions are submitted to the nodes in rotation, and a block of up to 4 MB is
+//! mined every ten seconds. At the end, every node must have each transaction in a block or in its
+//! mempool, and no connection may have been dropped.
 
 use std::{
     collections::BTreeMap,
@@ -20,14 +23,14 @@ mod node;
 use node::{Node, agree, pay, spec, to_us};
 
 const NODES: usize = 5;
-/// How often payments enter, at the next node each time.
+/// Interval between batches of transactions; each batch goes to the next node.
 const STEP: Duration = Duration::from_millis(20);
 const BLOCK_EVERY: Duration = Duration::from_secs(10);
-/// How long a payment may be on its way once the last has entered.
+/// Time allowed for propagation after the last transaction is submitted.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A rate is not kept where a step is so late.
+/// A rate counts as not sustained if a batch is submitted this much behind schedule.
 const LATE: Duration = Duration::from_secs(2);
-/// For how long a rate is tried when the highest is looked for.
+/// Seconds per trial when searching for the highest rate.
 const TRIAL: u64 = 15;
 
 fn main() {
@@ -51,7 +54,8 @@ fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok()?.parse().ok()
 }
 
-/// Sends `rate` payments a second for `seconds`; tells what went wrong: nothing, if all arrived everywhere over links that lived.
+/// Sends `rate` transactions per second for `seconds` and returns the failures. The list is empty
+/// if the rate was sustained, every transaction reached every node and no connection dropped.
 async fn run(rate: u64, seconds: u64) -> Vec<String> {
     let spec = ChainSpec {
         target_spacing: 10,
@@ -121,7 +125,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
     faults.into_iter().flatten().collect()
 }
 
-/// Signed payments of as many coins, in the chain of `node`.
+/// Mines `total` coins on `node` and returns one signed transaction that spends each.
 async fn make_payments(node: &Node, total: usize) -> Vec<Transaction> {
     let mut payments = Vec::new();
     let mut salt = 1;
@@ -134,7 +138,8 @@ async fn make_payments(node: &Node, total: usize) -> Vec<Transaction> {
     payments
 }
 
-/// Lets the payments enter at the rate, and mines; tells by how much the latest step was late, and the number of blocks.
+/// Submits the transactions at `rate` and mines periodically. Returns the worst delay behind
+/// schedule and the number of blocks mined.
 async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration, u32) {
     let start = Instant::now();
     let each_step = rate as f64 * STEP.as_secs_f64();
@@ -160,7 +165,8 @@ async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration
     (late, blocks)
 }
 
-/// Mines what waits at `node`, unless its tip is another by now.
+/// Mines a block from the mempool of `node`. Returns false if the tip changed after transaction
+/// selection.
 async fn mine(node: &Node, salt: u32) -> bool {
     let template = node
         .mempool
@@ -180,7 +186,7 @@ async fn mine(node: &Node, salt: u32) -> bool {
     true
 }
 
-/// How many payments each node has, in blocks or waiting.
+/// Returns each node's number of non-coinbase transactions, confirmed or in the mempool.
 async fn counts(nodes: &[&Node]) -> Vec<usize> {
     let mut counts = Vec::new();
     for node in nodes {
@@ -197,7 +203,7 @@ async fn counts(nodes: &[&Node]) -> Vec<usize> {
     counts
 }
 
-/// The peers of every node.
+/// Returns each node's connected peers.
 async fn links(nodes: &[&Node]) -> Vec<Vec<PeerInfo>> {
     let mut links = Vec::new();
     for node in nodes {
@@ -206,7 +212,7 @@ async fn links(nodes: &[&Node]) -> Vec<Vec<PeerInfo>> {
     links
 }
 
-/// Whether each link of `before`, so long ago, is still the same.
+/// Returns whether every connection in `before`, sampled `ago` earlier, has stayed open since.
 fn are_alive(before: &[Vec<PeerInfo>], now: &[Vec<PeerInfo>], ago: Duration) -> bool {
     let lives = |link: &PeerInfo, links: &[PeerInfo]| {
         let mut links = links.iter();
@@ -216,7 +222,7 @@ fn are_alive(before: &[Vec<PeerInfo>], now: &[Vec<PeerInfo>], ago: Duration) -> 
     both.all(|(before, now)| before.iter().all(|link| lives(link, now)))
 }
 
-/// Processor time of this process's threads, by name, in ticks of 10 ms.
+/// CPU time of this process's threads by name, in 10 ms ticks.
 struct CpuTimes(BTreeMap<String, u64>);
 
 impl CpuTimes {
@@ -230,7 +236,8 @@ impl CpuTimes {
             let Ok(stat) = fs::read_to_string(thread.path().join("stat")) else {
                 continue;
             };
-            // Number, name in brackets, then fields; the 12th and 13th of these are user and system time.
+            // The line holds the ID, the name in parentheses, then further fields; the 12th and
+            // 13th are user and system time.
             let Some((name, fields)) = stat.rsplit_once(") ") else {
                 continue;
             };
@@ -242,7 +249,7 @@ impl CpuTimes {
         Self(times)
     }
 
-    /// What was used since.
+    /// Returns the CPU time used since this sample.
     fn until_now(&self) -> Self {
         let now = Self::read();
         let used = now.0.into_iter().map(|(name, ticks)| {
@@ -252,7 +259,8 @@ impl CpuTimes {
         Self(used.collect())
     }
 
-    /// Seconds by thread for a thousand of `count`.
+    /// Formats each thread's CPU seconds per 1,000 transactions, given `count` transactions in
+    /// total.
     fn per(&self, count: usize) -> String {
         let seconds = |ticks: u64| ticks as f64 / 100.0 * 1_000.0 / count as f64;
         let used = self.0.iter().filter(|(_, ticks)| **ticks > 0);

@@ -1,10 +1,12 @@
-//! How a block of 1 MB whose payments are known travels through ten nodes, announced by short ids and by its header, and how the
-//! same blocks travel whole through gossipsub alone (`whole`): `make bench-propagation`. `QUARRY_BENCH_BLOCKS` (20) chooses how
-//! many blocks.
+//! Block propagation through ten nodes: `make bench-propagation`.
 //!
-//! The nodes are real (chain, mempool, network) and share this process and its cores. In a network namespace of their own, the
-//! counters of the loopback device tell every byte that they send, TCP and its acknowledgements included; what they send in an
-//! idle time of the same length is subtracted.
+//! Relays 1 MB blocks whose transactions are already in every mempool in three ways: as compact
+//! blocks (short IDs), by header announcement, and as full blocks over plain gossipsub
+//! (`full_block_gossip`). `QUARRY_BENCH_BLOCKS` (default 20) sets the number of blocks.
+//!
+//! The nodes (real chain, mempool and network) share this process and its cores. They run in a
+//! private network namespace, so the loopback counters capture all their traffic, including TCP
+//! overhead and ACKs. The traffic of an equally long idle period is subtracted.
 
 use std::{
     env, fs,
@@ -28,11 +30,11 @@ mod whole;
 use node::{Node, OwnCoin, agree, all_hold, pay, spec};
 
 const NODES: usize = 10;
-/// Some 192 bytes each, which fills the block.
+/// Transactions per block. At about 192 bytes each, they fill it.
 const PAYMENTS: usize = 5_200;
-/// Set in the process that measures.
+/// Environment variable that marks the child process, which runs the measurement.
 const INSIDE: &str = "QUARRY_BENCH_INSIDE";
-/// For how long the nodes are left alone before and after each block.
+/// Idle period before and after each block.
 const QUIET: Duration = Duration::from_millis(1_500);
 
 fn main() {
@@ -91,7 +93,8 @@ struct Figures {
 }
 
 impl Figures {
-    /// Notes how long something takes, and the bytes that are sent from its begin on, less those of an idle time.
+    /// Records how long `propagation` takes, and the bytes sent per node from its start, net of
+    /// idle traffic.
     async fn measure(&mut self, spreading: impl Future<Output = ()>) {
         let idle = sent_while_idle().await;
         let (before, start) = (sent(), Instant::now());
@@ -119,13 +122,14 @@ impl Figures {
     }
 }
 
-/// The smallest value that `part` of the sorted values do not exceed.
+/// Returns the `part` quantile (0 to 1) of sorted values, by the nearest-rank method.
 fn at(sorted: &[f64], part: f64) -> f64 {
     let place = (sorted.len() as f64 * part).ceil() as usize;
     sorted[place.saturating_sub(1)]
 }
 
-/// Returns the blocks.
+/// Measures the propagation of `blocks` blocks through real nodes and returns the serialized
+/// blocks.
 async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec<Vec<u8>> {
     let mut made = Vec::new();
     let spec = ChainSpec {
@@ -134,7 +138,7 @@ async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec
     };
     let mut nodes: Vec<Node> = Vec::new();
     for place in 0..NODES {
-        // Each is told of the one before it and of one half as far from the first: two ways to everywhere, few steps.
+        // Node i dials nodes i − 1 and i / 2, which gives redundant paths with few hops.
         let mut peers: Vec<String> = Vec::new();
         if let Some(before) = place.checked_sub(1) {
             peers.push(nodes[before].address());
@@ -189,7 +193,7 @@ async fn sent_while_idle() -> Option<u64> {
     Some(sent()? - before)
 }
 
-/// Bytes that the loopback device has sent, if it is ours alone.
+/// Returns the bytes sent on the loopback device, or `None` outside a private network namespace.
 fn sent() -> Option<u64> {
     env::var_os("QUARRY_BENCH_COUNTED")?;
     let devices = fs::read_to_string("/proc/self/net/dev").ok()?;

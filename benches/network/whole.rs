@@ -1,7 +1,9 @@
-//! Whole blocks through gossipsub alone, as nodes without short ids would send them: as many swarms as there are nodes, each
-//! connected to all others, with the node's transport and mesh, and frames that a block fits into.
+//! Baseline without compact blocks: full blocks over plain gossipsub. There is one swarm per node,
+//! each connected to all others, with the node's transport and mesh parameters and a frame limit
+//! that fits a block.
 //!
-//! A swarm relays a block once it has read it and computed its merkle root, which a node does, too; nothing else is judged.
+//! A swarm relays a block after decoding it and computing its merkle root, as a node also does. It
+//! performs no other validation.
 
 use std::time::Duration;
 
@@ -19,10 +21,11 @@ use libp2p::{
 use quarry::primitives::{Block, Decode, sha256};
 use tokio::sync::mpsc;
 
-/// Far above a block: a message close to the limit ends the link.
+/// Frame size limit. It is far above the block size, because a message close to the limit closes
+/// the connection.
 const MAX_FRAME: usize = 4 << 20;
 
-/// The swarms. They end when this is dropped.
+/// The relaying swarms, stopped on drop.
 pub struct Relays {
     orders: Vec<mpsc::Sender<Vec<u8>>>,
     arrived: mpsc::Receiver<()>,
@@ -52,7 +55,7 @@ impl Relays {
         Self { orders, arrived }
     }
 
-    /// Sends a block from one swarm and waits until all others have it.
+    /// Publishes a block from swarm `origin` and waits until all other swarms have received it.
     pub async fn spread(&mut self, origin: usize, block: Vec<u8>) {
         let sent = self.orders[origin].send(block).await;
         sent.expect("the swarm runs");

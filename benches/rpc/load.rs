@@ -1,4 +1,4 @@
-//! Requests at fixed times, and how long their answers take.
+//! Open-loop RPC load generator: sends requests on a fixed schedule and records their latency.
 
 use std::path::Path;
 use std::thread;
@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 
 use super::http::Client;
 
-/// Requests a second, all kinds together.
+/// Total requests per second, across all kinds.
 const RATE: u32 = 200;
-/// Connections; each has one request at a time.
+/// Number of connections, each with one request in flight.
 const CONNECTIONS: usize = 8;
 
-/// One kind of request: bodies that take turns.
+/// One kind of request, with the bodies that are sent in rotation.
 pub struct Kind {
     pub name: String,
     pub bodies: Vec<String>,
 }
 
 impl Kind {
-    /// Times in milliseconds as a line of text.
+    /// Formats latencies, given in milliseconds, as one line of the report.
     pub fn line(&self, mut times: Vec<f64>) -> String {
         times.sort_by(f64::total_cmp);
         let part = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize];
@@ -33,7 +33,8 @@ impl Kind {
     }
 }
 
-/// Sends requests of all kinds in turn for so long; the times of each kind in milliseconds, from when they were due.
+/// Sends all kinds of request in rotation for `seconds`. Returns each kind's latencies in
+/// milliseconds, measured from the scheduled send time.
 pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec<f64>> {
     let count = RATE as usize * usize::try_from(seconds).expect("not that long");
     let start = Instant::now() + Duration::from_millis(100);

@@ -1,9 +1,10 @@
-//! How soon the RPC of a node answers that mines and imports: `make bench-rpc`. `QUARRY_BEFORE` names an older `quarry` that is
-//! measured on the same data first.
+//! RPC latency of a node that is mining and importing blocks: `make bench-rpc`. If `QUARRY_BEFORE`
+//! names an older `quarry` binary, that binary is measured first on the same data.
 //!
-//! The wallet has 100,000 coins on 1,000 addresses. Two hundred requests a second come at fixed times over eight connections; the
-//! time of an answer counts from when its request was due, so that what waits behind a slow answer counts, too. Meanwhile the
-//! node searches for blocks on one thread and is given blocks of 2,000 payments that it has not seen, two a second.
+//! The wallet has 100,000 coins on 1,000 addresses. 200 requests per second are sent on a fixed
+//! schedule over eight connections. Latency is measured from the scheduled time, so it includes
+//! queueing behind slow responses. Meanwhile the node mines on one thread and receives two blocks
+//! per second, each with 2,000 transactions that it has not seen.
 
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "../shared/chain.rs"]
@@ -28,13 +29,13 @@ use http::{Client, request};
 use prepare::{CHAIN, Prepared};
 use tempfile::TempDir;
 
-/// How often a block is given to the node.
+/// Interval between blocks submitted to the node.
 const BLOCK_EVERY: Duration = Duration::from_millis(500);
-/// Blocks that it has before the measurement begins.
+/// Number of blocks submitted before the measurement starts.
 const FIRST_BLOCKS: usize = 5;
-/// How long each state is measured.
+/// Duration of each scenario, in seconds.
 const SECONDS: u64 = 20;
-/// How often the whole list of coins is asked for.
+/// Number of unfiltered `listunspent` calls timed without other RPC load.
 const WHOLE_LISTS: usize = 5;
 
 fn main() {
@@ -47,7 +48,7 @@ fn main() {
     }
 }
 
-/// Says when it is dropped, however that comes, that something is over.
+/// Sets a stop flag when dropped, including during a panic.
 struct Over<'a>(&'a AtomicBool);
 
 impl Drop for Over<'_> {
@@ -105,7 +106,7 @@ fn measure(prepared: &Prepared, program: &Path) {
     println!("  the list of all coins, alone{lists}");
 }
 
-/// Gives the node a block now and then.
+/// Submits one block every `BLOCK_EVERY` until `stop` is set, and returns a timing summary.
 fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
     let mut client = Client::connect(datadir, CHAIN);
     let (start, mut times) = (Instant::now(), Vec::new());
@@ -127,7 +128,7 @@ fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
     format!(": {} blocks, {median:.0} ms each (median)", times.len())
 }
 
-/// Asks for all coins again and again.
+/// Repeats an unfiltered `listunspent` call up to `most` times, and returns a timing summary.
 fn whole_lists(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) -> String {
     let mut client = Client::connect(datadir, CHAIN);
     let mut times = Vec::new();

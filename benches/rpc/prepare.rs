@@ -1,4 +1,5 @@
-//! What is measured on: a data folder with a wallet that has many coins, and blocks that the node has not seen.
+//! Fixture for the RPC benchmark: a data directory with a large wallet, and blocks that the node
+//! has not seen.
 
 use std::fs;
 use std::path::Path;
@@ -13,33 +14,34 @@ use super::folder;
 use super::http::request;
 use super::load::Kind;
 
-/// The name of the network.
+/// Name of the benchmark's chain.
 pub const CHAIN: &str = "bench-rpc";
-/// Two to the 24th hashes a block: the node's one thread finds fewer than it is given.
+/// A target that needs 2^24 hashes per block, so that the node's single mining thread finds fewer
+/// blocks than the benchmark submits.
 const TARGET: CompactTarget = CompactTarget(0x1e00_ffff);
-/// What the wallet has.
+/// Number of wallet addresses, which hold `COINS` coins in total.
 const ADDRESSES: usize = 1_000;
 const COINS: usize = 100_000;
-/// What the blocks hold that are imported meanwhile.
+/// Number of blocks to import, each with `TX_COUNT` transactions.
 const BLOCKS: usize = 45;
 const PAYMENTS: usize = 2_000;
-/// One of so many payments is to the wallet.
+/// One in this many transactions pays the wallet.
 const TO_WALLET: usize = 100;
 const FEE: u64 = 1_000;
 
 pub struct Prepared {
     folder: TempDir,
-    /// Blocks to be imported, in hexadecimal.
+    /// Hex-encoded blocks to import.
     pub blocks: Vec<String>,
-    /// Who is paid for what the node finds.
+    /// The node's mining address.
     pub miner: String,
     addresses: Vec<String>,
-    /// The payments of each block.
+    /// The txids of each block in `blocks`, excluding the coinbase.
     txids: Vec<Vec<String>>,
 }
 
 impl Prepared {
-    /// Makes it all, which takes a minute or two.
+    /// Builds the fixture, which takes a minute or two.
     pub fn new() -> Self {
         eprintln!("making {COINS} coins and {BLOCKS} blocks");
         let folder = TempDir::new().expect("a folder");
@@ -80,12 +82,12 @@ impl Prepared {
         }
     }
 
-    /// Copies the data folder.
+    /// Copies the data directory to `destination`.
     pub fn copy_to(&self, place: &Path) {
         copy(self.folder.path(), place);
     }
 
-    /// The requests, where the node has the first `blocks` blocks already.
+    /// Returns the requests to send, assuming that the node already has the first `blocks` blocks.
     pub fn kinds(&self, blocks: usize) -> Vec<Kind> {
         let kind = |name: &str, method: &str, params: Vec<String>| Kind {
             name: name.to_owned(),

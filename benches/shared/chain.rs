@@ -1,4 +1,4 @@
-//! A chain made in this process, whose coins can be spent in the next block, and payments of them.
+//! An in-process chain with a coinbase maturity of 1, and helpers that create and spend its coins.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -14,12 +14,12 @@ use quarry::primitives::{
 };
 use tempfile::TempDir;
 
-/// Outputs of a transaction that makes coins: below the limit of a block's signature operations.
+/// Outputs per fan-out transaction; stays below the block sigop limit.
 const FAN_OUT: usize = 19_000;
-/// What a payment leaves to the miner, in base units.
+/// Fee of a fan-out transaction, in satoshis.
 const FEE: u64 = 1_000;
 
-/// Regtest with coins that can be spent in the next block, and this target of all blocks.
+/// Returns a regtest-based chain spec with a coinbase maturity of 1 and a fixed `target`.
 pub fn spec(name: &str, target: CompactTarget) -> ChainSpec {
     let mut spec = ChainSpec {
         name: name.to_owned(),
@@ -39,7 +39,7 @@ pub fn spec(name: &str, target: CompactTarget) -> ChainSpec {
     spec
 }
 
-/// The owner of all coins but those that are made for others.
+/// Returns the key that owns all coins, except those explicitly created for other owners.
 pub fn key() -> SecretKey {
     SecretKey::from_bytes(&[7; 32]).expect("a small number is a key")
 }
@@ -48,14 +48,14 @@ pub fn owner() -> PubkeyHash {
     key().public_key().pubkey_hash()
 }
 
-/// A coin of [`key`].
+/// A coin spendable with [`key`].
 #[derive(Debug, Clone, Copy)]
 pub struct OwnCoin {
     pub outpoint: OutPoint,
     pub value: u64,
 }
 
-/// A chain that grows block by block.
+/// A chain in a temporary directory, and the blocks mined on it.
 pub struct Chain {
     pub handle: ChainHandle,
     writer: Option<ChainWriter>,
@@ -80,7 +80,7 @@ impl Chain {
         }
     }
 
-    /// The next block, of these transactions.
+    /// Mines and connects a block with `transactions`.
     pub fn block(&mut self, transactions: Vec<Transaction>) {
         let transactions = transactions.into_iter().map(Arc::new).collect();
         let (clock, never) = (system_clock(), AtomicBool::new(false));
@@ -91,7 +91,8 @@ impl Chain {
         self.blocks.push(block);
     }
 
-    /// Makes `count` coins, for these owners in turn; each is returned as if it were [`key`]'s.
+    /// Creates `count` coins, assigned to `owners` in rotation. All are returned as [`OwnCoin`],
+    /// but only those paid to [`key`] are spendable.
     pub fn coins(&mut self, count: usize, owners: &[PubkeyHash]) -> Vec<OwnCoin> {
         let mut coins = Vec::with_capacity(count);
         self.block(Vec::new());
@@ -150,7 +151,7 @@ fn signed(coin: OutPoint, outputs: Vec<TxOut>) -> Transaction {
     tx
 }
 
-/// A signed payment of one coin to two owners.
+/// Builds a signed transaction that spends one coin to two recipients.
 pub fn pay(coin: OwnCoin, to: [PubkeyHash; 2], fee: u64) -> Transaction {
     let first = (coin.value - fee) / 3;
     let parts = [first, coin.value - fee - first];
@@ -159,7 +160,7 @@ pub fn pay(coin: OwnCoin, to: [PubkeyHash; 2], fee: u64) -> Transaction {
     signed(coin.outpoint, outputs.collect())
 }
 
-/// The same of many coins, on all cores; `to` says whom, by the number of the payment.
+/// Calls [`pay`] for each coin, using all cores. `to` maps a transaction's index to its recipients.
 pub fn pay_all(
     coins: &[OwnCoin],
     to: &(dyn Fn(usize) -> [PubkeyHash; 2] + Sync),

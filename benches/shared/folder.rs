@@ -1,4 +1,4 @@
-//! A data folder with a network of its own and blocks.
+//! Prepares a data directory with a custom chain spec and imported blocks.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -11,7 +11,7 @@ use quarry::primitives::{Block, Encode};
 
 use super::node;
 
-/// Writes the spec as `spec.toml` and imports blocks.
+/// Writes `spec` to `spec.toml` in `dir`, and imports `blocks` with `quarry import-blocks`.
 pub fn fill(folder: &Path, spec: &ChainSpec, blocks: &[Block]) {
     let at = folder.join("spec.toml");
     fs::write(&at, spec.to_toml()).expect("the folder is writable");

@@ -1,4 +1,4 @@
-//! A client of the RPC that keeps its connection, and whose own work is next to nothing.
+//! A minimal keep-alive JSON-RPC client with negligible overhead of its own.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -13,7 +13,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to the node of a data folder.
+    /// Connects to the node that runs in `datadir`.
     pub fn connect(datadir: &Path, chain: &str) -> Self {
         let file = node::file(datadir, chain).expect("the node runs");
         let address = file["rpc"].as_str().expect("an address").to_owned();
@@ -29,7 +29,7 @@ impl Client {
         }
     }
 
-    /// The body of the answer, which must have status 200.
+    /// Sends a request and returns the response body. Panics unless the status is 200.
     pub fn post(&mut self, body: &str) -> Vec<u8> {
         let length = body.len();
         let request = format!("{}Content-Length: {length}\r\n\r\n{body}", self.head);
@@ -55,13 +55,13 @@ impl Client {
         answer
     }
 
-    /// Calls a method with parameters as JSON; the body of the answer.
+    /// Calls `method` with JSON-encoded `params` and returns the response body.
     pub fn call(&mut self, method: &str, params: &str) -> Vec<u8> {
         self.post(&request(method, params))
     }
 }
 
-/// The body of a call.
+/// Builds a JSON-RPC request body.
 pub fn request(method: &str, params: &str) -> String {
     format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{params}}}"#)
 }

@@ -1,4 +1,4 @@
-//! A node as a process of its own, for the benchmarks that need one.
+//! Runs a node as a child process for benchmarks.
 
 use std::fs;
 use std::path::Path;
@@ -8,31 +8,31 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// No measurement waits longer for anything.
+/// Timeout for [`wait`].
 const LIMIT: Duration = Duration::from_secs(600);
-/// How often what is waited for is looked for.
+/// Polling interval of [`wait`].
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// A node that ends when this is dropped, also where the measurement fails.
+/// A node process that is killed on drop, including when a benchmark panics.
 pub struct Running(pub Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Starts a node of `chain` that listens on free ports of this machine and looks for no others.
+/// Starts a node on `chain` that listens on free loopback ports, with mDNS disabled.
 pub fn start(datadir: &Path, chain: &str, flags: &[&str]) -> Running {
     start_program(Path::new(PROGRAM), datadir, chain, flags)
 }
 
-/// The program that is measured.
+/// Path of the `quarry` binary under test.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_quarry");
 
-/// The same of another build.
+/// Like [`start`], with a different `quarry` binary.
 pub fn start_program(program: &Path, datadir: &Path, chain: &str, flags: &[&str]) -> Running {
     let listen = ["--listen", "--rpc-listen", "--explorer-listen"];
     let child = Command::new(program)
@@ -48,7 +48,7 @@ pub fn start_program(program: &Path, datadir: &Path, chain: &str, flags: &[&str]
     Running(child.expect("the node starts"))
 }
 
-/// Waits until something is found.
+/// Polls `found` until it returns a value.
 pub fn wait<T>(mut found: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
@@ -60,13 +60,13 @@ pub fn wait<T>(mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// What the node's file tells, once it runs.
+/// Returns the contents of `node.json`, or `None` if the node has not written it yet.
 pub fn file(datadir: &Path, chain: &str) -> Option<Value> {
     let text = fs::read_to_string(datadir.join(chain).join("node.json")).ok()?;
     serde_json::from_str(&text).ok()
 }
 
-/// The height that the node's RPC tells, if it answers.
+/// Returns the result of `getblockcount`, or `None` if the RPC server does not respond.
 pub fn height(datadir: &Path, chain: &str) -> Option<u64> {
     let node = file(datadir, chain)?;
     let cookie = fs::read_to_string(datadir.join(chain).join(".cookie")).ok()?;

@@ -1,4 +1,4 @@
-//! What happened since the start: counted for the metrics, and the latest reorganisations.
+//! Counts chain events since startup for the metrics, and keeps the most recent reorgs.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,39 +9,39 @@ use tokio_util::sync::CancellationToken;
 use crate::chain::{ChainEvent, Event, EventReader};
 use crate::primitives::{BlockHash, unix_now};
 
-/// Reorganisations that are remembered.
+/// Number of recent reorgs kept for the home page.
 const MAX_REORGS: usize = 10;
 
-/// The chain went over to another branch.
+/// A chain reorganisation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reorg {
-    /// Seconds since 1970.
+    /// Unix time in seconds at which the reorg was observed.
     pub(super) time: u32,
-    /// The last block that both branches share.
+    /// The fork point: the last block common to both branches.
     pub(super) fork: BlockHash,
     pub(super) fork_height: u32,
     pub(super) old_tip: BlockHash,
     pub(super) new_tip: BlockHash,
-    /// How many blocks were taken out, and how many came in.
+    /// Number of blocks disconnected from the old branch.
     pub(super) disconnected: u32,
     pub(super) connected: u32,
 }
 
-/// Counts of events, which only grow, and the latest reorganisations.
+/// Monotonic event counters and the most recent reorgs.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) reorgs: AtomicU64,
     pub(super) connected: AtomicU64,
     pub(super) rejected: AtomicU64,
-    /// Events that came faster than they were counted.
+    /// Events skipped because the counting task lagged behind the event log.
     pub(super) missed: AtomicU64,
     latest: Mutex<VecDeque<Reorg>>,
 }
 
 impl Counters {
-    /// The latest reorganisations, newest first.
+    /// Returns the most recent reorgs, newest first.
     pub(super) fn latest_reorgs(&self) -> Vec<Reorg> {
-        // Each change of the list is a push or a pop; it is whole after any panic.
+        // Ignoring poison is safe: each update is a single push or truncation.
         let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.iter().copied().collect()
     }
@@ -53,7 +53,7 @@ impl Counters {
     }
 }
 
-/// Counts until `cancel`.
+/// Updates `counters` from `events` until `cancel` is triggered.
 pub(super) async fn count(
     mut events: EventReader,
     counters: Arc<Counters>,

@@ -1,9 +1,10 @@
 //! `/events`: the node's event stream as server-sent events.
 //!
-//! `id:` is `<run>-<number>`: numbers begin anew with each run of the node. A browser that reconnects names the last one it saw
-//! (`Last-Event-ID`), others may ask with `?from=<run>-<number>`, or with a number alone for this run, whichever it is; the
-//! stream goes on there. Where events are not kept any more, or the node has restarted, it says `gap`: what the client has
-//! shown must be read again.
+//! Event IDs have the form `<run>-<number>`; numbering restarts with each run of the node. A
+//! reconnecting browser resumes after the ID in its `Last-Event-ID` header. Other clients can
+//! resume at `?from=<run>-<number>`, or at `?from=<number>` within the current run. If the
+//! requested events are no longer buffered or the node has restarted, the stream sends a `gap`
+//! event, and the client must reload its state.
 
 use std::convert::Infallible;
 use std::num::ParseIntError;
@@ -26,18 +27,18 @@ use crate::chain::{
 
 use super::site::Site;
 
-/// Comments at this interval keep proxies and readers from giving up.
+/// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize)]
 pub(super) struct From {
-    /// The first event that is wanted.
+    /// ID of the first event to send.
     from: Option<String>,
 }
 
-/// An event as a client names it.
+/// An event ID as sent by a client.
 struct EventId {
-    /// The run of the node, if it says.
+    /// The run ID, if the client gave one.
     run: Option<u64>,
     number: u64,
 }
@@ -55,11 +56,11 @@ impl FromStr for EventId {
     }
 }
 
-/// One client's place in the stream.
+/// One client's subscription to the event stream.
 struct Follower {
     site: Arc<Site>,
     events: EventReader,
-    /// To be said first: the event asked for is not of this run of the node.
+    /// Whether to send a `gap` event first, because the requested ID is not from this run.
     gap: bool,
     _place: OwnedSemaphorePermit,
 }
@@ -102,7 +103,8 @@ pub(super) async fn events(
         .into_response()
 }
 
-/// The first event that a client wants, if it wants others than those to come: the one behind the last that it saw.
+/// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
+/// new events only.
 fn wanted(query: &From, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
     if let Some(last) = headers.get("last-event-id") {
         let last: EventId = last.to_str().unwrap_or_default().parse()?;
@@ -142,7 +144,8 @@ fn gap(missed: Option<u64>) -> Message {
         .data(json!({ "missed": missed }).to_string())
 }
 
-/// The name and content of an event. JSON has no line breaks here, and no text that a peer wrote but escaped.
+/// Returns an event's SSE name and JSON data. JSON encoding escapes line breaks and peer-supplied
+/// text, so neither can break the SSE framing.
 fn describe(event: &Event) -> (&'static str, Value) {
     match event {
         Event::Chain(event) => chain(event),

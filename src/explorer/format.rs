@@ -1,13 +1,13 @@
-//! Times and numbers for people, and texts that others wrote.
+//! Formatting of times, numbers and untrusted bytes for display.
 
 use std::fmt::Display;
 
 use crate::primitives::unix_now;
 
-/// A time in seconds since 1970 as `2026-01-31 12:00:00 UTC`.
+/// Formats a Unix time in seconds as `2026-01-31 12:00:00 UTC`.
 pub(super) fn utc(time: u32) -> String {
     let (days, seconds) = (time / 86_400, time % 86_400);
-    // Howard Hinnant's `civil_from_days`, from 1970 on, with years that begin in March.
+    // Howard Hinnant's `civil_from_days`, restricted to dates from 1970. Its years start in March.
     let days = days + 719_468;
     let era = days / 146_097;
     let day_of_era = days % 146_097;
@@ -26,7 +26,8 @@ pub(super) fn utc(time: u32) -> String {
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
 }
 
-/// How long ago: `12 s`, `3 min`, `5 h`, `8 d`; `now` for the future.
+/// Formats the time elapsed since `time` as `12 s`, `3 min`, `5 h` or `8 d`. Future times give
+/// `now`.
 pub(super) fn age(time: u32) -> String {
     match unix_now().checked_sub(time.into()) {
         None | Some(0) => "now".to_owned(),
@@ -37,7 +38,7 @@ pub(super) fn age(time: u32) -> String {
     }
 }
 
-/// So many things, as `1 block` and `2 blocks`.
+/// Formats a count with a pluralized noun: `1 block`, `2 blocks`.
 pub(super) fn count(number: impl Display, one: &str) -> String {
     match number.to_string() {
         number if number == "1" => format!("1 {one}"),
@@ -45,7 +46,7 @@ pub(super) fn count(number: impl Display, one: &str) -> String {
     }
 }
 
-/// Hashes by second: `1.5 MH/s`.
+/// Formats hashes per second with an SI prefix: `1.50 MH/s`.
 pub(super) fn hash_rate(rate: f64) -> String {
     let units = [(1e12, "TH/s"), (1e9, "GH/s"), (1e6, "MH/s"), (1e3, "kH/s")];
     match units.iter().find(|(unit, _)| rate >= *unit) {
@@ -54,7 +55,8 @@ pub(super) fn hash_rate(rate: f64) -> String {
     }
 }
 
-/// A difficulty as `12.345678`, or as `4.657e-10` where six decimals leave nothing of it, as on `regtest`.
+/// Formats a difficulty as `12.345678`, or as `4.657e-10` if it is too small for six decimals, as
+/// on `regtest`.
 pub(super) fn difficulty(difficulty: f64) -> String {
     match difficulty < 1e-4 {
         true => format!("{difficulty:.3e}"),
@@ -62,8 +64,9 @@ pub(super) fn difficulty(difficulty: f64) -> String {
     }
 }
 
-/// The readable part of bytes that a miner chose: printable ASCII, a dot for each other byte. What turns the direction of text
-/// or hides in it (U+202E, NUL) is not ASCII; what is markup is escaped where it is shown.
+/// Renders miner-chosen bytes as printable ASCII, with a dot for every other byte. This removes
+/// bidirectional overrides and invisible characters (U+202E, NUL). HTML is escaped separately, when
+/// the page is rendered.
 pub(super) fn readable(bytes: &[u8]) -> String {
     let shown = bytes.iter().map(|byte| {
         if matches!(byte, 0x20..=0x7e) {

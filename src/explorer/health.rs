@@ -1,4 +1,4 @@
-//! `/healthy`: the process answers. `/ready`: it is of use.
+//! Health checks: `/healthy` (liveness) and `/ready` (readiness).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::network::sync::SyncState;
 
 use super::site::Site;
 
-/// A peer's tip may be this far ahead for a moment without the node being behind.
+/// Number of blocks by which the node may trail its sync target and still be ready.
 const BEHIND: u32 = 2;
 
 pub(super) async fn healthy() -> &'static str {
@@ -26,7 +26,8 @@ pub(super) async fn ready(State(site): State<Arc<Site>>) -> (StatusCode, String)
     }
 }
 
-/// What keeps the node from being of use.
+/// Returns why the node is not ready (chain failure, syncing or no peers), or `None` if it is
+/// ready.
 pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
         return Some(format!("the chain has failed: {failure}"));

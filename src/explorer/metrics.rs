@@ -1,4 +1,4 @@
-//! `/metrics`, in Prometheus' text format.
+//! `/metrics`, in the Prometheus text exposition format.
 
 use std::fmt::{Display, Write};
 use std::sync::Arc;
@@ -248,7 +248,7 @@ impl Page {
         self.metric("counter", name, help, value);
     }
 
-    /// One metric with a value for each label.
+    /// Writes a metric with one sample per value of `label`.
     fn labelled<V: Display>(
         &mut self,
         kind: &str,

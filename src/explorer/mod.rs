@@ -1,16 +1,17 @@
-//! The explorer: read-only web pages and what machines ask a node, on a port of their own.
+//! The block explorer: read-only web pages, metrics, health checks and an event stream, served on a
+//! dedicated port.
 //!
-//! [`serve`] answers on a listener that the caller has bound, until its token is cancelled. Nothing here changes anything, and
-//! everything works with JavaScript off but the live update.
+//! [`serve`] runs on a listener bound by the caller until its cancellation token is triggered. No
+//! route modifies the node. Only live updates need JavaScript.
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `server` | routes, limits, security headers |
-//! | `site` | what handlers share |
-//! | `pages` | the pages, and the fork tree |
-//! | `health`, `metrics`, `counters` | `/healthy`, `/ready`, `/metrics` |
+//! | `server` | routes, limits, security headers and the state shared by handlers |
+//! | `pages` | HTML pages and the fork tree |
+//! | `health` | `/healthy` and `/ready` |
+//! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
-//! | `format` | times and texts that others wrote |
+//! | `format` | formatting of times, numbers and untrusted bytes |
 
 mod counters;
 mod events;

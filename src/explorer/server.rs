@@ -1,4 +1,4 @@
-//! Routes, limits, security headers.
+//! The explorer's HTTP server: routes, limits, security headers and the state shared by handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,20 +24,21 @@ use super::counters::{self, Counters};
 use super::site::{ExplorerContext, Site};
 use super::{events, health, metrics, pages};
 
-/// Connections at a time, those that follow the events included.
+/// Maximum concurrent connections, including event stream subscribers.
 const MAX_CONNECTIONS: usize = 256;
-/// Pages that read the disk at a time.
+/// Maximum number of pages that read from disk concurrently.
 const MAX_RUNNING: u16 = 8;
-/// How long a page waits for its place.
+/// Time that a page request waits for a permit before it fails with 503.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Followers of the events at a time; each holds a connection for as long as it likes. The other connections are left to
-/// pages and health checks.
+/// Maximum concurrent event stream subscribers. Each holds a connection indefinitely, so this limit
+/// reserves the other connections for pages and health checks.
 const MAX_FOLLOWERS: usize = 64;
 
-/// Whatever a block says, a page runs only the one script and style of this server, and talks to nobody else.
+/// Content Security Policy. Even if block data injected markup, a page could load only this
+/// server's script and stylesheet, and could contact no other origin.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
-/// On every answer.
+/// Headers added to every response.
 const HEADERS: [(HeaderName, &str); 4] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -45,18 +46,21 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
-/// How the explorer is run.
+/// Configuration of the explorer.
 #[derive(Debug, Clone, Default)]
 pub struct ExplorerConfig {
-    /// Connections at a time, where fewer than the server's own limit must do (the process may open only so many files).
+    /// Maximum concurrent connections, for staying within the file descriptor limit. The server's
+    /// built-in limit also applies.
     pub connections: Option<usize>,
-    /// Host names, besides `localhost` and addresses, under which it answers.
+    /// Host names accepted in the `Host` header, in addition to `localhost` and IP addresses.
     pub allowed_hosts: Vec<String>,
-    /// Whether a node without peers is not ready: it was told whom to connect to.
+    /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
+    /// configured.
     pub expects_peers: bool,
 }
 
-/// Serves the explorer on `listener` until `cancel`. Whoever calls it joins the task.
+/// Serves the explorer on `listener` until `cancel` is triggered. The caller must join the returned
+/// task.
 pub fn serve(
     listener: TcpListener,
     context: ExplorerContext,
@@ -75,7 +79,8 @@ pub fn serve(
         followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
         expects_peers: config.expects_peers,
         cancel: cancel.clone(),
-        // Two runs do not begin in one second.
+        // The time is an adequate fallback, assuming that two runs do not start within the same
+        // second.
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts),
         places: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),

@@ -1,4 +1,4 @@
-//! What handlers share: the running node, and where work that blocks is done.
+//! State shared by the explorer's handlers.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,34 +15,34 @@ use crate::network::NetworkStatus;
 use super::counters::Counters;
 use super::pages::PageError;
 
-/// The running node, as the explorer sees it.
+/// Handles to the node's components, from which the explorer reads.
 #[derive(Clone)]
 pub struct ExplorerContext {
     /// The chain and the event stream.
     pub chain: ChainHandle,
     /// The mempool.
     pub mempool: MempoolHandle,
-    /// The miner, if there is one.
+    /// The CPU miner, if running.
     pub miner: Option<MinerHandle>,
-    /// The server for external miners, if there is one.
+    /// The Stratum server, if running.
     pub stratum: Option<StratumHandle>,
-    /// The status of the network, if there is one.
+    /// The P2P network status, if networking is running.
     pub network: Option<watch::Receiver<NetworkStatus>>,
     /// When the node started.
     pub started: Instant,
 }
 
-/// What handlers share.
+/// State shared by all request handlers.
 pub(super) struct Site {
     pub(super) context: ExplorerContext,
     pub(super) counters: Arc<Counters>,
     pub(super) followers: Arc<Semaphore>,
     pub(super) expects_peers: bool,
     pub(super) cancel: CancellationToken,
-    /// Tells this run of the node from others, in the ids of events.
+    /// Random ID of this run of the node, used in event IDs.
     pub(super) run: u64,
     pub(super) hosts: HostPolicy,
-    /// For pages that read the disk.
+    /// Concurrency limit for pages that read from disk.
     pub(super) places: Places,
 }
 
@@ -51,7 +51,7 @@ impl Site {
         self.context.chain.reader()
     }
 
-    /// The network's status now.
+    /// Returns the current P2P network status.
     pub(super) fn network(&self) -> Option<NetworkStatus> {
         self.context
             .network
@@ -59,7 +59,8 @@ impl Site {
             .map(|status| status.borrow().clone())
     }
 
-    /// Runs what reads the disk or asks the mempool, where it may block.
+    /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool
+    /// queries.
     pub(super) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,

@@ -1,7 +1,7 @@
-//! What the searching threads share: the work, and whether to go on.
+//! State shared by the mining threads: the current template, the enabled flag and statistics.
 //!
-//! The generation is the one thing that a search looks at between chunks. Whoever wants the searches to end (new work, a pause, the
-//! end) raises it, so all of them end within one chunk.
+//! Between chunks of nonces a thread checks only the generation counter. New work, a pause and
+//! shutdown all increment it, so every thread abandons its old work within one chunk.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -9,14 +9,12 @@ use std::time::Duration;
 
 use super::template::Template;
 
-/// What a thread is to do.
+/// The current instruction to all mining threads.
 #[derive(Debug)]
 enum Assignment {
-    /// Wait.
     Nothing,
-    /// Search.
     Search(Arc<Template>),
-    /// End.
+    /// Exit the thread. This state is final.
     Stop,
 }
 
@@ -26,28 +24,28 @@ struct State {
     enabled: bool,
 }
 
-/// Shared by handle, controller and workers.
+/// Work and statistics shared by the miner's handle, controller and mining threads.
 #[derive(Debug)]
 pub(super) struct Board {
     state: Mutex<State>,
     news: Condvar,
     generation: AtomicU64,
-    /// Hashes done since the start.
+    /// Hashes computed since startup.
     pub(super) hashes: AtomicU64,
-    /// Blocks found and taken by the chain.
+    /// Mined blocks that became the tip.
     pub(super) blocks_found: AtomicU64,
-    /// Blocks found too late.
+    /// Mined blocks whose parent was no longer the tip.
     pub(super) stale_blocks: AtomicU64,
-    /// The bits of the hash rate, a floating-point number per second.
+    /// Hashes per second, stored as `f64` bits.
     pub(super) rate: AtomicU64,
-    /// The bits of how many hashes a block of the latest work takes on average, a floating-point number.
+    /// Expected hashes per block at the latest template's target, stored as `f64` bits.
     pub(super) work: AtomicU64,
-    /// How many threads search at this moment.
+    /// Number of threads that are currently mining.
     pub(super) searching: AtomicUsize,
     is_enabled: AtomicBool,
 }
 
-/// Work, and the generation in which it holds.
+/// A template and the generation in which it was published.
 pub(super) struct Work {
     pub(super) template: Arc<Template>,
     pub(super) generation: u64,
@@ -73,18 +71,20 @@ impl Board {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Every change is one assignment; the state is whole after any panic.
+        // Ignoring poison is safe: each update is a single assignment, so a panic cannot leave the
+        // state inconsistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends all searches and wakes all threads. The caller has changed the state and holds it.
+    /// Invalidates the current work and wakes all threads. The caller passes the guard under which
+    /// it changed the state.
     fn raise(&self, state: MutexGuard<'_, State>) {
         self.generation.fetch_add(1, Ordering::Release);
         drop(state);
         self.news.notify_all();
     }
 
-    /// Gives work to all threads; nothing while disabled or after the end.
+    /// Publishes a template to all threads. Does nothing if mining is disabled or stopped.
     pub(super) fn post(&self, template: Arc<Template>) {
         let mut state = self.state();
         if state.enabled && !matches!(state.assignment, Assignment::Stop) {
@@ -95,7 +95,8 @@ impl Board {
         }
     }
 
-    /// Switches the search on or off. Off takes effect within one chunk; on with the next work.
+    /// Enables or disables mining. Disabling takes effect within one chunk; enabling takes effect
+    /// with the next published template.
     pub(super) fn set_enabled(&self, enabled: bool) {
         let mut state = self.state();
         state.enabled = enabled;
@@ -105,7 +106,7 @@ impl Board {
         }
     }
 
-    /// Takes the work from all threads within one chunk. They wait for other.
+    /// Withdraws the current template. The threads go idle within one chunk.
     pub(super) fn clear(&self) {
         self.take_away(self.state());
     }
@@ -117,7 +118,7 @@ impl Board {
         }
     }
 
-    /// What the threads search, if anything.
+    /// Returns the template being mined, if any.
     pub(super) fn template(&self) -> Option<Arc<Template>> {
         match &self.state().assignment {
             Assignment::Search(template) => Some(Arc::clone(template)),
@@ -129,7 +130,7 @@ impl Board {
         self.is_enabled.load(Ordering::Relaxed)
     }
 
-    /// Ends all threads within one chunk, for good.
+    /// Makes all threads exit within one chunk. They cannot be restarted.
     pub(super) fn stop(&self) {
         let mut state = self.state();
         state.assignment = Assignment::Stop;
@@ -140,26 +141,28 @@ impl Board {
         matches!(self.state().assignment, Assignment::Stop)
     }
 
-    /// Whether work of this generation is still to be searched.
+    /// Returns whether work published in `generation` should still be mined.
     pub(super) fn is_current(&self, generation: u64) -> bool {
         self.generation.load(Ordering::Acquire) == generation
     }
 
-    /// Waits for `rest`, but not beyond the end of the work of this generation.
+    /// Sleeps for `duration`, waking early if the work of `generation` is superseded.
     pub(super) fn rest(&self, generation: u64, rest: Duration) {
-        // The generation changes under the lock only, so no change can come between the look and the wait.
+        // The generation changes only under the lock, so no wakeup can be lost between the check
+        // and the wait.
         let waited = self
             .news
             .wait_timeout_while(self.state(), rest, |_| self.is_current(generation));
-        // Whether it was cut short is seen at the next look.
+        // The caller detects an early wakeup at its next generation check.
         drop(waited);
     }
 
-    /// Waits for work newer than generation `seen`; none at the end.
+    /// Blocks until there is work newer than generation `seen`. Returns `None` on shutdown.
     pub(super) fn wait(&self, seen: Option<u64>) -> Option<Work> {
         let mut state = self.state();
         loop {
-            // Read under the lock, under which it is raised: it belongs to the assignment.
+            // The generation is incremented under this lock, so the value read here matches the
+            // assignment.
             let generation = self.generation.load(Ordering::Acquire);
             match &state.assignment {
                 Assignment::Stop => return None,

@@ -1,7 +1,8 @@
-//! The work for a new tip: without transactions at once, and with those of the mempool once it has chosen them.
+//! Template construction after a tip change: an empty template first, then one with transactions.
 //!
-//! The mempool takes the block in first and then chooses among all that waits, which takes it milliseconds. What is searched
-//! meanwhile on the old tip is lost; an empty block on the new one at least has its subsidy.
+//! The mempool needs milliseconds to process the new block and select transactions. Hashing on the
+//! old tip during that time is wasted, whereas an empty block on the new tip still earns the
+//! subsidy.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -15,19 +16,20 @@ use crate::chain::ChainReader;
 use crate::mempool::MempoolHandle;
 use crate::primitives::{BlockHash, PubkeyHash};
 
-/// Where a block takes less than this on average, the first work of a tip has the fees: else many of the blocks would be empty.
+/// Expected block time above which miners get an empty template first. With faster blocks they wait
+/// for the mempool, because many blocks would otherwise be empty.
 const SLOW_BLOCK: Duration = Duration::from_secs(1);
-/// The hashes a second of miners of whom nothing is known yet: some cores.
+/// Hashes per second assumed until a rate has been measured; roughly a few CPU cores.
 const ASSUMED_RATE: f64 = 1e8;
 
-/// A template that waits for the mempool. Nothing is lost but the answer when it is dropped.
+/// A template that is waiting for the mempool's transaction selection. Safe to drop at any time.
 pub(super) struct Building {
     tip: BlockHash,
     template: Pin<Box<dyn Future<Output = Result<Template, TemplateError>> + Send>>,
 }
 
 impl Building {
-    /// Asks the mempool for the next block's transactions. `now` is in seconds since 1970.
+    /// Requests the next block's transactions from the mempool. `now` is Unix time in seconds.
     pub(super) fn begin(
         chain: &ChainReader,
         mempool: &MempoolHandle,
@@ -43,12 +45,13 @@ impl Building {
         }
     }
 
-    /// Whether this was the tip when it began.
+    /// Returns whether `tip` was the chain tip when the request was made.
     pub(super) fn is_for(&self, tip: &BlockHash) -> bool {
         self.tip == *tip
     }
 
-    /// Waits for the template in `slot` and takes it out; for ever where there is none. Dropping the future loses nothing.
+    /// Awaits the template in `slot`, then empties the slot. Never resolves if the slot is empty.
+    /// Cancel-safe.
     pub(super) async fn finish(slot: &mut Option<Self>) -> Result<Template, TemplateError> {
         let Some(building) = slot else {
             return pending().await;
@@ -65,14 +68,15 @@ impl fmt::Debug for Building {
     }
 }
 
-/// Says why there is no work.
+/// Logs template construction errors, once per error variant.
 #[derive(Debug, Default)]
 pub(super) struct Reasons {
     told: HashSet<Discriminant<TemplateError>>,
 }
 
 impl Reasons {
-    /// Tells each kind of reason once: work is tried again all the time, and may fail each time with other numbers.
+    /// Logs `error` unless its variant was logged before. Construction is retried continuously, and
+    /// each failure may carry different values.
     pub(super) fn tell(&mut self, error: &TemplateError, miners: &'static str) {
         if !self.is_new(error) {
             return;
@@ -90,10 +94,10 @@ impl Reasons {
     }
 }
 
-/// The next block without transactions.
+/// Builds a template on the tip that contains only the coinbase.
 ///
 /// # Errors
-/// [`TemplateError`].
+/// See [`TemplateError`].
 pub(super) fn empty_template(
     chain: &ChainReader,
     payout: PubkeyHash,
@@ -103,13 +107,15 @@ pub(super) fn empty_template(
     Template::assemble(chain.spec(), parent, Vec::new(), payout, now)
 }
 
-/// Whether miners of `rate` hashes a second (0: unknown) take so long for this block that they are to begin without its fees.
+/// Returns whether the expected block time at `rate` hashes per second (0 if unknown) is long
+/// enough to start miners on an empty template.
 pub(super) fn is_slow(template: &Template, rate: f64) -> bool {
     let rate = if rate > 0.0 { rate } else { ASSUMED_RATE };
     template.target().work().to_f64() / rate > SLOW_BLOCK.as_secs_f64()
 }
 
-/// Whether posting `full` after `posted` would change nothing but the time.
+/// Returns whether `full` and `current` are both empty templates on the same parent, so that
+/// switching would change only the timestamp.
 pub(super) fn adds_nothing(full: &Template, posted: Option<&Template>) -> bool {
     full.transactions().is_empty()
         && posted.is_some_and(|posted| {
@@ -121,7 +127,7 @@ pub(super) fn adds_nothing(full: &Template, posted: Option<&Template>) -> bool {
 mod tests {
     use super::*;
 
-    // With a clock past 2106 the log once had two lines a second, each with the time.
+    // A clock past 2106 must not log the same error twice a second, each time with a new timestamp.
     #[test]
     fn a_reason_is_told_once_whatever_its_numbers() {
         let mut reasons = Reasons::default();

@@ -1,32 +1,32 @@
-//! The transaction that pays whoever finds the block, with room for an extra nonce.
+//! The coinbase transaction of a template, with space for an extra nonce.
 
 use crate::consensus::height_push;
 use crate::primitives::{
     Amount, Encode, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
 };
 
-/// The bytes of the extra nonce.
+/// Length of the extra nonce in bytes.
 pub(super) const EXTRA_NONCE_LEN: usize = 8;
-/// The opcode that pushes them.
+/// Opcode that pushes the extra nonce (`OP_PUSHBYTES_8`).
 const PUSH_EXTRA_NONCE: u8 = 8;
-/// Where the script is in the encoding: after the version, the number of inputs, the null outpoint and the script's length, which
-/// is one byte, as the script is short.
+/// Offset of the scriptSig in the serialized coinbase: after the version, the input count, the null
+/// outpoint and the script length (one byte, because the script is short).
 const SCRIPT_AT: usize = 4 + 1 + 36 + 1;
 
-/// A coinbase whose script is BIP34's height and one push, the extra nonce, which is what varies.
+/// A coinbase whose scriptSig is the BIP34 height followed by one push, the extra nonce.
 ///
 /// # Invariants
-/// The script has 10 to 15 bytes, of 100 that are allowed: a height takes at most 6.
+/// The scriptSig is 10 to 15 bytes long (the height takes at most 6); consensus allows 100.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Coinbase {
     tx: Transaction,
-    /// The encoding, with an extra nonce of zeros.
+    /// The serialized transaction, with an all-zero extra nonce.
     bytes: Vec<u8>,
     extra_nonce_at: usize,
 }
 
 impl Coinbase {
-    /// Pays `reward` to `payout` in the block at `height`.
+    /// Creates a coinbase that pays `reward` to `payout` in the block at `height`.
     pub(super) fn new(height: u32, reward: Amount, payout: PubkeyHash) -> Self {
         let mut script = height_push(height);
         script.push(PUSH_EXTRA_NONCE);
@@ -52,22 +52,22 @@ impl Coinbase {
         }
     }
 
-    /// The encoding before the extra nonce.
+    /// Returns the serialized bytes before the extra nonce (Stratum's `coinb1`).
     pub(super) fn head(&self) -> &[u8] {
         &self.bytes[..self.extra_nonce_at]
     }
 
-    /// The encoding after the extra nonce.
+    /// Returns the serialized bytes after the extra nonce (Stratum's `coinb2`).
     pub(super) fn tail(&self) -> &[u8] {
         &self.bytes[self.extra_nonce_at + EXTRA_NONCE_LEN..]
     }
 
-    /// The encoding with this extra nonce.
+    /// Serializes the coinbase with the given extra nonce.
     pub(super) fn encode(&self, extra_nonce: [u8; EXTRA_NONCE_LEN]) -> Vec<u8> {
         [self.head(), &extra_nonce, self.tail()].concat()
     }
 
-    /// The transaction with this extra nonce.
+    /// Returns the coinbase transaction with the given extra nonce.
     pub(super) fn transaction(&self, extra_nonce: [u8; EXTRA_NONCE_LEN]) -> Transaction {
         let mut tx = self.tx.clone();
         let mut script = tx.inputs[0].script_sig.as_bytes().to_vec();
@@ -77,12 +77,12 @@ impl Coinbase {
         tx
     }
 
-    /// The length of the encoding in bytes.
+    /// Returns the serialized size in bytes.
     pub(super) fn encoded_len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// A coinbase whose use panics, for tests of what happens then.
+    /// Returns a coinbase that panics when serialized, to test panic handling.
     #[cfg(test)]
     pub(super) fn broken(self) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! How the node mines, as checked values: each can be written on a command line and in a settings file.
+//! CPU miner settings, as validated types that parse from flags and from the configuration file.
 
 use std::fmt;
 use std::num::{NonZero, NonZeroU16, NonZeroUsize};
@@ -10,36 +10,36 @@ use serde::{Deserialize, Deserializer, de};
 use super::search::Kernel;
 use crate::primitives::PubkeyHash;
 
-/// The most threads that search: more than any processor runs at once. Each takes address space and a place in the system's
-/// process table, of which a mistyped number of threads would take all.
+/// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a
+/// mistyped count could exhaust the address space or the OS process table.
 pub const MAX_THREADS: u16 = 1024;
-/// The parts into which a share of the processor is counted.
+/// Resolution of [`CpuShare`], which is stored in thousandths.
 const SHARE_PARTS: u16 = 1000;
-/// The highest niceness there is (POSIX, `NZERO` less one).
+/// Highest POSIX nice value (`NZERO` − 1).
 const MAX_NICENESS: u8 = 19;
 
-/// How many threads search, at most [`MAX_THREADS`].
+/// Number of mining threads, from 1 to [`MAX_THREADS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ThreadCount(NonZeroU16);
 
-/// The part of its time that each thread searches, from a thousandth up to the whole.
+/// Fraction of the time that each mining thread spends hashing, from 0.001 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CpuShare(NonZeroU16);
 
-/// How much the threads yield to everything else on the machine: 0, like any program, to 19, the most.
+/// Nice value of the mining threads, from 0 (normal priority) to 19 (lowest priority).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Niceness(u8);
 
-/// Why a value is none.
+/// An invalid miner setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MinerConfigError {
-    /// A number of threads.
+    /// Invalid thread count.
     #[error("expected a whole number of threads from 1 to {MAX_THREADS}")]
     Threads,
-    /// A share of the processor.
+    /// Invalid CPU share.
     #[error("expected a number from 0.001 to 1, such as 0.25 for a quarter of each thread's time")]
     Share,
-    /// A niceness.
+    /// Invalid nice value.
     #[error(
         "expected a whole number from 0 (like any program) to {MAX_NICENESS} (yields to all others)"
     )]
@@ -47,10 +47,10 @@ pub enum MinerConfigError {
 }
 
 impl ThreadCount {
-    /// This many.
+    /// Validates a thread count.
     ///
     /// # Errors
-    /// None, or more than [`MAX_THREADS`].
+    /// Fails if `count` is 0 or above [`MAX_THREADS`].
     pub fn new(count: usize) -> Result<Self, MinerConfigError> {
         u16::try_from(count)
             .ok()
@@ -60,19 +60,19 @@ impl ThreadCount {
             .ok_or(MinerConfigError::Threads)
     }
 
-    /// As many as the computer runs at once.
+    /// Returns one thread per available CPU core.
     pub fn all_cores() -> Self {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         Self::new(cores.min(usize::from(MAX_THREADS))).unwrap_or(Self(NonZeroU16::MIN))
     }
 
-    /// The number.
+    /// Returns the number of threads.
     pub fn get(self) -> NonZeroUsize {
         self.0.into()
     }
 }
 
-/// One thread less than the computer runs at once, so that the node itself is not slowed; at least one.
+/// All cores but one, so that mining does not slow the node down; at least one thread.
 impl Default for ThreadCount {
     fn default() -> Self {
         let all = Self::all_cores();
@@ -81,25 +81,25 @@ impl Default for ThreadCount {
 }
 
 impl CpuShare {
-    /// All of the time.
+    /// Hash continuously, without sleeping.
     pub const WHOLE: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("it is above 0"));
 
-    /// A part of the time.
+    /// Validates a CPU share, rounding it to thousandths.
     ///
     /// # Errors
-    /// Not above 0, or above 1.
+    /// Fails if the rounded share is outside 0.001 to 1.
     pub fn new(share: f64) -> Result<Self, MinerConfigError> {
         let parts = (share * f64::from(SHARE_PARTS)).round();
         if !(1.0..=f64::from(SHARE_PARTS)).contains(&parts) {
             return Err(MinerConfigError::Share);
         }
-        // In range, as was checked.
+        // The range check above makes the cast lossless.
         NonZeroU16::new(parts as u16)
             .map(Self)
             .ok_or(MinerConfigError::Share)
     }
 
-    /// From 0 to 1.
+    /// Returns the share as a fraction between 0 and 1.
     pub fn get(self) -> f64 {
         f64::from(self.0.get()) / f64::from(SHARE_PARTS)
     }
@@ -112,10 +112,10 @@ impl Default for CpuShare {
 }
 
 impl Niceness {
-    /// From 0 to 19.
+    /// Validates a nice value.
     ///
     /// # Errors
-    /// Above 19.
+    /// Fails if `niceness` is above 19.
     pub fn new(niceness: u8) -> Result<Self, MinerConfigError> {
         match niceness {
             0..=MAX_NICENESS => Ok(Self(niceness)),
@@ -123,13 +123,13 @@ impl Niceness {
         }
     }
 
-    /// The number.
+    /// Returns the nice value.
     pub const fn get(self) -> u8 {
         self.0
     }
 }
 
-/// The most: mining takes what nobody else wants.
+/// The lowest priority, so that mining uses only otherwise idle CPU time.
 impl Default for Niceness {
     fn default() -> Self {
         Self(MAX_NICENESS)
@@ -198,20 +198,22 @@ impl<'de> Deserialize<'de> for Niceness {
     }
 }
 
-/// How the node mines.
+/// Configuration of the CPU miner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MinerConfig {
-    /// How many threads search.
+    /// Number of mining threads.
     pub threads: ThreadCount,
-    /// How they search; none for the fastest way.
+    /// SHA-256d implementation to use; `None` selects the fastest.
     pub kernel: Option<Kernel>,
-    /// The part of its time that each of them searches.
+    /// Fraction of the time that each thread spends hashing.
     pub share: CpuShare,
-    /// How much they yield to everything else, on Linux. Elsewhere a thread has no niceness of its own.
+    /// Nice value of the mining threads. Applies on Linux only; other systems have no per-thread
+    /// nice value.
     pub niceness: Niceness,
-    /// Whom the blocks pay; nothing is mined without.
+    /// Recipient of the block reward. With `None`, nothing is mined.
     pub payout: Option<PubkeyHash>,
-    /// Whether the search begins at once, or with [`MinerHandle::set_enabled`](super::MinerHandle::set_enabled).
+    /// Whether mining starts immediately or waits for
+    /// [`MinerHandle::set_enabled`](super::MinerHandle::set_enabled).
     pub enabled: bool,
 }
 
@@ -227,7 +229,7 @@ mod tests {
         miner_nice: Option<Niceness>,
     }
 
-    /// What a line of a settings file gives: the value, or a message.
+    /// Parses one line of a configuration file into a value or an error message.
     fn read<T>(line: &str, field: fn(File) -> Option<T>) -> Result<T, String> {
         toml::from_str(line)
             .map(|file| field(file).unwrap())

@@ -1,4 +1,5 @@
-//! A number of blocks at once, found on the caller's own thread: `generatetoaddress`, and sending without a running node.
+//! On-demand block generation on the caller's thread, for `generatetoaddress`, `generateblock` and
+//! commands that run without a node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,60 +13,63 @@ use crate::consensus::Retarget;
 use crate::mempool::{MempoolHandle, TemplateTx};
 use crate::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Transaction};
 
-/// How many blocks move the chain's time on by a second: each is dated after the median of the eleven before it, and six of one
-/// date are the median.
+/// Number of blocks that can share a timestamp. A block's time must exceed the median of the
+/// previous eleven, and six equal timestamps become that median.
 const BLOCKS_PER_SECOND: u64 = 6;
 
-/// Blocks that somebody wants at once.
+/// Parameters for generating a batch of blocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Wanted {
-    /// Whom they pay.
+    /// Recipient of the block rewards.
     pub payout: PubkeyHash,
-    /// How many.
+    /// Number of blocks to generate.
     pub count: u32,
-    /// How many will be asked for right after them: all together are dated so that the last one is of the present.
+    /// Number of blocks that the caller will request right after this batch. Timestamps are
+    /// backdated so that the last block of all batches has the current time.
     pub more: u32,
-    /// How many nonces may be tried for all of `count`.
+    /// Maximum number of nonces to try for the whole batch (`maxtries`).
     pub tries: u64,
 }
 
-/// Why no block was made.
+/// A failure to generate any block.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GenerateError {
-    /// The caller said so.
+    /// The caller cancelled generation.
     #[error("cancelled before the first block")]
     Cancelled,
-    /// No block could be built.
+    /// The block template could not be built.
     #[error(transparent)]
     Template(#[from] TemplateError),
-    /// The chosen transactions make no valid block.
+    /// The given transactions do not form a valid block.
     #[error("the block would be refused: {reason}, {message}")]
     Proposal {
-        /// The name of the reason.
+        /// The reject reason, such as `bad-txns-inputs-missingorspent`.
         reason: &'static str,
-        /// What is wrong.
+        /// Human-readable description of the validation failure.
         message: String,
     },
-    /// The chain refused a block.
+    /// The chain rejected a generated block.
     #[error(transparent)]
     Submit(#[from] SubmitError),
-    /// The system gave no random number.
+    /// The OS random number generator failed.
     #[error("the system gives no random numbers: {0}")]
     Random(String),
 }
 
-/// Makes `count` blocks, one on the other, that pay `payout` and hold what waits in the mempool; returns their hashes.
+/// Mines `count` consecutive blocks that pay `payout` and include mempool transactions. Returns
+/// their hashes.
 ///
-/// `cancel` ends it within a millisecond. Where another block becomes the tip meanwhile, the search goes on from there. All blocks
-/// are on the disk when it returns; only the last one waits for that.
+/// Setting `cancel` stops generation within a millisecond. If another block becomes the tip, mining
+/// continues on that block. All blocks are durable on return; only the last write is fsynced.
 ///
-/// What ends it after the first block makes the answer shorter; whoever asks for the rest is told the reason.
+/// An error after the first block only shortens the returned list. The caller gets the error by
+/// requesting the remaining blocks.
 ///
 /// # Errors
-/// [`GenerateError`].
+/// See [`GenerateError`].
 ///
 /// # Panics
-/// On a thread of an async executor.
+/// Panics if called on an async executor thread.
 pub fn generate_blocking(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
@@ -83,13 +87,14 @@ pub fn generate_blocking(
     generate_within_blocking(chain, mempool, &wanted, clock, cancel)
 }
 
-/// The same with more to choose. Where the nonces are used up, it returns what was found with them.
+/// Like [`generate_blocking`], with all of [`GenerateOptions`]. If the nonce limit is reached,
+/// returns the blocks found so far.
 ///
 /// # Errors
-/// [`GenerateError`].
+/// See [`GenerateError`].
 ///
 /// # Panics
-/// On a thread of an async executor.
+/// Panics if called on an async executor thread.
 pub fn generate_within_blocking(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
@@ -105,12 +110,13 @@ pub fn generate_within_blocking(
     if let Err(reason) = ended {
         tracing::info!(%reason, found = found.len(), wanted = wanted.count, "fewer blocks were generated than wanted");
     }
-    // The last one has waited for the disk, unless it did not come.
+    // Only the batch's final block is fsynced on submission, and generation may have stopped before
+    // it.
     chain.sync_blocking()?;
     Ok(found)
 }
 
-/// Adds the hashes of new blocks to `found` until there are enough or the nonces are used up.
+/// Mines blocks and appends their hashes to `found`, until the count or the nonce limit is reached.
 fn add_blocks(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
@@ -142,23 +148,25 @@ fn add_blocks(
         };
         match accepted {
             BlockAccepted::NewTip { .. } => found.push(hash),
-            // Another block came first.
+            // A competing block became the tip first.
             BlockAccepted::SideBranch { .. } | BlockAccepted::AlreadyKnown => {}
         }
     }
     Ok(())
 }
 
-/// Makes a block on the tip that holds these transactions and no others, in this order, and pays the subsidy to `payout`, without
-/// the fees. It is handed to nobody.
+/// Mines a block on the tip with exactly `transactions`, in the given order, without submitting it.
+/// The coinbase pays the subsidy, but not the fees, to `payout`.
 ///
-/// `cancel` ends it within a millisecond. Where another block becomes the tip meanwhile, it starts again from there.
+/// Setting `cancel` stops generation within a millisecond. If another block becomes the tip, mining
+/// restarts on that block.
 ///
 /// # Errors
-/// [`GenerateError::Proposal`] where the transactions are not valid there, and the others.
+/// Returns [`GenerateError::Proposal`] if the transactions are invalid on the tip. See
+/// [`GenerateError`] for other failures.
 ///
 /// # Panics
-/// On a thread of an async executor.
+/// Panics if called on an async executor thread.
 pub fn generate_block_blocking(
     chain: &ChainHandle,
     transactions: Vec<Arc<Transaction>>,
@@ -169,12 +177,13 @@ pub fn generate_block_blocking(
     let reader = chain.reader();
     let mut finder = Finder::new(clock, cancel)?;
     let transactions: Vec<_> = transactions.into_iter().map(chosen).collect();
-    // A tip that keeps moving must not keep the caller's thread for good.
+    // Check `cancel` on every retry, so that a constantly changing tip cannot block the caller
+    // forever.
     while !cancel.load(Ordering::Relaxed) {
         let parent = reader.parent_context();
         let transactions = transactions.clone();
         let template = Template::assemble(reader.spec(), parent, transactions, payout, clock())?;
-        // The nonce alone is missing.
+        // Validate everything except the proof of work before mining.
         match reader.check_proposal(template.block(0, template.header(0)), clock()) {
             Ok(()) => {}
             Err(ProposalError::NotOnTip) => continue,
@@ -187,14 +196,15 @@ pub fn generate_block_blocking(
         }
         match finder.find(reader, template)? {
             Outcome::Found(block) => return Ok(block),
-            // All nonces are allowed, so they are never used up.
+            // No nonce limit is set here, so `TriesExhausted` cannot occur.
             Outcome::TipChanged | Outcome::UsedUp | Outcome::Cancelled => {}
         }
     }
     Err(GenerateError::Cancelled)
 }
 
-/// A transaction that its caller chose; nobody asks what it pays.
+/// Wraps a caller-supplied transaction for a template. Its fee is recorded as zero, so the coinbase
+/// does not claim it.
 fn chosen(tx: Arc<Transaction>) -> TemplateTx {
     TemplateTx {
         txid: tx.txid(),
@@ -208,18 +218,18 @@ fn chosen(tx: Arc<Transaction>) -> TemplateTx {
 enum Outcome {
     Found(Block),
     TipChanged,
-    /// No more nonces are allowed.
+    /// The nonce limit was reached.
     UsedUp,
     Cancelled,
 }
 
-/// Searches on the caller's thread.
+/// Solves templates on the caller's thread.
 struct Finder<'a> {
     cursor: Cursor,
     chunk: Chunk,
-    /// Nonces that may be tried yet.
+    /// Remaining number of nonces that may be tried.
     tries: u64,
-    /// Blocks that are to follow at once.
+    /// Number of blocks to be generated immediately after the current one.
     follow: u64,
     clock: &'a Clock,
     cancel: &'a AtomicBool,
@@ -238,9 +248,11 @@ impl<'a> Finder<'a> {
         })
     }
 
-    /// The time of a block on the tip, in seconds since 1970: now, less what the blocks that follow will move the chain's time on
-    /// by. Otherwise some ten thousand at once would be further ahead of the clock than the network allows. Where the target
-    /// follows the time, blocks are never so many, and say the time.
+    /// Returns the next block's timestamp (Unix seconds): the current time, backdated by as much as
+    /// the following blocks will advance the median time past.
+    ///
+    /// Without backdating, a batch of tens of thousands of blocks would exceed the future time
+    /// limit. Chains that retarget never produce blocks that fast, so they use the current time.
     fn date(&self, reader: &ChainReader) -> u64 {
         let now = (self.clock)();
         if self.follow < BLOCKS_PER_SECOND || reader.spec().retarget != Retarget::Fixed {
@@ -251,7 +263,7 @@ impl<'a> Finder<'a> {
         early.max(earliest).min(now)
     }
 
-    /// How many nonces to search next.
+    /// Returns the size of the next chunk of nonces.
     fn next_count(&self) -> u32 {
         let allowed = u32::try_from(self.tries).unwrap_or(u32::MAX);
         self.chunk.count().min(allowed.max(1))

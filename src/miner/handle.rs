@@ -1,4 +1,4 @@
-//! How to ask the miner.
+//! The handle for controlling the CPU miner and reading its status.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,28 +11,28 @@ use super::config::MinerConfig;
 use super::template::Template;
 use crate::primitives::PubkeyHash;
 
-/// What the miner is doing.
+/// A snapshot of the CPU miner's state.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct MinerStatus {
-    /// How many threads it has.
+    /// Number of mining threads.
     pub threads: usize,
-    /// Hashes a second, a moving average; 0 while nothing is searched.
+    /// Moving average of hashes per second; 0 while idle.
     pub hash_rate: f64,
-    /// Blocks found since the start that became the tip.
+    /// Blocks mined since startup that became the tip.
     pub blocks_found: u64,
-    /// Blocks found since the start for a tip that had passed by then.
+    /// Blocks mined since startup whose parent was no longer the tip.
     pub stale_blocks: u64,
-    /// How long a block takes on average at this rate and with the target of the present work; none while nothing is searched.
+    /// Expected time to find a block at the current hash rate and target; `None` while idle.
     pub expected_time: Option<Duration>,
-    /// Whether threads search at this moment.
+    /// Whether any thread is currently mining.
     pub running: bool,
-    /// Whether they may.
+    /// Whether mining is enabled.
     pub enabled: bool,
-    /// Whom the blocks pay.
+    /// Recipient of the block reward.
     pub payout: Option<PubkeyHash>,
 }
 
-/// Access to the miner. Clones share it.
+/// A cloneable handle to the CPU miner.
 #[derive(Debug, Clone)]
 pub struct MinerHandle {
     pub(super) config: MinerConfig,
@@ -41,7 +41,7 @@ pub struct MinerHandle {
 }
 
 impl MinerHandle {
-    /// What the miner is doing. Takes no lock.
+    /// Returns the miner's status without taking a lock.
     pub fn status(&self) -> MinerStatus {
         let hash_rate = f64::from_bits(self.board.rate.load(Ordering::Relaxed));
         let work = f64::from_bits(self.board.work.load(Ordering::Relaxed));
@@ -60,18 +60,19 @@ impl MinerHandle {
         }
     }
 
-    /// The block that is searched, if any is.
+    /// Returns the template being mined, if any.
     pub fn template(&self) -> Option<Arc<Template>> {
         self.board.template()
     }
 
-    /// Switches the search on or off, as while the node catches up with the network. Off takes effect within milliseconds.
+    /// Enables or disables mining, for example during initial block download. Disabling takes
+    /// effect within milliseconds.
     pub fn set_enabled(&self, enabled: bool) {
         self.board.set_enabled(enabled);
         self.wake.notify_one();
     }
 
-    /// Gives the searching threads work that makes them panic, for tests of what happens then.
+    /// Publishes a template that makes the mining threads panic, to test panic handling.
     #[cfg(test)]
     pub(crate) fn panic_on_its_threads(&self, chain: &crate::chain::ChainReader) {
         let payout = crate::primitives::PubkeyHash::ZERO;
@@ -79,14 +80,14 @@ impl MinerHandle {
         let template = super::build_template_blocking(chain, None, payout, now);
         let template = Arc::new(template.expect("a template").broken());
         self.set_enabled(true);
-        // The miner may take it off the board, having nobody to pay.
+        // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {
             self.board.post(Arc::clone(&template));
             std::thread::sleep(Duration::from_millis(10));
         }
     }
 
-    /// Ends all threads within milliseconds, for good. Does not wait.
+    /// Signals all miner threads to exit, which takes milliseconds. Does not wait for them.
     pub fn stop(&self) {
         self.board.stop();
         self.wake.notify_one();

@@ -1,4 +1,4 @@
-//! How soon the searching threads follow: new work, and the end of the search.
+//! Measures how quickly mining threads switch to new work and how quickly they stop.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use crate::consensus::{ChainSpec, ParentContext};
 use crate::os::threads::yield_to_others;
 use crate::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
-/// A target that no hash meets in any measurement.
+/// A target too hard to be met during a measurement.
 const UNREACHABLE: CompactTarget = CompactTarget(0x1000_ffff);
 
-/// How values are spread.
+/// Summary statistics of latency samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spread {
-    /// Half of the values are at most this.
+    /// The median.
     pub median: Duration,
-    /// 99 of 100 are.
+    /// The 99th percentile.
     pub p99: Duration,
-    /// All of them are.
+    /// The maximum.
     pub worst: Duration,
 }
 
 impl Spread {
-    /// Of any number of values; of none, 0.
+    /// Summarizes `values`. All statistics are zero if there are no values.
     pub fn of(mut values: Vec<Duration>) -> Self {
         values.sort_unstable();
         let at = |index: usize| values.get(index).copied().unwrap_or_default();
@@ -43,19 +43,20 @@ impl Spread {
     }
 }
 
-/// How soon the threads follow, each counted by itself.
+/// Reaction times of the mining threads, with one sample per thread and round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
-    /// From giving a searching thread new work until it begins with it.
+    /// Time from publishing a template until a busy thread starts mining it.
     pub new_work: Spread,
-    /// From ending the search until a thread has left it.
+    /// Time from disabling mining until a thread has stopped hashing.
     pub cancel: Spread,
 }
 
-/// Measures `rounds` times how soon threads follow that search as this configuration says, blocking.
+/// Starts mining threads with `config` and measures their reaction times `rounds` times. Blocks
+/// until done.
 ///
 /// # Errors
-/// [`TemplateError`] where there is nothing to search.
+/// Returns [`TemplateError`] if the template for the measurement cannot be built.
 pub fn measure_latency(
     config: &MinerConfig,
     rounds: NonZeroUsize,
@@ -82,7 +83,8 @@ pub fn measure_latency(
             });
         }
         for round in 0..rounds.get() {
-            // Each time at another place of what the threads do in turns.
+            // Vary the pause, so that each round interrupts the threads at a different point of
+            // their hash-and-sleep cycle.
             let pause = Duration::from_micros(1500 + 377 * (round as u64 % 10));
             board.set_enabled(true);
             since(post(), threads, &begun);
@@ -103,7 +105,7 @@ pub fn measure_latency(
     })
 }
 
-/// Searches whatever is posted; tells when it begins and when it leaves.
+/// Mines every published template, and sends a timestamp on starting and on stopping.
 fn follow(
     board: &Board,
     mut searcher: Searcher,
@@ -113,14 +115,14 @@ fn follow(
     let mut seen = None;
     while let Some(work) = board.wait(seen) {
         seen = Some(work.generation);
-        // Both are listened to until the end.
+        // The sends cannot fail: both receivers outlive this thread.
         let _ = begins.send(Instant::now());
         searcher.search(board, &work);
         let _ = leaves.send(Instant::now());
     }
 }
 
-/// How long after `begin` each of the threads did what it tells of.
+/// Receives one timestamp per thread and returns each one's delay after `begin`.
 fn since(begin: Instant, threads: usize, told: &Receiver<Instant>) -> Vec<Duration> {
     let told = told.iter().take(threads);
     told.map(|at| at.saturating_duration_since(begin)).collect()
@@ -147,7 +149,7 @@ fn unsolvable() -> Result<Template, TemplateError> {
 mod tests {
     use super::*;
 
-    // Times decide nothing here: what is measured must only be what it is said to be.
+    // Checks only the arithmetic of the measurement; the result does not depend on real timing.
     #[test]
     fn every_thread_is_counted_in_every_round() {
         assert_eq!(unsolvable().unwrap().bits(), UNREACHABLE);

@@ -1,4 +1,4 @@
-//! How fast the kernels are on this machine.
+//! Measures the hash rate of each SHA-256d kernel on the local CPU.
 
 use std::num::NonZeroUsize;
 use std::sync::Barrier;
@@ -9,29 +9,30 @@ use super::config::ThreadCount;
 use super::pace::{Chunk, Cursor};
 use super::search::{HASHES_PER_NONCE, Kernel, Search};
 
-/// What a rate is a rate of.
+/// The clock by which a hash rate is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeBase {
-    /// The time of day: what the machine reaches now.
+    /// Wall-clock time: the rate achieved under the machine's current load.
     Day,
-    /// The processor time of each thread: what an idle machine with a core for each would reach.
+    /// Per-thread CPU time: the rate that an idle machine with one core per thread would achieve.
     Processor,
 }
 
-/// Hashes a second of one kernel: medians.
+/// Median hash rates of one kernel.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct KernelSpeed {
-    /// Which.
+    /// The measured kernel.
     pub kernel: Kernel,
-    /// With one thread.
+    /// Hashes per second with one thread.
     pub one_thread: f64,
-    /// With all threads together.
+    /// Total hashes per second with all threads.
     pub all_threads: f64,
 }
 
-/// Measures every kernel that works here, `rounds` times for `sample` with one thread and with `threads`, blocking.
+/// Benchmarks every available kernel with one thread and with `threads` threads, taking `rounds`
+/// samples of length `sample`. Blocks until done.
 ///
-/// The kernels take turns, so that whatever else slows the machine for a while slows all of them.
+/// The kernels are interleaved, so that temporary load on the machine affects them all equally.
 pub fn measure_kernels(
     threads: ThreadCount,
     sample: Duration,
@@ -61,7 +62,8 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// Hashes a second of `threads` threads that search as the miner's do.
+/// Returns the total hashes per second of `threads` threads that hash in chunks, as mining threads
+/// do.
 fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64 {
     let start = Barrier::new(threads);
     thread::scope(|scope| {
@@ -80,7 +82,7 @@ fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64
     })
 }
 
-/// Hashes a second of this thread; nothing meets the target.
+/// Returns the calling thread's hashes per second against an unreachable target.
 fn search_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
     let search = Search::in_vain(kernel);
     let (mut chunk, mut cursor) = (Chunk::new(), Cursor::new(0, 0));
@@ -106,15 +108,15 @@ fn search_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
     }
 }
 
-/// How long this thread has run on a processor.
+/// Returns the CPU time consumed by the calling thread.
 #[cfg(unix)]
 fn processor_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    // Neither part is ever negative.
+    // The conversion fails only for negative values, which this clock never returns.
     Duration::try_from(time).unwrap_or_default()
 }
 
-/// Where the system does not tell, every thread is taken to have a processor of its own.
+/// Falls back to wall-clock time without a per-thread CPU clock, assuming one core per thread.
 #[cfg(not(unix))]
 fn processor_time() -> Duration {
     static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);

@@ -1,23 +1,16 @@
-//! The search for blocks.
+//! Block templates, CPU mining, on-demand block generation and the Stratum server.
 //!
-//! [`spawn`] starts the OS thread `miner`, which builds work, and the OS threads `miner-0`, `miner-1`, …, which search it. They end
-//! with [`MinerHandle::stop`]; whoever called [`spawn`] joins them by [`MinerTask::join`]. [`generate_blocking`] and
-//! [`generate_block_blocking`] find blocks on the caller's own thread.
+//! [`spawn`] starts the CPU miner and [`serve_stratum`] starts the server for external miners.
+//! [`generate_blocking`] and [`generate_block_blocking`] mine on the caller's thread.
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `template`, `coinbase` | a block without its proof of work, cheap to vary |
-//! | `building` | the work for a new tip, at once and with fees |
-//! | `search` | the hash function over ranges of nonces, in kernels for several processors |
-//! | `config` | what can be chosen, as checked values |
-//! | `board` | what the searching threads share: the work, and whether to go on |
-//! | `workers` | the searching threads |
-//! | `pace` | where a thread is in its range, how far it goes at once, how long it rests |
-//! | `task`, `handle` | the thread that gives them work, and how to ask it |
-//! | `rate` | the hash rate as a moving average |
-//! | `generate` | a number of blocks, at once |
-//! | `measure`, `latency` | how fast the kernels are here, and how soon the threads follow |
-//! | `stratum` | external miners, which take a [`Template`] as the workers do |
+//! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
+//! | `pending_template` | template construction after a tip change |
+//! | `generate` | blocks on demand |
+//! | `sha256d` | nonce scanning, with kernels for several instruction sets |
+//! | `cpu` | the mining threads and their controller |
+//! | `stratum` | the Stratum v1 server |
 
 mod board;
 mod building;

@@ -1,36 +1,36 @@
-//! How fast a thread goes through its range of headers: how much of it between two looks at the board, and how long it rests.
+//! Pacing of a mining thread: its chunk size, its duty cycle and its position in the nonce space.
 
 use std::time::Duration;
 
 use super::config::CpuShare;
 use super::search::SearchRange;
 
-/// How long a thread searches between two looks at the board, at most, once it knows how fast it is. New work and the end of the
-/// search wait that long; a look costs some ten nanoseconds.
+/// Target upper bound on the time between two checks for new work. It bounds the latency of
+/// switching work and of stopping; a check costs tens of nanoseconds.
 const CHUNK_TIME: Duration = Duration::from_micros(250);
-/// Nonces between two looks, of the slowest and the fastest thread. Both are multiples of what any kernel searches at once.
+/// Range of chunk sizes, in nonces. Both bounds are multiples of every kernel's batch size.
 const CHUNKS: std::ops::RangeInclusive<u32> = 1 << 5..=1 << 16;
-/// Rests shorter than this are put off and put together: a timer is late by some fifty microseconds.
+/// Shorter sleeps are deferred and accumulated, because timers fire about 50 µs late.
 const SHORTEST_REST: Duration = Duration::from_millis(1);
-/// No thread owes more rest than this, whatever kept it from resting.
+/// Cap on a thread's sleep debt, however long the thread was kept from sleeping.
 const LONGEST_REST: Duration = Duration::from_secs(1);
 
-/// How many nonces take [`CHUNK_TIME`], learnt while searching.
+/// Number of nonces hashed between checks for new work, adapted to stay below [`CHUNK_TIME`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Chunk(u32);
 
 impl Chunk {
-    /// Too few rather than too many.
+    /// Starts small, so that even a slow thread responds quickly.
     pub(super) const fn new() -> Self {
         Self(1 << 6)
     }
 
-    /// How many nonces to search next.
+    /// Returns the number of nonces in the next chunk.
     pub(super) const fn count(self) -> u32 {
         self.0
     }
 
-    /// Learns from a whole chunk.
+    /// Adjusts the size according to how long a full chunk took.
     pub(super) fn learn(&mut self, took: Duration) {
         if took > CHUNK_TIME {
             self.0 = (self.0 / 2).max(*CHUNKS.start());
@@ -40,12 +40,12 @@ impl Chunk {
     }
 }
 
-/// How long a thread must rest to search a share of its time.
+/// Computes the sleeps that limit a thread to its configured [`CpuShare`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rest {
-    /// Rest for each second of search, in seconds.
+    /// Seconds of sleep per second of hashing.
     ratio: f64,
-    /// What is to be rested yet, in seconds; below 0 after a rest that was too long.
+    /// Sleep debt in seconds; negative after oversleeping.
     owed: f64,
 }
 
@@ -57,42 +57,43 @@ impl Rest {
         }
     }
 
-    /// Counts a search; tells how long to rest now, if at all.
+    /// Records time spent hashing and returns how long to sleep now, if at all.
     pub(super) fn after(&mut self, search: Duration) -> Option<Duration> {
         self.owed += search.as_secs_f64() * self.ratio;
         self.owed = self.owed.min(LONGEST_REST.as_secs_f64());
         (self.owed >= SHORTEST_REST.as_secs_f64()).then(|| Duration::from_secs_f64(self.owed))
     }
 
-    /// Counts a rest, which may have been cut short or have taken longer.
+    /// Records the time actually slept, which may be shorter or longer than requested.
     pub(super) fn rested(&mut self, rest: Duration) {
         let owed = self.owed - rest.as_secs_f64();
         self.owed = owed.max(-LONGEST_REST.as_secs_f64());
     }
 }
 
-/// Bits of an extra nonce that number the headers of one thread; 2^24 times 2^32 nonces last for years.
+/// Extra nonce bits used as a per-thread header counter. 2^24 headers of 2^32 nonces last for
+/// years.
 const COUNTER_BITS: u32 = 24;
-/// Bits that number the thread.
+/// Extra nonce bits that hold the thread index.
 const WORKER_BITS: u32 = 16;
 
-/// Where a thread is in its range of headers.
+/// A thread's position in its private range of extra nonces and nonces.
 ///
-/// It goes on where it was from one piece of work to the next, so that no header is searched twice, not even where two templates
-/// are the same.
+/// The extra nonce keeps counting across templates, so no header is hashed twice even if two
+/// templates are identical.
 #[derive(Debug, Clone)]
 pub(super) struct Cursor {
-    /// The first extra nonce of the thread.
+    /// First extra nonce of the thread's range.
     first: u64,
-    /// The number of the header after this one.
+    /// Index of the next header within the range.
     counter: u64,
-    /// The first nonce that is not searched yet; none where all are.
+    /// Next nonce to hash; `None` when the current header is exhausted.
     nonce: Option<u32>,
 }
 
 impl Cursor {
-    /// The range of a thread. The lower 24 bits of `salt` differ from node to node: two that mine to one address must not search
-    /// the same headers.
+    /// Creates the cursor for thread `worker`. The low 24 bits of `salt` must differ between nodes,
+    /// so that two nodes mining to the same address do not hash the same headers.
     pub(super) const fn new(salt: u32, worker: u16) -> Self {
         Self {
             first: (salt as u64) << (COUNTER_BITS + WORKER_BITS) | (worker as u64) << COUNTER_BITS,
@@ -101,7 +102,8 @@ impl Cursor {
         }
     }
 
-    /// Goes to the next header; returns its extra nonce. After the last comes the first again, which by then has another time.
+    /// Advances to the next header and returns its extra nonce. The counter wraps around; by then
+    /// the header has a different timestamp.
     pub(super) const fn next_header(&mut self) -> u64 {
         let extra_nonce = self.first | self.counter;
         self.counter = (self.counter + 1) % (1 << COUNTER_BITS);
@@ -109,10 +111,10 @@ impl Cursor {
         extra_nonce
     }
 
-    /// The next nonces of the header, `count` at most; none where all are searched.
+    /// Returns up to `count` further nonces of the current header, or `None` if it is exhausted.
     pub(super) fn take(&mut self, count: u32) -> Option<SearchRange> {
         let first = self.nonce?;
-        // One less than are left, which fits where all are.
+        // Use an inclusive end, because the exclusive end 2^32 does not fit in a `u32`.
         let last = first.saturating_add(count - 1);
         self.nonce = last.checked_add(1);
         Some(SearchRange {
@@ -127,7 +129,8 @@ mod tests {
     use super::*;
     use std::collections::HashSet;
 
-    /// Searches at `rate` nonces a second until the chunk is steady; how long the last ones took.
+    /// Simulates hashing `rate` nonces per second until the chunk size converges. Returns that size
+    /// and the durations of the last chunks.
     fn steady(rate: f64) -> (Chunk, Vec<Duration>) {
         let mut chunk = Chunk::new();
         let mut times = Vec::new();
@@ -146,7 +149,7 @@ mod tests {
             let range = CHUNK_TIME / 4..=CHUNK_TIME;
             assert!(times.iter().all(|time| range.contains(time)), "{rate}");
         }
-        // A machine so slow that the least takes longer.
+        // At extreme rates the chunk size stays at its bounds.
         assert_eq!(steady(1e4).0.count(), *CHUNKS.start());
         assert_eq!(steady(1e12).0.count(), *CHUNKS.end());
     }
@@ -162,7 +165,7 @@ mod tests {
         assert_eq!(chunk.count(), before);
     }
 
-    /// The share that a thread reaches whose timer is late by `late`.
+    /// Returns the CPU share that a thread achieves if every sleep overruns by `late`.
     fn reached(share: f64, search: Duration, late: Duration) -> f64 {
         let mut rest = Rest::new(CpuShare::new(share).unwrap());
         let (mut busy, mut idle) = (Duration::ZERO, Duration::ZERO);
@@ -216,7 +219,7 @@ mod tests {
             let last = cursor.next_header();
             assert_eq!(last - first, (1 << COUNTER_BITS) - 1);
             assert!(edges.insert(first) && edges.insert(last));
-            // Used up: the first again.
+            // The exhausted range wraps around to its first extra nonce.
             assert_eq!(cursor.next_header(), first);
         }
     }
@@ -232,7 +235,7 @@ mod tests {
             assert_eq!(u64::from(range.first), next);
             assert!(range.count > 0 && range.count <= chunk);
             next += u64::from(range.count);
-            // Odd sizes, too, so that the last one is cut.
+            // Include odd sizes, so that the last chunk is truncated.
             chunk = (chunk * 3 / 2).min((1 << 20) - 1);
         }
         assert_eq!(next, 1 << 32);

@@ -1,8 +1,8 @@
-//! The hash rate as a moving average.
+//! The CPU miner's hash rate, as an exponential moving average.
 
 use std::time::Duration;
 
-/// How fast the average forgets: after this time a change of the rate shows by 63 %.
+/// Time constant of the average: after this long it reflects 63% of a change in the rate.
 const TIME_CONSTANT: Duration = Duration::from_secs(10);
 
 /// An exponential moving average of a rate.
@@ -12,7 +12,7 @@ pub(super) struct MovingRate {
 }
 
 impl MovingRate {
-    /// Takes in `count` in `elapsed`; returns the average per second.
+    /// Adds a sample of `count` hashes over `elapsed` and returns the new average per second.
     pub(super) fn add(&mut self, count: u64, elapsed: Duration) -> f64 {
         let seconds = elapsed.as_secs_f64();
         let average = if seconds > 0.0 {
@@ -27,7 +27,7 @@ impl MovingRate {
         average
     }
 
-    /// Forgets everything, so that the next sample stands alone.
+    /// Discards the average, so that the next sample is used without smoothing.
     pub(super) fn reset(&mut self) {
         self.per_second = None;
     }

@@ -1,8 +1,12 @@
-//! The OS thread `miner`: gives the searching threads work and their blocks to the chain.
+//! The controller thread (`miner`), which publishes templates to the mining threads and submits
+//! their blocks to the chain.
 //!
-//! Work is new when the tip is, when the mempool has changed (looked at twice a second), and every second for the time in the
-//! header, which on chains with a stall rule also moves the target. The mempool is never waited for: blocks that are found
-//! meanwhile go to the chain, and a further tip has its own work at once.
+//! It publishes a new template when the tip changes, when the mempool changes (polled twice a
+//! second), and every second to update the timestamp. On chains with an emergency difficulty
+//! adjustment, a new timestamp can also change the target.
+//!
+//! The controller never blocks on the mempool. While transaction selection is pending, it still
+//! submits solved blocks and reacts to further tip changes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,21 +27,21 @@ use crate::chain::{BlockAccepted, ChainHandle, Clock, EventReader};
 use crate::mempool::MempoolHandle;
 use crate::primitives::{BlockHash, BlockHeader, PubkeyHash};
 
-/// How often mempool and clock are looked at.
+/// Interval at which the mempool and the clock are polled.
 const REFRESH: Duration = Duration::from_millis(500);
 
-/// Why the miner ended by itself. The node must stop.
+/// A fatal miner failure. The node must shut down.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MinerError {
-    /// A searching thread panicked: a bug.
+    /// A mining thread panicked, which indicates a bug.
     #[error("a mining thread panicked")]
     WorkerPanicked,
-    /// The thread that gives out work panicked: a bug.
+    /// The controller thread panicked, which indicates a bug.
     #[error("the miner panicked")]
     Panicked,
 }
 
-/// The miner's thread, to be joined; it joins the searching ones.
+/// Join handle of the controller thread, which in turn joins the mining threads.
 #[derive(Debug)]
 pub struct MinerTask {
     thread: JoinHandle<Result<(), MinerError>>,
@@ -45,22 +49,23 @@ pub struct MinerTask {
 }
 
 impl MinerTask {
-    /// Waits until the thread ends, by command, error or panic; [`MinerTask::join`] then tells which.
+    /// Waits until the controller thread exits, whether by request, error or panic.
+    /// [`MinerTask::join`] then returns the outcome.
     pub async fn ended(&mut self) {
-        // Nothing is ever sent: the sender goes when the thread does.
+        // No value is ever sent: the sender is dropped when the thread exits.
         let _ = (&mut self.ended).await;
     }
 
-    /// Waits for the end of all threads, blocking.
+    /// Blocks until all miner threads have exited.
     ///
     /// # Errors
-    /// Why they ended by themselves; the node must then stop.
+    /// Returns [`MinerError`] if a thread panicked; the node must then shut down.
     pub fn join(self) -> Result<(), MinerError> {
         self.thread.join().unwrap_or(Err(MinerError::Panicked))
     }
 }
 
-/// Ends the search when the thread that gives out work ends, however that comes.
+/// Stops the mining threads when the controller thread exits, even by a panic.
 struct StopOnDrop(Arc<Board>);
 
 impl Drop for StopOnDrop {
@@ -69,10 +74,13 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Starts the miner.
+/// Starts the CPU miner: the controller thread `miner` and the mining threads `miner-0`, `miner-1`,
+/// …
+///
+/// Stop them with [`MinerHandle::stop`], then join them with [`MinerTask::join`].
 ///
 /// # Errors
-/// Where the system gives no thread, timer or random number.
+/// Fails if the OS cannot provide a thread, a timer or a random number.
 pub fn spawn(
     config: MinerConfig,
     chain: ChainHandle,
@@ -87,7 +95,7 @@ pub fn spawn(
         .enable_time()
         .build()?;
     let stop = StopOnDrop(Arc::clone(&board));
-    // A block and the end of each thread.
+    // Capacity for one solved block and one exit report per thread.
     let (sender, reports) = mpsc::channel(2 * threads);
     let salt = getrandom::u32().map_err(std::io::Error::other)?;
     let workers = (0..=u16::MAX)
@@ -127,7 +135,7 @@ pub fn spawn(
             result
         }
     })?;
-    // Only the searching threads may keep their reports open.
+    // Only the mining threads may keep the report channel open.
     drop(sender);
     Ok((
         MinerHandle {
@@ -149,15 +157,16 @@ struct Controller {
     wake: Arc<Notify>,
     events: EventReader,
     current: Option<Arc<Template>>,
-    /// What comes after it.
+    /// The next template, while the mempool selects its transactions.
     building: Option<Building>,
-    /// The tip on which a block with transactions of the mempool was refused: a bug, but no reason to stand still.
+    /// Tip on which a mined block with mempool transactions was rejected. That indicates a bug;
+    /// mining continues on this tip with empty blocks.
     distrusted: Option<BlockHash>,
-    /// What the latest block of this miner that became the tip builds on.
+    /// Parent of this miner's most recent block that became the tip.
     parent_of_own: Option<BlockHash>,
     reasons: Reasons,
     rate: MovingRate,
-    /// When the hashes were last counted, and how many there were.
+    /// Time and total hash count of the last hash rate sample.
     counted: (Instant, u64),
 }
 
@@ -165,7 +174,7 @@ impl Controller {
     async fn run(mut self, mut reports: mpsc::Receiver<Report>) -> Result<(), MinerError> {
         let mut ticks = tokio::time::interval(REFRESH);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Not `is_closed`: that is true already while the last reports still wait to be read.
+        // `is_closed` would not do: it is already true while the last reports are still queued.
         let mut reporting = true;
         loop {
             tokio::select! {
@@ -175,10 +184,10 @@ impl Controller {
                     }
                     Some(Report::Ended) if !self.board.is_stopped() => return Err(MinerError::WorkerPanicked),
                     Some(Report::Ended) => {}
-                    // There are no searching threads.
+                    // All mining threads have exited.
                     None => reporting = false,
                 },
-                // Whatever it is, or however many were missed: the reader knows the tip.
+                // Any event, or a lag, is only a wakeup: the tip is read from the chain.
                 _ = self.events.next() => {
                     while self.events.try_next().is_some() {}
                     self.follow();
@@ -199,7 +208,7 @@ impl Controller {
         }
     }
 
-    /// Begins work for the tip, unless there is some or about to be.
+    /// Starts a template for the tip, unless one is already published or pending.
     fn follow(&mut self) {
         let tip = self.chain.reader().tip().hash;
         let building = self.building.as_ref();
@@ -213,7 +222,8 @@ impl Controller {
         current.is_some_and(|template| template.parent() == *tip)
     }
 
-    /// Begins new work for the tip, with the transactions of the mempool as soon as it has chosen them.
+    /// Requests a new template from the mempool. If blocks are slow and the tip has no template
+    /// yet, publishes an empty one in the meantime.
     fn begin(&mut self) {
         let Some(payout) = self.payout.filter(|_| self.board.is_enabled()) else {
             (self.current, self.building) = (None, None);
@@ -238,7 +248,7 @@ impl Controller {
         }
     }
 
-    /// The mempool has answered.
+    /// Handles the result of the mempool's transaction selection.
     fn fill(&mut self, template: Result<Template, TemplateError>) {
         match template {
             Ok(full) if full.parent() != self.chain.reader().tip().hash => self.follow(),
@@ -248,7 +258,7 @@ impl Controller {
         }
     }
 
-    /// New work where the mempool or the time has changed.
+    /// Refreshes the template if the mempool or the time has changed.
     fn refresh(&mut self) {
         self.follow();
         let tip = self.chain.reader().tip().hash;
@@ -273,7 +283,7 @@ impl Controller {
         self.board.post(template);
     }
 
-    /// There is no work, and what there was is of no more use; it is tried again with the next tick.
+    /// Logs a template error and withdraws the outdated work. The next tick retries.
     fn fail(&mut self, error: &TemplateError) {
         self.reasons.tell(error, "the miner");
         self.give_up();
@@ -284,9 +294,14 @@ impl Controller {
         self.board.clear();
     }
 
-    /// Hands a block in, also for a tip that has passed, so that the fork is seen; but not beside one of this miner, which only its
-    /// own threads found at once, unless that one was taken off the chain. After a refusal the next work comes with the next tick,
-    /// so that a lasting reason makes no busy loop.
+    /// Submits a solved block to the chain.
+    ///
+    /// A stale block is submitted too, so that the fork is visible. The exception is a sibling of
+    /// this miner's own last block, which is only a race between its threads. It is dropped unless
+    /// that block has been disconnected.
+    ///
+    /// After a rejection, mining resumes on the next tick, so that a persistent error cannot cause
+    /// a busy loop.
     async fn on_solved(&mut self, template: &Template, extra_nonce: u64, header: BlockHeader) {
         let parent = template.parent();
         if self.parent_of_own == Some(parent) && parent != self.chain.reader().tip().hash {
@@ -310,14 +325,14 @@ impl Controller {
                 self.give_up();
             }
             Err(error) => {
-                // The chain's own thread tells the node of its end.
+                // The chain writer thread reports its own failure to the node.
                 tracing::debug!(%error, "a mined block was not taken");
                 self.give_up();
             }
         }
     }
 
-    /// A block was found for a tip that has passed.
+    /// Counts a mined block whose parent is no longer the tip.
     fn on_late(&mut self, template: &Template) {
         self.board.stale_blocks.fetch_add(1, Ordering::Relaxed);
         tracing::info!(
@@ -327,7 +342,7 @@ impl Controller {
         self.follow();
     }
 
-    /// Takes the hashes since the last time into the moving average.
+    /// Adds the hashes computed since the last sample to the moving average.
     fn count(&mut self) {
         let now = Instant::now();
         let hashes = self.board.hashes.load(Ordering::Relaxed);

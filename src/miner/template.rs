@@ -1,9 +1,9 @@
-//! A block without its proof of work.
+//! Block templates: complete blocks except for the proof of work.
 //!
-//! What a search varies is the nonce, with some bits of the version, and, when all 2^32 nonces are through, the extra nonce:
-//! eight bytes in the coinbase's script. The branch of the merkle tree that leads from the coinbase to the root makes changing it
-//! cheap: one transaction id and one hash for each level. External miners bring a coinbase of their own form; header and block
-//! take any.
+//! A miner varies the nonce and some version bits. When all 2^32 nonces are exhausted it changes
+//! the extra nonce, eight bytes in the coinbase scriptSig. The template stores the coinbase's
+//! merkle branch, so this costs only one txid and one hash per tree level. External miners use
+//! their own coinbase, so a header and a block can be built over any coinbase.
 
 use std::ops::RangeInclusive;
 
@@ -18,40 +18,42 @@ use crate::primitives::{
     Target, Transaction, Txid, sha256d,
 };
 
-/// The longest compact size of a block's number of transactions.
+/// Maximum size in bytes of the CompactSize that encodes a block's transaction count.
 const MAX_COUNT_LEN: u64 = 9;
-/// How often the mempool is asked again because it judged against another tip.
+/// Maximum number of attempts to get a mempool selection that was validated against the current
+/// tip.
 const TIP_TRIES: u32 = 3;
 
-/// Why there is no template.
+/// A failure to build a block template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// The time does not fit in a header.
+    /// The timestamp does not fit in the header's 32-bit field.
     #[error("the time {0} does not fit in a block header, which ends in 2106")]
     Time(u64),
-    /// The blocks before it are dated so late that this one would be refused as one of the future.
+    /// The median time past is so far ahead of the local clock that the next block would exceed the
+    /// future time limit.
     #[error(
         "the next block would have to be dated {ahead} s ahead of this computer's clock, and the network allows {allowed} s; \
          each second of waiting makes room for six blocks"
     )]
     Early {
-        /// How far ahead of the clock the block would be, in seconds.
+        /// Seconds by which the block's timestamp would be ahead of the local clock.
         ahead: u64,
-        /// How far it may be.
+        /// The network's future time limit, in seconds.
         allowed: u32,
     },
-    /// Subsidy and fees exceed what can exist.
+    /// The subsidy plus fees exceeds the maximum money supply.
     #[error("subsidy and fees together are more money than can exist")]
     Reward,
-    /// The rules ask for a target that is none.
+    /// The difficulty rules produced an invalid compact target.
     #[error("the required target {0} is not valid")]
     Target(CompactTarget),
-    /// The mempool has stopped, as the node is about to.
+    /// The mempool has stopped because the node is shutting down.
     #[error("the mempool has stopped")]
     MempoolStopped,
 }
 
-/// A block that lacks only what a search finds.
+/// A block that lacks only its proof of work.
 #[derive(Debug, Clone)]
 pub struct Template {
     parent: ParentContext,
@@ -61,18 +63,18 @@ pub struct Template {
     bits: CompactTarget,
     target: Target,
     coinbase: Coinbase,
-    /// What the coinbase's id is hashed with, level by level.
+    /// Merkle branch of the coinbase: its sibling hash at each level, from the leaves up.
     branch: Vec<[u8; 32]>,
     transactions: Vec<TemplateTx>,
     reward: Amount,
 }
 
 impl Template {
-    /// A block on `parent` with the given transactions, which are valid there in that order. It pays subsidy and fees to
-    /// `payout`. `now` is in seconds since 1970.
+    /// Builds a template on `parent` that pays the subsidy and fees to `payout`. `transactions`
+    /// must be valid on `parent` in the given order. `now` is Unix time in seconds.
     ///
     /// # Errors
-    /// [`TemplateError`].
+    /// See [`TemplateError`].
     pub fn assemble(
         spec: &ChainSpec,
         parent: ParentContext,
@@ -100,20 +102,22 @@ impl Template {
         })
     }
 
-    /// Whether no block of it would be taken yet, since the clock was set back.
+    /// Returns whether the timestamp exceeds the future time limit at `now`, which happens if the
+    /// clock was set back.
     pub fn is_ahead(&self, spec: &ChainSpec, now: u64) -> bool {
         u64::from(self.time) > now.saturating_add(spec.max_future_drift.into())
     }
 
-    /// Whether it wants another time: its own is past, or too far ahead.
+    /// Returns whether the timestamp is earlier than `now` or exceeds the future time limit.
     pub fn is_out_of_time(&self, spec: &ChainSpec, now: u64) -> bool {
         now > self.time.into() || self.is_ahead(spec, now)
     }
 
-    /// The same block at another time. On chains with a stall rule its target may be easier.
+    /// Returns a copy with the timestamp updated for `now`. On chains with an emergency difficulty
+    /// adjustment, the copy may have an easier target.
     ///
     /// # Errors
-    /// [`TemplateError`].
+    /// See [`TemplateError`].
     pub fn at_time(&self, spec: &ChainSpec, now: u64) -> Result<Self, TemplateError> {
         let (time, bits, target) = time_and_target(spec, &self.parent, now)?;
         Ok(Self {
@@ -124,12 +128,12 @@ impl Template {
         })
     }
 
-    /// The header with this extra nonce, and nonce 0.
+    /// Returns the header for `extra_nonce`, with nonce 0.
     pub fn header(&self, extra_nonce: u64) -> BlockHeader {
         self.header_over(&self.coinbase.encode(extra_nonce.to_le_bytes()))
     }
 
-    /// The header over an encoded coinbase, with nonce 0.
+    /// Returns the header that commits to the serialized `coinbase`, with nonce 0.
     pub(super) fn header_over(&self, coinbase: &[u8]) -> BlockHeader {
         let root = self
             .branch
@@ -145,12 +149,12 @@ impl Template {
         }
     }
 
-    /// The whole block of a header with this extra nonce.
+    /// Assembles the full block from a header and the extra nonce that the header commits to.
     pub fn block(&self, extra_nonce: u64, header: BlockHeader) -> Block {
         self.block_with(header, self.coinbase.transaction(extra_nonce.to_le_bytes()))
     }
 
-    /// The whole block of a header and the coinbase that it was made over.
+    /// Assembles the full block from a header and the coinbase that the header commits to.
     pub(super) fn block_with(&self, header: BlockHeader, coinbase: Transaction) -> Block {
         let others = self.transactions.iter().map(|tx| (*tx.tx).clone());
         Block {
@@ -159,7 +163,7 @@ impl Template {
         }
     }
 
-    /// A template whose use panics, for tests of what happens then.
+    /// Returns a template that panics when mined, to test panic handling.
     #[cfg(test)]
     pub(super) fn broken(self) -> Self {
         Self {
@@ -168,59 +172,60 @@ impl Template {
         }
     }
 
-    /// The times that the header may say without asking for another target. Those after now by more than the network's drift are
-    /// not taken yet.
+    /// Returns the range of timestamps for which this template's target is valid. The range ignores
+    /// the future time limit, which the caller must apply separately.
     pub fn times(&self, spec: &ChainSpec) -> RangeInclusive<u32> {
         times_with_equal_bits(spec, &self.parent, self.time)
     }
 
-    /// The block that it builds on.
+    /// Returns the hash of the previous block.
     pub const fn parent(&self) -> BlockHash {
         self.parent.hash
     }
 
-    /// Its version.
+    /// Returns the block version.
     pub const fn version(&self) -> i32 {
         self.version
     }
 
-    /// Its height.
+    /// Returns the block height.
     pub const fn height(&self) -> u32 {
         self.height
     }
 
-    /// Its time, in seconds since 1970.
+    /// Returns the header timestamp, as Unix time in seconds.
     pub const fn time(&self) -> u32 {
         self.time
     }
 
-    /// Its target in compact form.
+    /// Returns the target in compact form (`nBits`).
     pub const fn bits(&self) -> CompactTarget {
         self.bits
     }
 
-    /// Its target.
+    /// Returns the proof-of-work target.
     pub const fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Its transactions without the coinbase.
+    /// Returns the transactions, excluding the coinbase.
     pub fn transactions(&self) -> &[TemplateTx] {
         &self.transactions
     }
 
-    /// Subsidy and fees.
+    /// Returns the block reward: subsidy plus fees.
     pub const fn reward(&self) -> Amount {
         self.reward
     }
 
-    /// The other halves of the merkle tree's pairs, from the coinbase up, as external miners take them.
+    /// Returns the coinbase's merkle branch from the leaves up, as Stratum sends it.
     pub fn merkle_branch(&self) -> &[[u8; 32]] {
         &self.branch
     }
 }
 
-/// The time and target of a block: not before what the median of its parents allows, and the target that this time asks for.
+/// Returns a block's timestamp (`now`, but later than the median time past) and the target required
+/// at that timestamp.
 fn time_and_target(
     spec: &ChainSpec,
     parent: &ParentContext,
@@ -238,10 +243,10 @@ fn time_and_target(
     Ok((time, bits, target))
 }
 
-/// What the first leaf of a merkle tree is hashed with, level by level, where `others` are the leaves after it.
+/// Computes the merkle branch of the first leaf, given all the other leaves.
 fn merkle_branch(others: impl Iterator<Item = Txid>) -> Vec<[u8; 32]> {
     let mut branch = Vec::new();
-    // The level without its first node, which is the one that varies.
+    // The current tree level without its first node, which depends on the coinbase.
     let mut level: Vec<[u8; 32]> = others.map(Txid::to_bytes).collect();
     while let Some((sibling, rest)) = level.split_first() {
         branch.push(*sibling);
@@ -260,7 +265,7 @@ fn hash_pair(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
     sha256d(&both)
 }
 
-/// What a coinbase may take of a block, in bytes and signature operations.
+/// Block space reserved for the coinbase, in bytes and sigops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CoinbaseRoom {
     bytes: u64,
@@ -268,14 +273,16 @@ pub struct CoinbaseRoom {
 }
 
 impl CoinbaseRoom {
-    /// Room for a coinbase that somebody else makes, as pools do, with many outputs: the reserve of Bitcoin Core
-    /// (`DEFAULT_BLOCK_RESERVED_WEIGHT`, and 400 of the sigops that it counts four times).
+    /// Reserve for a coinbase built by external software such as a pool, which may have many
+    /// outputs. Matches Bitcoin Core's `DEFAULT_BLOCK_RESERVED_WEIGHT` and its 400 sigop cost, both
+    /// divided by the witness scale factor of 4.
     pub const FOREIGN: Self = Self {
         bytes: 2000,
         sigops: 100,
     };
 
-    /// Room for our own at a height: one output, and pushes that count for nothing.
+    /// Reserve for Quarry's own coinbase at `height`: one P2PKH output, and a push-only scriptSig
+    /// without sigops.
     fn own(height: u32) -> Self {
         let coinbase = Coinbase::new(height, Amount::ZERO, PubkeyHash::ZERO);
         Self {
@@ -284,7 +291,7 @@ impl CoinbaseRoom {
         }
     }
 
-    /// What is left of a block for other transactions, in bytes and signature operations.
+    /// Returns the bytes and sigops that remain in a block for other transactions.
     fn left(self, spec: &ChainSpec) -> (u64, u64) {
         let frame = HEADER_LEN as u64 + MAX_COUNT_LEN + self.bytes;
         let bytes = u64::from(spec.max_block_size).saturating_sub(frame);
@@ -293,10 +300,10 @@ impl CoinbaseRoom {
     }
 }
 
-/// Builds the next block from the mempool. `now` is in seconds since 1970.
+/// Builds a template on the tip with transactions from the mempool. `now` is Unix time in seconds.
 ///
 /// # Errors
-/// [`TemplateError`].
+/// See [`TemplateError`].
 pub async fn build_template(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
@@ -319,25 +326,26 @@ pub async fn build_template(
     Template::assemble(chain.spec(), parent, transactions, payout, now)
 }
 
-/// [`build_template`] for OS threads.
+/// Blocking version of [`build_template`].
 ///
 /// # Errors
-/// [`TemplateError`].
+/// See [`TemplateError`].
 pub fn build_template_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,
     now: u64,
 ) -> Result<Template, TemplateError> {
-    // At most one byte less than what a block or two later needs, and the count of transactions leaves eight.
+    // If the tip advances meanwhile, the height push may grow by one byte. The reserve for the
+    // transaction count has spare bytes to cover that.
     let room = CoinbaseRoom::own(chain.tip().height + 1);
     build_roomy_template_blocking(chain, mempool, payout, now, room)
 }
 
-/// The same with another room for the coinbase.
+/// Like [`build_template_blocking`], with a custom coinbase reserve.
 ///
 /// # Errors
-/// [`TemplateError`].
+/// See [`TemplateError`].
 pub fn build_roomy_template_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
@@ -361,8 +369,9 @@ pub fn build_roomy_template_blocking(
     Template::assemble(chain.spec(), parent, transactions, payout, now)
 }
 
-/// The transactions, if they were judged against this parent. With those of another the block could be invalid; where the tip
-/// keeps moving a block without transactions is better than none.
+/// Returns the selected transactions if they were validated against `parent`. A selection for
+/// another tip could make the block invalid; if the tip keeps changing, callers fall back to an
+/// empty block.
 fn matching(
     answer: Option<TemplateTransactions>,
     parent: &ParentContext,

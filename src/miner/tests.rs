@@ -1,4 +1,4 @@
-//! Mining on a real chain: every template is valid, and the threads find blocks and end.
+//! Tests of templates and block generation against a real chain and mempool.
 
 mod full_blocks;
 pub(super) mod node;
@@ -37,7 +37,8 @@ fn generated_blocks_take_what_waits_and_its_fees() {
     assert_eq!(node.chain.reader().tip().height, 5);
 }
 
-// Heights around each length of BIP34's push, and the halving of regtest, all by the rules of the chain.
+// Covers the heights at which the BIP34 push changes length, and regtest's halving, under full
+// validation.
 #[test]
 fn templates_are_valid_at_every_height() {
     let node = Node::with_spec(ChainSpec::regtest());
@@ -45,7 +46,7 @@ fn templates_are_valid_at_every_height() {
     assert_eq!(node.chain.reader().tip().height, 301);
 }
 
-// B26: a pool that is larger than a block, by bytes and by signature operations.
+// B26: the mempool holds more than fits in one block, by size or by sigops.
 #[test]
 fn b26_templates_fill_a_block_and_stay_within_its_limits() {
     let limits = |max_block_size, max_block_sigops| ChainSpec {
@@ -58,7 +59,7 @@ fn b26_templates_fill_a_block_and_stay_within_its_limits() {
     for (spec, outputs) in [
         (limits(3000, 20_000), 1),
         (limits(1_000_000, 40), 3),
-        // Each as many signature operations as policy takes, and 85 kB.
+        // Each transaction is 85 kB and has the most sigops that policy allows.
         (limits(1_000_000, 20_000), 2_500),
     ] {
         let node = Node::with_spec(spec.clone());
@@ -93,7 +94,8 @@ fn b26_templates_fill_a_block_and_stay_within_its_limits() {
     }
 }
 
-/// The chosen transactions, in their order, and no others; their fees go to nobody.
+/// The block contains exactly the given transactions, in order, and the coinbase does not claim
+/// their fees.
 #[test]
 fn a_block_of_chosen_transactions_holds_them_alone() {
     let node = Node::new();
@@ -146,7 +148,8 @@ fn a_block_of_chosen_transactions_holds_them_alone() {
     assert_eq!(node.mempool().ids_blocking(), [first.txid()]);
 }
 
-/// A network on which blocks may be 20 s ahead of the clock: 120 at once, where the first of them says the time.
+/// Returns a node with a future time limit of 20 s, which allows about 120 blocks in a row without
+/// backdating.
 fn impatient() -> Node {
     Node::with_spec(ChainSpec {
         name: "unit".into(),
@@ -155,7 +158,7 @@ fn impatient() -> Node {
     })
 }
 
-/// Makes `count` blocks, or as many as there can be, of a caller who wants `more` after them.
+/// Generates up to `count` blocks, announcing that `more` will follow.
 fn generate_within(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
     let wanted = Wanted {
         payout: key_hash(1),
@@ -167,12 +170,13 @@ fn generate_within(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>,
     generate_within_blocking(node.chain.handle(), None, &wanted, &node.clock, &never)
 }
 
-// The chain's time moves on by a second for every six blocks: `quarry mine 50000` once ended in the future, and lost its hashes.
+// Every six blocks advance the median time past by one second. Without backdating, `quarry mine
+// 50000` would hit the future time limit.
 #[test]
 fn many_blocks_at_once_end_in_the_present() {
     let node = impatient();
     let now = (node.clock)();
-    // As the command does it: in parts.
+    // Generate in batches, as `quarry mine` does.
     assert_eq!(generate_within(&node, 300, 700).unwrap().len(), 300);
     assert_eq!(generate_within(&node, 700, 0).unwrap().len(), 700);
     let reader = node.chain.reader();
@@ -183,7 +187,8 @@ fn many_blocks_at_once_end_in_the_present() {
     assert_eq!(time(1), now - 999 / 6);
     assert!((now..now + 5).contains(&time(1000)));
 
-    // There is no room in the past any more. What can be made is, and only then the reason told.
+    // Backdating is no longer possible. The first call returns as many blocks as it can, and only
+    // the next call fails.
     let found = generate_within(&node, 1000, 0).unwrap().len();
     assert!((95..=120).contains(&found), "{found}");
     let refused = generate_within(&node, 1000, 0).unwrap_err();
@@ -195,7 +200,7 @@ fn many_blocks_at_once_end_in_the_present() {
     assert_eq!(generate_within(&node, 1000, 0).unwrap().len(), 60);
 }
 
-// All that follows a block waits for the disk with the last one, which once did not come.
+// Only a batch's final block triggers an fsync, so a batch that ends early needs an explicit one.
 #[test]
 fn what_was_found_before_the_nonces_were_used_up_is_on_the_disk() {
     let chain = TestChain::new().syncing();
@@ -226,7 +231,8 @@ fn generating_can_be_cancelled() {
     );
     let cancelled = GenerateError::Cancelled;
     assert_eq!(result, Err(cancelled.clone()));
-    // Before anything is judged, too, as that is what a tip that keeps moving repeats.
+    // Cancellation is also checked before validation, which is the step that repeats while the tip
+    // keeps changing.
     let invalid = Arc::new(pay(1, &[OutPoint::NULL], &[(2, COIN)]));
     for transactions in [Vec::new(), vec![invalid]] {
         let result = generate_block_blocking(

@@ -1,7 +1,8 @@
-//! The searching threads.
+//! The mining threads.
 //!
-//! Each has a range of extra nonces of its own, so no two ever hash the same header. A thread that finds a block reports it and
-//! waits for new work, which follows at once whatever becomes of the block.
+//! Each thread has a private range of extra nonces, so no two threads hash the same header. A
+//! thread that finds a block reports it and waits for the next template, which the controller
+//! publishes whether or not the block is accepted.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,30 +19,30 @@ use super::template::Template;
 use crate::os::threads::yield_to_others;
 use crate::primitives::BlockHeader;
 
-/// What a thread reports.
+/// A message from a mining thread to the controller.
 #[derive(Debug)]
 pub(super) enum Report {
-    /// A block.
+    /// The thread found a header that meets the target.
     Solved {
         template: Arc<Template>,
         extra_nonce: u64,
         header: BlockHeader,
     },
-    /// The thread's end, at the end or by a panic.
+    /// The thread exited, on shutdown or by a panic.
     Ended,
 }
 
-/// Reports the end of its thread, however it comes.
+/// Sends [`Report::Ended`] when dropped, including during a panic.
 struct EndReport(mpsc::Sender<Report>);
 
 impl Drop for EndReport {
     fn drop(&mut self) {
-        // Without a receiver nobody needs to know.
+        // A send error means that the controller has already exited.
         let _ = self.0.blocking_send(Report::Ended);
     }
 }
 
-/// Starts the searching thread of number `index`.
+/// Spawns mining thread number `index`.
 pub(super) fn start(
     index: u16,
     salt: u32,
@@ -85,7 +86,7 @@ fn run(board: &Board, mut searcher: Searcher, reports: &mpsc::Sender<Report>) {
     }
 }
 
-/// What a thread keeps from one piece of work to the next.
+/// State that a mining thread keeps across templates.
 pub(super) struct Searcher {
     kernel: Kernel,
     chunk: Chunk,
@@ -103,7 +104,8 @@ impl Searcher {
         }
     }
 
-    /// Searches until something is found or the work is no longer current. Returns the extra nonce and the header.
+    /// Mines `work` until it is solved or superseded. Returns the solution's extra nonce and
+    /// header.
     pub(super) fn search(&mut self, board: &Board, work: &Work) -> Option<(u64, BlockHeader)> {
         let template = &work.template;
         loop {

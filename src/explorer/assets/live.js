@@ -1,8 +1,9 @@
-// Reads the page again when something has changed, as long as it is seen. Without it the page is the same, as of its loading.
+// Refreshes the page content on node events while the tab is visible. Without this script the page
+// works the same but is static.
 "use strict";
 (() => {
   const PAUSE = 1000;
-  // "open" comes at the start and after each break: nobody told the page what happened until then.
+  // "open" fires on connecting and on each reconnect, when events may have been missed.
   const NEWS = ["open", "tip", "reorg", "tx_added", "peer_connected", "peer_disconnected", "gap"];
   let timer = null;
   let events = null;
@@ -10,13 +11,14 @@
     timer = null;
     const answer = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
     if (!answer || !answer.ok) return;
-    // A parsed document runs nothing.
+    // DOMParser does not execute scripts.
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     const fresh = page.querySelector("main");
     if (fresh) document.querySelector("main").replaceWith(fresh);
   };
   const soon = () => { timer ??= setTimeout(update, PAUSE); };
-  // A browser has six connections to a server. Hidden pages that kept theirs would leave none for the next page.
+  // Browsers allow six connections per server, so hidden tabs close their event stream to leave
+  // connections for other pages.
   const follow = () => {
     events?.close();
     events = document.hidden ? null : new EventSource("/events");

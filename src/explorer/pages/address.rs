@@ -1,4 +1,4 @@
-//! `/address/{address}`.
+//! `/address/{address}`: an address's balance and transaction history.
 
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ use crate::keys::Address;
 use crate::mempool::AddressDelta;
 use crate::primitives::{COIN, PubkeyHash, Txid};
 
-/// Transactions on one page. The block of each is read.
+/// Transactions per page. Each may require reading a block from disk.
 const BY_PAGE: usize = 25;
-/// Waiting transactions that are listed.
+/// Maximum number of unconfirmed transactions listed.
 const WAITING: usize = 20;
 
-/// `?before=HEIGHT.PLACE`: the transactions before one of the chain. A page is found by it at once, where its number would ask for
-/// all pages before.
+/// `?before=HEIGHT.INDEX`: lists the transactions before the given position in the chain. A cursor
+/// allows a direct seek, whereas a page number would require reading all earlier pages.
 #[derive(Debug, Deserialize)]
 pub(in crate::explorer) struct Before {
     #[serde(default)]
@@ -55,7 +55,7 @@ pub(in crate::explorer) async fn address(
         let delta = site.context.mempool.address_delta_blocking(owner);
         let reader = site.reader();
         let coins = stored(reader.address_sum(&owner))?;
-        // One more than is shown tells whether there are more.
+        // Fetch one extra entry to detect whether there is another page.
         let mut listed = stored(reader.history_before(&owner, before, BY_PAGE + 1))?;
         let has_more = listed.len() > BY_PAGE;
         listed.truncate(BY_PAGE);
@@ -104,7 +104,7 @@ pub(in crate::explorer) async fn address(
     .await
 }
 
-/// What a transaction of the chain changed for an address.
+/// A confirmed transaction's effect on an address's balance, in satoshis.
 struct Movement {
     height: u32,
     time: u32,
@@ -114,7 +114,7 @@ struct Movement {
 }
 
 impl Movement {
-    /// Before the amount by which the balance changed.
+    /// Returns the sign to display before the net amount.
     const fn sign(&self) -> &'static str {
         if self.received < self.spent {
             "−"
@@ -124,14 +124,15 @@ impl Movement {
     }
 }
 
-/// What each of these transactions changed. One whose block has just left the chain is left out.
+/// Computes each listed transaction's effect on `owner`. Skips transactions whose block has just
+/// been disconnected.
 fn movements(
     reader: &ChainReader,
     owner: PubkeyHash,
     listed: &[(u32, u32, Txid)],
 ) -> Result<Vec<Movement>, PageError> {
     let mut movements = Vec::with_capacity(listed.len());
-    // Those of one block follow each other.
+    // Entries of the same block are adjacent, so each block is read once.
     for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {
         let Some((height, ..)) = rows.first() else {
             continue;
@@ -193,7 +194,8 @@ fn waiting(txids: &[Txid]) -> Markup {
     }
 }
 
-/// Sums over a mempool may exceed what one amount can be: coins that move twice count twice.
+/// Formats satoshis as a decimal coin amount. Takes a `u128` because mempool totals can exceed the
+/// `Amount` range: coins that move twice count twice.
 fn coins_text(units: u128) -> String {
     let coin = u128::from(COIN);
     let text = format!("{}.{:08}", units / coin, units % coin);

@@ -1,4 +1,4 @@
-//! `/block/{hash or height}`.
+//! `/block/{hash or height}`: a block's header fields and transactions.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::explorer::format::{count, readable, utc};
 use crate::explorer::site::Site;
 use crate::primitives::{Block, Encode, Transaction, Txid};
 
-/// Transactions on one page.
+/// Transactions per page.
 const BY_PAGE: usize = 50;
 
-/// `?page=N`.
+/// The `?page=N` query parameter, counted from 1.
 #[derive(Debug, Deserialize)]
 pub(in crate::explorer) struct Paging {
     #[serde(default)]
@@ -25,7 +25,7 @@ pub(in crate::explorer) struct Paging {
 }
 
 impl Paging {
-    /// The page asked for among as many as `items` need, and how many those are.
+    /// Returns the requested page number and the page count for `items` items.
     pub(super) fn of(&self, items: usize, by_page: usize) -> Result<(usize, usize), PageError> {
         let pages = items.div_ceil(by_page).max(1);
         match self.page.unwrap_or(1) {
@@ -61,7 +61,7 @@ pub(in crate::explorer) async fn block(
 }
 
 fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, PageError> {
-    // No hash is as short as a height, and no height as long as a hash.
+    // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
         let found = reader
             .hash_at(height)
@@ -153,7 +153,8 @@ fn transactions(
     })
 }
 
-/// To a transaction of the block, which may be nowhere else if that is not in the active chain.
+/// Links to a transaction of this block. For a side-branch block the link includes the block hash,
+/// because the transaction may exist nowhere else.
 fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
     match info.in_active_chain {
         true => tx_link(txid),
@@ -161,7 +162,7 @@ fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
     }
 }
 
-/// The first outputs of a transaction; its own page has all.
+/// Renders a transaction's first few outputs; the transaction page lists more.
 fn first_outputs(tx: &Transaction, version: u8) -> Markup {
     const SHOWN: usize = 3;
     html! {

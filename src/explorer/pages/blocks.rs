@@ -1,4 +1,4 @@
-//! `/blocks`: the active chain, newest first. The first page has the beginning of the same list.
+//! `/blocks`: the active chain, newest block first. The home page shows the start of the same list.
 
 use std::sync::Arc;
 
@@ -14,10 +14,11 @@ use crate::explorer::format::age;
 use crate::explorer::site::Site;
 use crate::primitives::{Block, PubkeyHash};
 
-/// Blocks on one page.
+/// Blocks per page.
 const BY_PAGE: u32 = 50;
 
-/// `?before=HEIGHT`: the blocks below one. So a page stays the same while the chain grows.
+/// `?before=HEIGHT`: lists the blocks below a height, so that a page stays the same as the chain
+/// grows.
 #[derive(Debug, Deserialize)]
 pub(in crate::explorer) struct Before {
     #[serde(default)]
@@ -53,7 +54,8 @@ pub(in crate::explorer) async fn blocks(
     .await
 }
 
-/// The link to what follows `count` blocks from `highest` down, if anything does.
+/// Renders the link to the page after `count` blocks from `highest` down, if there are older
+/// blocks.
 pub(super) fn older(highest: u32, count: u32) -> Markup {
     html! {
         @if let Some(last) = highest.checked_sub(count) {
@@ -62,7 +64,7 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
     }
 }
 
-/// `count` blocks of the active chain from `highest` down.
+/// Renders a table of `count` active-chain blocks from height `highest` down.
 pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Markup, PageError> {
     let lowest = (highest + 1).saturating_sub(count);
     let infos = (lowest..=highest)
@@ -88,7 +90,7 @@ pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Mar
     })
 }
 
-/// Whom the block's coinbase pays first.
+/// Returns the recipient of the block's first coinbase output.
 fn miner(reader: &ChainReader, info: &HeaderInfo) -> Result<Option<PubkeyHash>, PageError> {
     let Some(bytes) = stored(reader.raw_block(&info.hash))? else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! What a page says when it cannot be shown.
+//! Error pages.
 
 use std::fmt::Display;
 
@@ -8,7 +8,7 @@ use maud::html;
 
 use super::layout::{self, Page};
 
-/// A status and a sentence.
+/// An HTTP error status and a message for the visitor.
 #[derive(Debug)]
 pub(in crate::explorer) struct PageError {
     status: StatusCode,
@@ -16,7 +16,7 @@ pub(in crate::explorer) struct PageError {
 }
 
 impl PageError {
-    /// The request makes no sense.
+    /// 400: the request is malformed.
     pub(super) fn bad_request(sentence: impl Into<String>) -> Self {
         Self {
             status: StatusCode::BAD_REQUEST,
@@ -24,7 +24,7 @@ impl PageError {
         }
     }
 
-    /// What is asked for does not exist.
+    /// 404: the requested item does not exist.
     pub(super) fn not_found(sentence: impl Into<String>) -> Self {
         Self {
             status: StatusCode::NOT_FOUND,
@@ -32,7 +32,7 @@ impl PageError {
         }
     }
 
-    /// Too many pages are being made.
+    /// 503: too many pages are being rendered concurrently.
     pub(in crate::explorer) fn busy() -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
@@ -40,7 +40,7 @@ impl PageError {
         }
     }
 
-    /// Our own fault. The details are for the log.
+    /// 500: an internal error. The details are logged and not shown to the visitor.
     pub(in crate::explorer) fn internal(error: &impl Display) -> Self {
         tracing::error!(%error, "an explorer page failed");
         Self {
@@ -50,7 +50,7 @@ impl PageError {
     }
 }
 
-/// Failures of the disk become [`PageError::internal`].
+/// Maps a storage error to [`PageError::internal`].
 pub(super) fn stored<T, E: Display>(result: Result<T, E>) -> Result<T, PageError> {
     result.map_err(|error| PageError::internal(&error))
 }
@@ -73,7 +73,7 @@ impl IntoResponse for PageError {
     }
 }
 
-/// For every path that leads nowhere.
+/// Fallback handler for unknown paths.
 pub(in crate::explorer) async fn unknown() -> PageError {
     PageError::not_found(
         "There is no page here; the search above takes a height, a hash or an address.",

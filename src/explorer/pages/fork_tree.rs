@@ -1,4 +1,5 @@
-//! The latest blocks of all branches, drawn as a picture: the active chain is the lowest row, time goes to the right.
+//! An SVG diagram of the recent blocks of all branches. The active chain is the bottom row, and
+//! height increases to the right.
 
 use std::collections::HashMap;
 
@@ -7,13 +8,14 @@ use maud::{Markup, html};
 use crate::chain::{ChainReader, HeaderInfo, TipStatus};
 use crate::primitives::BlockHash;
 
-/// Heights shown below the active tip, itself included.
+/// Number of heights shown, up to and including the active tip.
 const SPAN: u32 = 30;
-/// Heights shown above it: branches of headers whose bodies are missing.
+/// Number of heights shown above the active tip, for branches whose blocks are not downloaded yet.
 const AHEAD: u32 = 6;
-/// Branches shown at most, the highest first; bounds the work on a chain under attack.
+/// Maximum number of branches shown, highest first. Bounds the work if an attacker creates many
+/// forks.
 const MAX_BRANCHES: usize = 24;
-/// Distance between heights and between rows, in units of the picture.
+/// Spacing between heights and between rows, in SVG units.
 const STEP: u32 = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +35,7 @@ struct Node {
     kind: Kind,
 }
 
-/// What is drawn.
+/// The blocks to draw, with their rows assigned.
 pub(super) struct ForkTree {
     nodes: Vec<Node>,
     low: u32,
@@ -41,7 +43,7 @@ pub(super) struct ForkTree {
 }
 
 impl ForkTree {
-    /// The tree as it is now.
+    /// Builds the tree from the current block index.
     pub(super) fn of(reader: &ChainReader) -> Self {
         let tip = reader.tip();
         let low = tip.height.saturating_sub(SPAN - 1);
@@ -97,7 +99,7 @@ impl ForkTree {
             else {
                 break;
             };
-            // A branch far ahead is walked for as long as it is drawn, not for ever.
+            // Skip branches that extend far above the displayed range, to bound the walk.
             if info.height > highest.saturating_add(SPAN) {
                 return;
             }
@@ -124,7 +126,7 @@ impl ForkTree {
         }
     }
 
-    /// The lowest row with nothing between these heights.
+    /// Returns the lowest side-branch row that is empty between the heights `from` and `to`.
     fn free_row(&self, from: u32, to: u32) -> u32 {
         let is_free = |row: &u32| {
             !self
@@ -135,7 +137,7 @@ impl ForkTree {
         (1..).find(is_free).unwrap_or(1)
     }
 
-    /// The picture.
+    /// Renders the tree as SVG.
     pub(super) fn draw(&self) -> Markup {
         let places: HashMap<BlockHash, (u32, u32)> = self
             .nodes
@@ -168,7 +170,7 @@ impl ForkTree {
         }
     }
 
-    /// What the colours mean.
+    /// Renders the colour legend.
     pub(super) fn legend() -> Markup {
         html! {
             p.legend {
@@ -179,13 +181,15 @@ impl ForkTree {
         }
     }
 
-    /// Right of the first height, and up from the lowest row.
+    /// Returns a block's coordinates: x from the lowest height shown, and y upwards from the bottom
+    /// row.
     fn place(&self, height: u32, row: u32) -> (u32, u32) {
         ((height - self.low) * STEP + STEP / 2, row * STEP)
     }
 }
 
-/// What a block beside the active chain is: the end of its branch may be something else.
+/// Classifies a block outside the active chain by its own status, which may differ from that of its
+/// branch's tip.
 const fn kind(info: &HeaderInfo) -> Kind {
     match info.tx_count {
         _ if info.is_invalid => Kind::Invalid,

@@ -1,4 +1,4 @@
-//! `/`: the tip, the forks, the latest reorganisations and blocks, what waits.
+//! `/`: node status, the fork tree, recent reorgs and blocks, and the top of the mempool.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ use crate::explorer::site::Site;
 use crate::mempool::MempoolInfo;
 use crate::primitives::Txid;
 
-/// Blocks in the list.
+/// Number of recent blocks listed.
 const RECENT: u32 = 15;
-/// Waiting transactions in the list.
+/// Number of mempool transactions listed.
 const WAITING: usize = 10;
 
 pub(in crate::explorer) async fn home(
@@ -89,7 +89,7 @@ fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
     }
 }
 
-/// When the chain went over to another branch, newest first.
+/// Renders the table of recent reorgs, newest first.
 fn reorganisations(reorgs: &[Reorg]) -> Markup {
     html! {
         h2 { "Reorganisations" }

@@ -1,4 +1,4 @@
-//! What all pages share.
+//! The HTML page frame, and link and formatting helpers shared by all pages.
 
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
@@ -6,15 +6,15 @@ use maud::{DOCTYPE, Markup, html};
 use crate::keys::Address;
 use crate::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 
-/// One page.
+/// Page metadata.
 pub(super) struct Page<'a> {
-    /// What the window says.
+    /// The document title.
     pub(super) title: &'a str,
-    /// Whether it follows the chain.
+    /// Whether the page refreshes itself on node events.
     pub(super) is_live: bool,
 }
 
-/// The whole document. Everything that is put into it is escaped by maud.
+/// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
 pub(super) fn page(page: &Page<'_>, body: &Markup) -> Html<String> {
     let document = html! {
         (DOCTYPE)
@@ -42,7 +42,7 @@ pub(super) fn page(page: &Page<'_>, body: &Markup) -> Html<String> {
     Html(document.into_string())
 }
 
-/// Links to other pages of the same list, which is in an order of its own: `path?page=N`, counted from 1.
+/// Renders previous and next links of the form `path?page=N`, counted from 1.
 pub(super) fn pager(path: &str, page: usize, pages: usize) -> Markup {
     html! {
         @if pages > 1 {
@@ -63,7 +63,8 @@ pub(super) fn block_link(hash: &BlockHash) -> Markup {
     html! { a href={ "/block/" (hash) } { (hash) } }
 }
 
-/// The end of a hash, since its beginning is zeros; all of it where one points at it.
+/// Links to a block by the end of its hash, because the start is mostly zeros. The tooltip shows
+/// the full hash.
 pub(super) fn short_block_link(hash: &BlockHash) -> Markup {
     const SHOWN: usize = 12;
     let text = hash.to_string();
@@ -80,7 +81,8 @@ pub(super) fn address_link(hash: PubkeyHash, version: u8) -> Markup {
     html! { a href={ "/address/" (address) } { (address) } }
 }
 
-/// An output's value. Blocks that were never connected may hold values that are none.
+/// Formats an output value. Blocks that were never connected may contain out-of-range values, which
+/// are shown in satoshis.
 pub(super) fn value(value: UncheckedAmount) -> String {
     value.check().map_or_else(
         |_| format!("{} base units", value.0),
@@ -88,7 +90,7 @@ pub(super) fn value(value: UncheckedAmount) -> String {
     )
 }
 
-/// What a visitor typed, short enough to be shown.
+/// Truncates user input for display in an error message.
 pub(super) fn shown(text: &str) -> String {
     text.chars().take(80).collect()
 }

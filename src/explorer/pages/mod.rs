@@ -1,4 +1,4 @@
-//! The pages.
+//! The explorer's HTML pages, one module per route, and their shared helpers.
 
 mod address;
 mod block;

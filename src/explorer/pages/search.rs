@@ -1,4 +1,4 @@
-//! `/search?q=`: leads to the page of a height, hash or address.
+//! `/search?q=`: redirects to the page for a height, block hash, txid or address.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use crate::explorer::site::Site;
 use crate::keys::Address;
 use crate::primitives::{BlockHash, Txid};
 
-/// `?q=TEXT`.
+/// The `?q=TEXT` query parameter.
 #[derive(Debug, Deserialize)]
 pub(in crate::explorer) struct Search {
     #[serde(default)]
     q: String,
 }
 
-/// Redirects go to values that were read and written again, never to the text itself.
+/// Handles a search. Redirect targets are built from parsed values, never from the raw query text.
 pub(in crate::explorer) async fn search(
     State(site): State<Arc<Site>>,
     Query(Search { q }): Query<Search>,

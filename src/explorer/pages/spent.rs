@@ -1,17 +1,17 @@
-//! What the transactions of a block spent.
+//! Looks up the coins spent by a block's transactions in its undo data.
 
 use super::error::{PageError, stored};
 use crate::chain::ChainReader;
 use crate::primitives::{Block, BlockHash, Coin, Transaction};
 
-/// A block of the active chain and the coins that it spent.
+/// An active-chain block and the coins that it spent.
 pub(super) struct Opened {
     pub(super) block: Block,
     spent: Vec<Coin>,
 }
 
 impl Opened {
-    /// Reads both; `None` if the block is not stored.
+    /// Reads a block and its undo data. Returns `None` if the block is not stored.
     pub(super) fn read(reader: &ChainReader, hash: &BlockHash) -> Result<Option<Self>, PageError> {
         let undo = stored(reader.undo(hash))?;
         let block = stored(reader.block(hash))?;
@@ -21,14 +21,14 @@ impl Opened {
         }))
     }
 
-    /// The coins that the transaction at a place spent, in the order of its inputs; none of a coinbase, and none where the block
-    /// has just left the active chain.
+    /// Returns the coins spent by the transaction at `index`, in input order. The result is empty
+    /// for the coinbase, and if the block has just been disconnected.
     pub(super) fn spent_by(&self, place: usize) -> &[Coin] {
         let transactions = &self.block.transactions;
         if place == 0 || place >= transactions.len() {
             return &[];
         }
-        // Undo data has the coins of all transactions but the coinbase, in block order.
+        // Undo data lists the spent coins of all non-coinbase transactions in block order.
         let inputs = |tx: &Transaction| tx.inputs.len();
         let start: usize = transactions[1..place].iter().map(inputs).sum();
         let count = inputs(&transactions[place]);

@@ -1,4 +1,4 @@
-//! `/tx/{txid}`.
+//! `/tx/{txid}`: a transaction's status, inputs and outputs.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -18,25 +18,26 @@ use crate::explorer::format::{count, readable};
 use crate::explorer::site::Site;
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, coins_of};
 
-/// Inputs and outputs that are listed; a transaction of the largest size has thousands.
+/// Maximum number of inputs, and of outputs, listed. The largest transactions have thousands.
 const LISTED: usize = 200;
 
-/// `?block=HASH`: a block beside the active chain, in which it is looked for if it is nowhere else.
+/// `?block=HASH`: a side-branch block to search if the transaction is in neither the mempool nor
+/// the active chain.
 #[derive(Debug, Deserialize)]
 pub(in crate::explorer) struct Beside {
     #[serde(default)]
     block: Option<BlockHash>,
 }
 
-/// A transaction and what is known of it.
+/// A transaction with its location and spent coins.
 struct Found {
     tx: Transaction,
     place: Place,
-    /// The coins that it spends, where they are known.
+    /// The coin spent by each input, if known.
     spent: Vec<Option<Coin>>,
 }
 
-/// Where a transaction is: in the mempool, or in a block, at a height.
+/// A transaction's location: the mempool, or a block given by hash and height.
 #[derive(Debug, Clone, Copy)]
 enum Place {
     Mempool,
@@ -44,17 +45,17 @@ enum Place {
     SideBranch(BlockHash, u32),
 }
 
-/// What has become of an output.
+/// The spend status of a transaction output.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
     Unspent,
-    /// Nothing: its transaction is on a side branch.
+    /// The output's transaction is only in a side-branch block.
     Undone,
-    /// Never spent: it is no coin, as that of the first block of `regtest`.
+    /// The output is not P2PKH and never enters the UTXO set, like the `regtest` genesis output.
     Lost,
-    /// By a transaction of the chain.
+    /// Spent by a confirmed transaction.
     Spent,
-    /// By one that waits.
+    /// Spent by the given mempool transaction.
     Claimed(Txid),
 }
 
@@ -139,8 +140,8 @@ fn on_side_branch(site: &Site, txid: &Txid, hash: &BlockHash) -> Result<Option<F
     }))
 }
 
-/// The coins that a transaction outside of the chain spends, as far as they are listed: those of the chain, where another may have
-/// spent them, and of transactions that wait.
+/// Looks up the coins spent by an unconfirmed or side-branch transaction. For a listed input that
+/// is not in the UTXO set, falls back to the parent transaction in the mempool or the chain.
 fn spent_coins(site: &Site, tx: &Transaction) -> Result<Vec<Option<Coin>>, PageError> {
     let outpoints = tx.inputs.iter().map(|input| input.previous_output);
     let outpoints: Vec<OutPoint> = outpoints.collect();
@@ -163,12 +164,12 @@ fn outputs_of(site: &Site, txid: Txid) -> Result<HashMap<OutPoint, Coin>, PageEr
         Some(tx) => Some((*tx).clone()),
         None => stored(site.reader().transaction(&txid))?.map(|found| found.tx),
     };
-    // Of where they come from nothing is shown.
+    // The height and the coinbase flag are placeholders; the page shows neither.
     let coins = tx.iter().flat_map(|tx| coins_of(tx, txid, 0, false));
     Ok(coins.collect())
 }
 
-/// What has become of the outputs that are listed.
+/// Returns the spend status of each listed output.
 fn fates(site: &Site, txid: &Txid, found: &Found) -> Result<Vec<Fate>, PageError> {
     let listed = (0..).zip(found.tx.outputs.iter().take(LISTED));
     let outpoints: Vec<OutPoint> = listed
@@ -176,7 +177,7 @@ fn fates(site: &Site, txid: &Txid, found: &Found) -> Result<Vec<Fate>, PageError
         .collect();
     let coins = stored(site.reader().coins(&outpoints))?;
     let claims = site.context.mempool.spenders_blocking(outpoints);
-    // A mempool that has stopped answers with nothing.
+    // A stopped mempool returns an empty list, so pad it with `None`.
     let claims = claims.into_iter().chain(iter::repeat(None));
     let outputs = found.tx.outputs.iter().zip(&coins).zip(claims);
     let fates = outputs.map(|((output, coin), claim)| match claim {

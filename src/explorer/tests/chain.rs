@@ -1,4 +1,4 @@
-//! What the pages tell of blocks, forks and money.
+//! Tests of how the pages present blocks, forks and transactions.
 
 use std::thread::sleep;
 use std::time::Instant;
@@ -7,7 +7,7 @@ use super::*;
 use crate::primitives::{OutPoint, Txid};
 
 /// ```text
-/// 0 - 1 - 2 - 3         left
+/// 0 - 1 - 2 - 3         disconnected
 ///       \ 2' - 3' - 4'
 /// ```
 #[test]
@@ -24,7 +24,7 @@ fn a_reorganisation_is_on_the_first_page() {
     let short = |hash: String| format!("title=\"{hash}\">…{}</a>", &hash[52..]);
     let begin = Instant::now();
     let page = loop {
-        // It is noted a moment after it has happened.
+        // The counting task records the reorg asynchronously.
         let page = site.page("/");
         if page.contains("Blocks out") {
             break page;
@@ -74,7 +74,8 @@ fn all_blocks_are_listed_page_by_page_with_their_miners() {
     }
 }
 
-/// The first output of a payment is spent, the second is being spent, the third is not.
+/// The first output is spent in a block, the second is spent in the mempool, and the third is
+/// unspent.
 #[test]
 fn outputs_and_histories_say_where_the_money_is() {
     let site = Site::new();
@@ -125,7 +126,7 @@ fn outputs_and_histories_say_where_the_money_is() {
     assert_eq!(page.matches(" UTC</td>").count(), 2);
 }
 
-/// Its fee and its payer were once not known: they follow from a transaction that waits too.
+/// The fee and the input address must be derived from the parent transaction in the mempool.
 #[test]
 fn a_payment_from_one_that_waits_is_told_whole() {
     let site = Site::new();
@@ -144,7 +145,8 @@ fn a_payment_from_one_that_waits_is_told_whole() {
     assert!(is_whole && !page.contains("not known"), "{page}");
 }
 
-/// Bitcoin's first blocks pay to a key, so that nobody can spend it here. The page said that somebody had.
+/// The genesis output is P2PK, as in Bitcoin, so it never enters the UTXO set. The page must not
+/// show it as spent.
 #[test]
 fn the_first_block_pays_what_nobody_can_spend() {
     let site = Site::new();
@@ -179,7 +181,8 @@ fn each_block_of_a_branch_is_drawn_as_what_it_is() {
     }
 }
 
-/// A coin is spent in two branches, and the payment in the one that is left is nowhere else: no link led to it.
+/// A coin is double-spent across two branches. The losing transaction exists only in its stale
+/// block, whose page must link to it.
 #[test]
 fn a_payment_that_was_undone_is_found_by_its_block() {
     let site = Site::new();

@@ -1,4 +1,4 @@
-//! The explorer on a loopback socket, over a chain in a temporary folder.
+//! Tests of the explorer over a loopback socket, with a chain in a temporary directory.
 
 mod chain;
 
@@ -22,7 +22,7 @@ use crate::network::sync::SyncState;
 use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
 use crate::primitives::{COIN, Script};
 
-/// How long a test waits for what must come; only a broken build needs that long.
+/// Timeout for events that must happen; generous enough that only a bug reaches it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Site {
@@ -70,7 +70,7 @@ impl Site {
         }
     }
 
-    /// A page that must be there, with all security headers.
+    /// Fetches a page and asserts that it has status 200 and all security headers.
     fn page(&self, path: &str) -> String {
         let answer = get(self.address, path);
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
@@ -100,7 +100,7 @@ fn assert_safe(answer: &Answer) {
 }
 
 /// ```text
-/// 0 - 1 - 2 - 3      3 pays a transaction
+/// 0 - 1 - 2 - 3      3 contains a transaction
 ///       \ 2'
 /// ```
 #[test]
@@ -223,7 +223,7 @@ fn r09_what_is_not_there_gets_a_sentence() {
     assert_eq!(rebound.status, 403);
 }
 
-/// A miner may write anything into a coinbase; on a page it is text.
+/// A miner can put arbitrary bytes in a coinbase; pages must render them as plain text.
 #[test]
 fn r08_hostile_coinbase_text_is_inert() {
     let site = Site::new();
@@ -328,7 +328,7 @@ fn what_the_network_counts_is_in_the_metrics() {
     has("quarry_network_silent_links_total 3");
 }
 
-/// A connection on which no wait is without an end.
+/// Opens a connection with a read timeout.
 fn connect(site: &Site) -> TcpStream {
     let stream = TcpStream::connect(site.address).expect("the server listens");
     stream
@@ -337,7 +337,7 @@ fn connect(site: &Site) -> TcpStream {
     stream
 }
 
-/// Reads messages until one of this event.
+/// Reads the event stream up to the first event named `until`.
 fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
     let mut stream = connect(site);
     stream
@@ -347,7 +347,7 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
     let begin = Instant::now();
     for line in BufReader::new(stream).lines() {
         let line = line.expect("the event comes in time");
-        // Comments come on and on.
+        // Keep-alive comments reset the read timeout, so check the total time too.
         assert!(begin.elapsed() < PATIENCE, "not in time: {until}");
         let is_last = line == format!("event: {until}");
         lines.push(line);
@@ -387,14 +387,16 @@ fn events_are_numbered_and_can_be_resumed() {
     assert!(ids(&rest).iter().all(|(other, _)| *other == run));
     let asked = follow(&site, &format!("/events?from={run}-0"), "", "tip");
     assert_eq!(ids(&asked)[0], (run.clone(), 0));
-    // Numbers that do not exist yet, and those of another run of the node, even if they do.
+    // IDs from the future, and IDs from another run even if their number exists, produce a gap
+    // event.
     assert!(resume(&format!("{run}-999999"), "gap").len() > 1);
     assert!(resume("0123456789abcdef-0", "gap").len() > 1);
     assert!(follow(&site, "/events?from=0123456789abcdef-0", "", "gap").len() > 1);
     assert_eq!(get(site.address, "/events?from=x").status, 400);
 }
 
-/// More than there are connections: some follow the events, the others were refused that and idle.
+/// Opens more connections than the server allows. Some subscribe to events; the rest are rejected
+/// and stay idle.
 #[test]
 fn followers_and_idle_connections_leave_room_for_health_checks() {
     allow_many_connections();

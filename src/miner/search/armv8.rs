@@ -1,7 +1,7 @@
-//! The kernel for the SHA-2 extension of ARMv8.
+//! SHA-256d kernel for the ARMv8 SHA-2 extension.
 //!
-//! A state is two vectors, from the lowest word: A B C D and E F G H. For each there is an instruction that makes of both what it
-//! is four rounds later.
+//! The state is two vectors, lowest word first: A B C D and E F G H. `sha256h` and `sha256h2` each
+//! take both vectors and advance one of them by four rounds.
 
 use std::arch::aarch64::{
     uint32x4_t, vaddq_u32, vcombine_u32, vcreate_u32, vgetq_lane_u32, vsha256h2q_u32,
@@ -59,7 +59,7 @@ fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
     }
 }
 
-/// The `e` of round 60 is the `h` of round 63.
+/// Returns the final `h` (round 63), which equals `e` after round 60.
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn top_word(x: Vector, y: Vector, sums: Vector) -> u32 {
@@ -68,18 +68,19 @@ fn top_word(x: Vector, y: Vector, sums: Vector) -> u32 {
 
 define_scan_batches!(#[target_feature(enable = "neon,sha2")]);
 
-/// Whether this processor has what the kernel needs.
+/// Returns whether the CPU supports this kernel.
 pub(super) fn is_available() -> bool {
     is_aarch64_feature_detected!("neon") && is_aarch64_feature_detected!("sha2")
 }
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 ///
 /// # Panics
-/// Where [`is_available`] is false.
+/// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a function of a processor's features")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     assert!(is_available(), "the processor has NEON and SHA-2");
-    // SAFETY: the features that the function is compiled for were found just now; it has no other condition.
+    // SAFETY: `scan_batches` requires only the NEON and SHA-2 target features, which the assertion
+    // above has checked.
     unsafe { scan_batches(prepared, range, judge) }
 }

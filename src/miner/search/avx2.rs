@@ -1,6 +1,6 @@
-//! The kernel for AVX2: eight nonces at once.
+//! SHA-256d kernel for AVX2, hashing eight nonces in parallel.
 //!
-//! AVX2 has no rotation: each is two shifts, put together.
+//! AVX2 has no rotate instruction, so each rotation is two shifts and an OR.
 
 use std::arch::x86_64::{
     __m256i, _mm256_add_epi32, _mm256_and_si256, _mm256_castsi256_ps, _mm256_cmpeq_epi32,
@@ -15,10 +15,10 @@ use super::rounds::{define_scan_batches, eight_times};
 
 type V = __m256i;
 
-/// Nonces at once.
+/// Number of nonces hashed in parallel.
 const LANES: u32 = 8;
 
-/// Defines functions on vectors with the features of this kernel.
+/// Defines vector functions compiled with this kernel's target features.
 macro_rules! vector_functions {
     ($($name:ident($($operand:ident),*) = $value:expr;)*) => {$(
         #[target_feature(enable = "avx2")]
@@ -40,7 +40,7 @@ vector_functions! {
     maj(a, b, c) = xor(b, _mm256_and_si256(xor(a, b), xor(b, c)));
 }
 
-/// Rotates right by `R`, which is left by `L`.
+/// Rotates each word right by `R` bits. `L` must be 32 − `R`.
 #[target_feature(enable = "avx2")]
 #[inline]
 fn rotate<const R: i32, const L: i32>(x: V) -> V {
@@ -54,7 +54,7 @@ fn splat(word: u32) -> V {
     _mm256_set1_epi32(word.cast_signed())
 }
 
-/// Reverses the bytes of each word.
+/// Reverses the byte order of each word.
 #[target_feature(enable = "avx2")]
 #[inline]
 fn swap_bytes(words: V) -> V {
@@ -63,14 +63,14 @@ fn swap_bytes(words: V) -> V {
     _mm256_shuffle_epi8(words, _mm256_setr_epi32(a, b, c, d, a, b, c, d))
 }
 
-/// The numbers of the lanes.
+/// Returns a vector in which each lane holds its own index.
 #[target_feature(enable = "avx2")]
 #[inline]
 fn first_lanes() -> V {
     _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7)
 }
 
-/// The lanes whose words are at most those of `top`, as bits.
+/// Returns a bitmask of the lanes in which `words` is less than or equal to `top`.
 #[target_feature(enable = "avx2")]
 #[inline]
 fn at_most(words: V, top: V) -> u32 {
@@ -80,18 +80,19 @@ fn at_most(words: V, top: V) -> u32 {
 
 define_scan_batches!(#[target_feature(enable = "avx2")]);
 
-/// Whether this processor has what the kernel needs.
+/// Returns whether the CPU supports this kernel.
 pub(super) fn is_available() -> bool {
     is_x86_feature_detected!("avx2")
 }
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 ///
 /// # Panics
-/// Where [`is_available`] is false.
+/// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a function of a processor's feature")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     assert!(is_available(), "the processor has AVX2");
-    // SAFETY: the feature that the function is compiled for was found just now; it has no other condition.
+    // SAFETY: `scan_batches` requires only the AVX2 target feature, which the assertion above has
+    // checked.
     unsafe { scan_batches(prepared, range, judge) }
 }

@@ -1,7 +1,7 @@
-//! The kernel for AVX-512 (F and BW): 32 nonces at once, in pairs of vectors.
+//! SHA-256d kernel for AVX-512 (F and BW), hashing 32 nonces in parallel in pairs of vectors.
 //!
-//! The two of a pair take turns, so that one can go on while the other waits for a result. Each rotation is one instruction
-//! (`vprord`), and so is each function of three operands, bit by bit (`vpternlogd`).
+//! The two vectors of a pair are interleaved to hide instruction latency. Each rotation is one
+//! instruction (`vprord`), as is each three-operand bitwise function (`vpternlogd`).
 
 use std::arch::x86_64::{
     __m512i, _mm512_add_epi32, _mm512_cmple_epu32_mask, _mm512_ror_epi32, _mm512_set1_epi32,
@@ -14,14 +14,15 @@ use super::kernel::{Judge, Verdict};
 use super::prepared::{self as scalar, HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 use super::rounds::{define_scan_batches, eight_times};
 
-/// Sixteen words, and sixteen more.
+/// A pair of vectors with sixteen words each.
 #[derive(Clone, Copy)]
 struct V(__m512i, __m512i);
 
-/// Nonces at once.
+/// Number of nonces hashed in parallel.
 const LANES: u32 = 32;
 
-/// Defines functions on single vectors with the features of this kernel, and those of the same names on pairs.
+/// Defines each function twice with this kernel's target features: on single vectors (in module
+/// `single`) and on pairs.
 macro_rules! vector_functions {
     ($($name:ident($($operand:ident),*) = $value:expr;)*) => {
         mod single {
@@ -44,7 +45,7 @@ macro_rules! vector_functions {
     };
 }
 
-// The constants of the three-operand functions are their truth tables: bit 4a + 2b + c is the value for a, b, c.
+// The `vpternlogd` immediates are truth tables: bit 4a + 2b + c is the result for inputs a, b, c.
 vector_functions! {
     add(a, b) = _mm512_add_epi32(a, b);
     ch(e, f, g) = _mm512_ternarylogic_epi32::<0b1100_1010>(e, f, g);
@@ -53,7 +54,7 @@ vector_functions! {
     big1(x) = xor(_mm512_ror_epi32::<6>(x), _mm512_ror_epi32::<11>(x), _mm512_ror_epi32::<25>(x));
     small0(x) = xor(_mm512_ror_epi32::<7>(x), _mm512_ror_epi32::<18>(x), _mm512_srli_epi32::<3>(x));
     small1(x) = xor(_mm512_ror_epi32::<17>(x), _mm512_ror_epi32::<19>(x), _mm512_srli_epi32::<10>(x));
-    // From the last byte to the first, in each word.
+    // Reverses the byte order of each word.
     swap_bytes(x) = _mm512_shuffle_epi8(x, _mm512_set4_epi32(0x0c0d_0e0f, 0x0809_0a0b, 0x0405_0607, 0x0001_0203));
 }
 
@@ -70,7 +71,7 @@ fn splat(word: u32) -> V {
     V(vector, vector)
 }
 
-/// The numbers of the lanes.
+/// Returns a vector pair in which each lane holds its own index.
 #[target_feature(enable = "avx512f,avx512bw")]
 #[inline]
 fn first_lanes() -> V {
@@ -78,7 +79,7 @@ fn first_lanes() -> V {
     V(lanes, _mm512_add_epi32(lanes, _mm512_set1_epi32(16)))
 }
 
-/// The lanes whose words are at most those of `top`, as bits.
+/// Returns a bitmask of the lanes in which `words` is less than or equal to `top`.
 #[target_feature(enable = "avx512f,avx512bw")]
 #[inline]
 fn at_most(words: V, top: V) -> u32 {
@@ -89,18 +90,19 @@ fn at_most(words: V, top: V) -> u32 {
 
 define_scan_batches!(#[target_feature(enable = "avx512f,avx512bw")]);
 
-/// Whether this processor has what the kernel needs.
+/// Returns whether the CPU supports this kernel.
 pub(super) fn is_available() -> bool {
     is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512bw")
 }
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 ///
 /// # Panics
-/// Where [`is_available`] is false.
+/// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a function of a processor's features")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     assert!(is_available(), "the processor has AVX-512 F and BW");
-    // SAFETY: the features that the function is compiled for were found just now; it has no other condition.
+    // SAFETY: `scan_batches` requires only the AVX-512 F and BW target features, which the
+    // assertion above has checked.
     unsafe { scan_batches(prepared, range, judge) }
 }

@@ -1,6 +1,8 @@
-//! The kernel of the `sha2` crate: two whole compressions a hash, on whatever the crate knows about the processor.
+//! SHA-256d kernel built on the `sha2` crate: two full compressions per hash, with whatever
+//! hardware acceleration the crate detects.
 //!
-//! What the others are checked against and measured by, and the one for processors whose SHA instructions have no kernel here.
+//! It is the reference for testing and benchmarking the other kernels, and the fallback for CPUs
+//! whose SHA instructions have no dedicated kernel.
 
 use sha2::block_api::compress256;
 
@@ -8,7 +10,7 @@ use super::SearchRange;
 use super::kernel::{Judge, Verdict};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, PAD, Prepared};
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     let mut inner = [0; 64];
     let [a, b, c] = prepared.tail;
@@ -33,7 +35,7 @@ pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_
     Verdict::Continue(())
 }
 
-/// Writes words as bytes to the front of `out`.
+/// Writes `words` in big-endian order to the start of `out`.
 fn write(words: &[u32], out: &mut [u8]) {
     for (word, bytes) in words.iter().zip(out.chunks_exact_mut(4)) {
         bytes.copy_from_slice(&word.to_be_bytes());

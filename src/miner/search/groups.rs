@@ -1,30 +1,30 @@
-//! The hashes of the kernels with instructions for several rounds, written once for all of them.
+//! Double SHA-256 shared by the kernels that use hardware SHA instructions (`sha_ni`, `armv8`).
 //!
-//! Such instructions take longer to finish than until the next can begin, so four versions of a header go side by side. The words
-//! of the schedule are in groups of four, the first one lowest.
+//! Four versions of the header are interleaved to hide the latency of these instructions. The
+//! message schedule is processed in groups of four words, with the first word in the lowest lane.
 //!
-//! A kernel defines a type `Vector` of four words, `PerVersion` (an array of `AT_ONCE` vectors), and these functions, from which
-//! [`define_scan_batches`] makes `scan_batches`:
+//! A kernel defines the types `Vector` (four words) and `PerVersion` (`INTERLEAVE` vectors) and the
+//! functions below. [`define_scan_batches`] generates `scan_batches` from them.
 //!
-//! | function | what it does |
+//! | Function | Purpose |
 //! |---|---|
-//! | `vector`, `add` | makes a vector of four words; adds two, word by word |
-//! | `packed`, `unpacked` | makes of a state the two vectors that the instructions take, and of these the two halves of the state |
-//! | `next` | makes of four groups, the oldest first, the one that follows |
-//! | `rounds` | goes through four rounds with the sums of their constants and words |
-//! | `top_word` | makes of the state after 60 rounds and the next sums the last word of the hash, but for the addition of the initial state |
+//! | `vector`, `add` | builds a vector from four words; adds two vectors lane by lane |
+//! | `packed`, `unpacked` | converts a state to and from the instructions' register layout |
+//! | `next` | computes the next schedule group from the previous four, oldest first |
+//! | `rounds` | runs four rounds, given their K + W sums |
+//! | `top_word` | computes the final `h` from the state after 60 rounds and the next K + W sums |
 
-/// Versions side by side.
+/// Number of header versions hashed in an interleaved batch.
 pub(super) const AT_ONCE: usize = 4;
 
-/// Defines `scan_batches` with the given attributes; see the module.
+/// Defines `scan_batches` and its helpers with the given attributes; see the module documentation.
 macro_rules! define_scan_batches {
     ($(#[$attribute:meta])*) => {
-        /// Some versions of a header, as the instructions take them.
+        /// Precomputed states of one batch of header versions, loaded into vectors.
         struct Start {
-            /// The states after round 3.
+            /// The states after round 3, in the instructions' register layout.
             states: (PerVersion, PerVersion),
-            /// The halves of the midstates.
+            /// The midstates, split into A B C D and E F G H.
             midstates: (PerVersion, PerVersion),
         }
 
@@ -42,7 +42,7 @@ macro_rules! define_scan_batches {
             }
         }
 
-        /// The constants of rounds 4 `group` to 4 `group` + 3.
+        /// Returns the round constants K for rounds `4 * group` to `4 * group + 3`.
         $(#[$attribute])*
         #[inline]
         fn constants(group: usize) -> Vector {
@@ -50,7 +50,7 @@ macro_rules! define_scan_batches {
             vector(GROUPS[group])
         }
 
-        /// The sums of constants and words for the rounds of the inner hash.
+        /// Computes the K + W sums for all rounds of the inner hash's second block.
         $(#[$attribute])*
         #[inline]
         fn inner_sums(prepared: &Prepared, nonce: u32) -> [Vector; 16] {
@@ -69,7 +69,7 @@ macro_rules! define_scan_batches {
             sums
         }
 
-        /// Makes of four groups the one that follows; it takes the place of the oldest.
+        /// Computes the next schedule group from the previous four, overwriting the oldest (`a`).
         $(#[$attribute])*
         #[inline]
         fn extend(a: &mut PerVersion, b: &PerVersion, c: &PerVersion, d: &PerVersion) {
@@ -78,7 +78,7 @@ macro_rules! define_scan_batches {
             }
         }
 
-        /// The sums of a group of words and its constants.
+        /// Adds the round constants of `group` to its schedule words.
         $(#[$attribute])*
         #[inline]
         fn sums(group: usize, words: &PerVersion) -> PerVersion {
@@ -89,8 +89,8 @@ macro_rules! define_scan_batches {
             sums
         }
 
-        /// Goes through the rounds of the last of four groups and of the three that follow, of which `GROUP` is the first; in
-        /// place of the four are then the next four.
+        /// Runs the 16 rounds of schedule groups `GROUP - 1` to `GROUP + 2`. On entry the array
+        /// holds the four groups before `GROUP`; on return it holds the next four.
         $(#[$attribute])*
         #[inline]
         fn next_rounds<const GROUP: usize>(x: &mut PerVersion, y: &mut PerVersion, [a, b, c, d]: &mut [PerVersion; 4]) {
@@ -104,7 +104,8 @@ macro_rules! define_scan_batches {
             extend(d, a, b, c);
         }
 
-        /// The last words of the hashes of some versions with a nonce word, to which `inner` belongs.
+        /// Returns the last hash word of each header version in a batch. `inner` must be the result
+        /// of `inner_sums` for the same nonce word.
         $(#[$attribute])*
         #[inline]
         fn top_words(start: &Start, nonce: u32, inner: &[Vector; 16]) -> [u32; AT_ONCE] {
@@ -118,7 +119,7 @@ macro_rules! define_scan_batches {
                 rounds(&mut x, &mut y, &[*group; AT_ONCE]);
             }
 
-            // The outer hash. Words 0 to 7 are the inner one.
+            // Outer hash: message words 0 to 7 are the inner digest.
             let (mut a, mut b) = start.midstates;
             let c = [vector([PAD, 0, 0, 0]); AT_ONCE];
             let d = [vector([0, 0, 0, HASH_BITS]); AT_ONCE];
@@ -144,7 +145,7 @@ macro_rules! define_scan_batches {
             tops
         }
 
-        /// As [`Scan`](super::kernel::Scan) says.
+        /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
         fn scan_batches(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
@@ -153,7 +154,7 @@ macro_rules! define_scan_batches {
             };
             let starts: Vec<_> = groups.iter().map(|versions| Start::new(versions)).collect();
             for nonce in (0..range.count).map(|done| range.first + done) {
-                // The nonce is little-endian, the words are big-endian.
+                // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let word = nonce.swap_bytes();
                 let inner = inner_sums(prepared, word);
                 for (versions, start) in groups.iter().zip(&starts) {

@@ -1,4 +1,4 @@
-//! Which kernels there are, and which one this machine takes.
+//! The list of SHA-256d kernels, CPU feature detection, and selection of the fastest kernel.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -16,22 +16,23 @@ use super::{Search, SearchRange, crate_sha2, portable};
 use super::{avx2, avx512, sha_ni};
 use crate::primitives::BlockHeader;
 
-/// Goes through all versions with each nonce of a range, in any order, for headers whose hash has top 32 bits that are at most the
-/// target's, and lets each of them be judged until one is found. Some nonces that follow the range may be among them.
+/// A kernel's entry point. Hashes every header version with every nonce of the range, in any order.
+/// Calls the callback for each candidate, a hash whose top 32 bits do not exceed the target's,
+/// until the callback breaks. Candidates may include nonces just past the end of the range.
 pub(super) type Scan = fn(&Prepared, SearchRange, &mut Judge<'_>) -> Verdict;
-/// Judges the header with this version and nonce.
+/// Callback that checks a candidate, given as version and nonce, against the full target.
 pub(super) type Judge<'j> = dyn FnMut(i32, u32) -> Verdict + 'j;
-/// To go on, or the header that was searched for.
+/// `Break` with the solved header, or `Continue` to keep scanning.
 pub(super) type Verdict = ControlFlow<BlockHeader>;
 
-/// A way to search that works on this machine.
+/// A SHA-256d nonce scanning implementation that the local CPU supports.
 #[derive(Clone, Copy)]
 pub struct Kernel {
     name: &'static str,
     scan: Scan,
 }
 
-/// Every kernel that this program has, and whether it works here.
+/// Returns every compiled-in kernel, and whether the local CPU supports it.
 fn all() -> Vec<(Kernel, bool)> {
     let kernel = |name, scan: Scan, works| (Kernel { name, scan }, works);
     vec![
@@ -49,15 +50,17 @@ fn all() -> Vec<(Kernel, bool)> {
 }
 
 impl Kernel {
-    /// All that work on this machine; the first is the `sha2` crate.
+    /// Returns all kernels that the local CPU supports. The first is the `sha2` reference kernel.
     pub fn available() -> Vec<Self> {
         let working = all().into_iter().filter(|(_, works)| *works);
         working.map(|(kernel, _)| kernel).collect()
     }
 
-    /// The fastest on this machine, measured once in a process, which takes some milliseconds.
+    /// Returns the fastest available kernel. The first call in a process runs a benchmark of a few
+    /// milliseconds.
     ///
-    /// Measured and not looked up in a list: which of two instruction sets is faster differs from processor to processor.
+    /// A fixed preference order would not work, because the fastest instruction set differs between
+    /// CPUs.
     pub fn fastest() -> Self {
         static FASTEST: OnceLock<Kernel> = OnceLock::new();
         *FASTEST.get_or_init(|| {
@@ -70,7 +73,7 @@ impl Kernel {
                     let search = Search::in_vain(*kernel);
                     let begin = Instant::now();
                     std::hint::black_box(search.run(TRIAL));
-                    // The shortest is the one that nothing interrupted.
+                    // Keep the minimum, as the trial least likely to have been preempted.
                     *shortest = begin.elapsed().min(*shortest);
                 }
             }
@@ -79,7 +82,7 @@ impl Kernel {
         })
     }
 
-    /// What it is called on the command line.
+    /// Returns the kernel's name, as accepted by `--miner-kernel`.
     pub const fn name(self) -> &'static str {
         self.name
     }
@@ -94,9 +97,9 @@ impl Kernel {
     }
 }
 
-/// How often each kernel is tried before one is chosen.
+/// Number of timed trials per kernel when selecting the fastest.
 const TRIALS: usize = 3;
-/// What is searched in each trial: below a millisecond with any kernel on a common processor.
+/// Nonces scanned per trial; takes under a millisecond with any kernel on a typical CPU.
 const TRIAL: SearchRange = SearchRange {
     first: 0,
     count: 128,
@@ -122,19 +125,19 @@ impl fmt::Display for Kernel {
     }
 }
 
-/// Why a kernel cannot be had by that name.
+/// A failure to select a kernel by name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KernelError {
-    /// There is none.
+    /// No kernel has this name.
     #[error("there is no such kernel: expected one of {available}")]
     Unknown {
-        /// Those that work here.
+        /// Comma-separated names of the kernels that the local CPU supports.
         available: String,
     },
-    /// This processor lacks its instructions.
+    /// The local CPU lacks instructions that the kernel needs.
     #[error("this processor lacks the instructions of that kernel: expected one of {available}")]
     Lacking {
-        /// Those that work here.
+        /// Comma-separated names of the kernels that the local CPU supports.
         available: String,
     },
 }

@@ -1,23 +1,24 @@
-//! The search itself: double SHA-256 of a header over ranges of nonces.
+//! Nonce scanning: double SHA-256 of a block header over a range of nonces.
 //!
-//! A header has 80 bytes and the nonce is its last four, so the first of the two blocks of the inner hash is the same for all
-//! nonces and is compressed once (the *midstate*). Each hash then costs two compressions, and nearly all fail on their top 32
-//! bits. A *kernel* finds the headers that pass these; whether they meet the whole target is then decided with the ordinary hash
-//! function, so that a fault in a kernel could lose a block but never make a wrong one.
+//! The nonce is the last four of the header's 80 bytes, so the inner hash's first 64-byte block is
+//! the same for all nonces and is compressed once (the *midstate*). Each hash then costs two
+//! compressions. A *kernel* is an implementation for one instruction set. It only finds candidates
+//! whose top 32 bits meet the target, and the ordinary hash function then checks each candidate in
+//! full. A kernel bug can therefore miss a block, but never produce an invalid one.
 //!
-//! Each nonce is tried with sixteen versions of the header, in the bits that BIP320 leaves to miners. The version is in the first
-//! block, so the second is the same for all sixteen, and its message schedule, a sixth of the work, is made once (AsicBoost,
-//! <https://arxiv.org/abs/1604.00575>).
+//! Each nonce is tried with sixteen header versions, using bits that BIP320 reserves for miners.
+//! The version lies in the first block, so all sixteen share the second block's message schedule,
+//! which is a sixth of the work (AsicBoost, <https://arxiv.org/abs/1604.00575>).
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `kernel` | which kernels there are, and which one this machine takes |
-//! | `prepared` | what all nonces of a header share, version by version |
-//! | `rounds` | the rounds of both hashes, once for the kernels with vectors and the portable one |
-//! | `groups` | the same for the kernels with SHA instructions |
+//! | `kernel` | kernel list, CPU feature detection and selection |
+//! | `prepared` | nonce-independent precomputation for each header version |
+//! | `rounds` | double SHA-256 shared by the SIMD and portable kernels |
+//! | `groups` | double SHA-256 shared by the kernels with hardware SHA instructions |
 //! | `portable`, `avx2`, `avx512`, `sha_ni`, `armv8`, `crate_sha2` | the kernels |
 //!
-//! `docs/mining.md` says how fast they are and how far that is from what the instructions allow.
+//! Measured hash rates are in `docs/reference/performance.md`.
 
 #[cfg(target_arch = "aarch64")]
 mod armv8;
@@ -43,26 +44,26 @@ use prepared::{Prepared, VERSIONS};
 
 use crate::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot, Target};
 
-/// Headers that are hashed for each nonce: all with another version.
+/// Number of hashes per nonce: one for each rolled header version.
 pub(super) const HASHES_PER_NONCE: u64 = VERSIONS as u64;
 
 /// A range of nonces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SearchRange {
-    /// The first.
+    /// The first nonce.
     pub first: u32,
-    /// How many there are; those beyond the last nonce, 2^32 − 1, are left out.
+    /// The number of nonces. The range is truncated at `u32::MAX`.
     pub count: u32,
 }
 
 impl SearchRange {
-    /// How many nonces a search went through that found this.
+    /// Returns how many nonces a scan of this range covered, given its result.
     pub(super) fn tried(&self, found: Option<&BlockHeader>) -> u32 {
         found.map_or(self.count, |header| header.nonce - self.first + 1)
     }
 }
 
-/// A header that is ready to be searched.
+/// A header and a target, precomputed for nonce scanning.
 #[derive(Debug, Clone)]
 pub struct Search {
     header: BlockHeader,
@@ -72,13 +73,13 @@ pub struct Search {
 }
 
 impl Search {
-    /// Prepares the search for a hash of `header` that meets `target`, with the fastest kernel. The header's own nonce does not
-    /// matter.
+    /// Prepares to scan for a hash of `header` that meets `target`, using the fastest kernel. The
+    /// nonce in `header` is ignored.
     pub fn new(header: &BlockHeader, target: &Target) -> Self {
         Self::with_kernel(header, target, Kernel::fastest())
     }
 
-    /// The same with a kernel that the caller chooses.
+    /// Like [`NonceScanner::new`], with a specific kernel.
     pub fn with_kernel(header: &BlockHeader, target: &Target, kernel: Kernel) -> Self {
         Self {
             header: *header,
@@ -88,7 +89,7 @@ impl Search {
         }
     }
 
-    /// A search that finds nothing, to be timed.
+    /// Creates a scanner with an unreachable target, for benchmarks.
     pub(super) fn in_vain(kernel: Kernel) -> Self {
         let header = BlockHeader {
             version: 1,
@@ -101,10 +102,11 @@ impl Search {
         Self::with_kernel(&header, &Target::from_be_bytes([0; 32]), kernel)
     }
 
-    /// A header whose hash meets the target: with a nonce of the range, and one of sixteen versions. Where there are several, it
-    /// may be any of them.
+    /// Returns a header that meets the target, with a nonce from `range` and one of the sixteen
+    /// rolled versions. If there are several solutions, any of them may be returned.
     pub fn run(&self, range: SearchRange) -> Option<BlockHeader> {
-        // From nonce 0 on no count reaches beyond the last.
+        // Truncate the range at `u32::MAX`. Saturation is harmless: a range that starts at 0 always
+        // fits.
         let count = range.count.min((u32::MAX - range.first).saturating_add(1));
         let range = SearchRange { count, ..range };
         let judged = self

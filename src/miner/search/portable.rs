@@ -1,4 +1,4 @@
-//! The kernel for any processor: one nonce after the other.
+//! Scalar SHA-256d kernel that runs on any CPU, hashing one nonce at a time.
 
 use super::SearchRange;
 use super::kernel::{Judge, Verdict};
@@ -8,7 +8,7 @@ use super::rounds::{define_scan_batches, eight_times};
 
 type V = u32;
 
-/// Nonces at once.
+/// Number of nonces hashed in parallel.
 const LANES: u32 = 1;
 
 #[inline]
@@ -38,7 +38,7 @@ fn at_most(word: V, top: V) -> u32 {
 
 define_scan_batches!();
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     scan_batches(prepared, range, judge)
 }

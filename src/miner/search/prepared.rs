@@ -1,9 +1,9 @@
-//! What all nonces of a header share, computed once: SHA-256 (FIPS 180-4) on single words.
+//! Nonce-independent precomputation for a header, and scalar SHA-256 primitives (FIPS 180-4).
 //!
-//! In the second block of the inner hash words 0 to 2 are the rest of the header, word 3 is the nonce, and the others are
-//! padding. So rounds 0 to 2 are the same for all nonces, and round 3 but for an addition. The version is in the first block:
-//! headers that differ in nothing else have another state before the second block, but the same words in it, and so one message
-//! schedule.
+//! In the inner hash's second block, words 0 to 2 are the rest of the header, word 3 is the nonce
+//! and the remainder is padding. Rounds 0 to 2 are therefore the same for all nonces, and round 3
+//! differs only by an addition. The version lies in the first block, so headers that differ only in
+//! version have different midstates but share the second block's message schedule.
 
 use std::array;
 
@@ -11,7 +11,7 @@ use sha2::block_api::compress256;
 
 use crate::primitives::{BlockHeader, HEADER_LEN, Target};
 
-/// The initial state (5.3.3).
+/// The initial hash value (FIPS 180-4, 5.3.3).
 pub(super) const INITIAL: [u32; 8] = [
     0x6a09_e667,
     0xbb67_ae85,
@@ -23,7 +23,7 @@ pub(super) const INITIAL: [u32; 8] = [
     0x5be0_cd19,
 ];
 
-/// The constants of the rounds (4.2.2).
+/// The round constants (FIPS 180-4, 4.2.2).
 #[rustfmt::skip]
 pub(super) const K: [u32; 64] = [
     0x428a_2f98, 0x7137_4491, 0xb5c0_fbcf, 0xe9b5_dba5, 0x3956_c25b, 0x59f1_11f1, 0x923f_82a4, 0xab1c_5ed5,
@@ -36,7 +36,7 @@ pub(super) const K: [u32; 64] = [
     0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
 ];
 
-/// The constants of the rounds from `first` on, with words of the schedule.
+/// Returns the K + W sums for schedule `words`, starting at round `first`.
 #[inline]
 pub(super) const fn constants<const N: usize>(first: usize, words: [u32; N]) -> [u32; N] {
     let mut sums = words;
@@ -48,14 +48,14 @@ pub(super) const fn constants<const N: usize>(first: usize, words: [u32; N]) -> 
     sums
 }
 
-/// The first word of the padding (5.1.1): a single bit.
+/// First padding word: a single 1 bit (FIPS 180-4, 5.1.1).
 pub(super) const PAD: u32 = 0x8000_0000;
-/// The last word of the padding of a header: its length in bits.
+/// Last padding word of the inner hash: the header's length in bits.
 pub(super) const HEADER_BITS: u32 = 80 * 8;
-/// The last word of the padding of a hash.
+/// Last padding word of the outer hash: the inner digest's length in bits.
 pub(super) const HASH_BITS: u32 = 32 * 8;
 
-// The functions of 4.1.2.
+// The functions Σ0, Σ1, σ0, σ1, Ch and Maj of FIPS 180-4, 4.1.2.
 
 pub(super) const fn big0(x: u32) -> u32 {
     x.rotate_right(2) ^ x.rotate_right(13) ^ x.rotate_right(22)
@@ -81,7 +81,7 @@ pub(super) const fn maj(a: u32, b: u32, c: u32) -> u32 {
     b ^ ((a ^ b) & (b ^ c))
 }
 
-/// One round (6.2.2, step 3); `kw` is the sum of its constant and its word.
+/// Runs one round (FIPS 180-4, 6.2.2, step 3). `kw` is the round constant plus the schedule word.
 pub(super) const fn round([a, b, c, d, e, f, g, h]: [u32; 8], kw: u32) -> [u32; 8] {
     let t1 = h
         .wrapping_add(big1(e))
@@ -91,37 +91,38 @@ pub(super) const fn round([a, b, c, d, e, f, g, h]: [u32; 8], kw: u32) -> [u32; 
     [t1.wrapping_add(t2), a, b, c, d.wrapping_add(t1), e, f, g]
 }
 
-/// Versions of a header that are searched with each nonce: so many that the message schedule, which they share, costs next to
-/// nothing.
+/// Number of header versions tried per nonce; enough to make the cost of their shared message
+/// schedule negligible.
 pub(super) const VERSIONS: usize = 16;
-/// The lowest of the bits that they differ in: the first of those that BIP320 leaves to miners.
+/// Lowest rolled version bit: the first of the bits that BIP320 reserves for miners.
 const FIRST_ROLLED_BIT: u32 = 13;
-/// The bytes of a block of SHA-256.
+/// Size of a SHA-256 block in bytes.
 const BLOCK_LEN: usize = 64;
 
-/// What a kernel starts from.
+/// The nonce-independent input to a kernel.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Prepared {
     pub(super) versions: [Version; VERSIONS],
-    /// Words 0 to 2 of the second block.
+    /// Words 0 to 2 of the header's second SHA-256 block.
     pub(super) tail: [u32; 3],
     /// The top 32 bits of the target.
     pub(super) top: u32,
 }
 
-/// One version of the header.
+/// Precomputed SHA-256 states for one rolled version of the header.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Version {
-    /// As it stands in the header.
+    /// The header's version field.
     pub(super) number: i32,
-    /// The state after the first block.
+    /// The state after the header's first SHA-256 block.
     pub(super) midstate: [u32; 8],
-    /// The state after round 3 of the second for nonce word 0; the nonce word is yet to be added to its words 0 and 4.
+    /// The state after round 3 of the second block, for a nonce word of 0. Kernels add the actual
+    /// nonce word to state words 0 and 4.
     pub(super) after_round_3: [u32; 8],
 }
 
 impl Prepared {
-    /// The first version is the header's own.
+    /// Precomputes all rolled versions of `header`, starting with its unmodified version.
     pub(super) fn new(header: &BlockHeader, target: &Target) -> Self {
         let [a, b, c, d, ..] = target.to_be_bytes();
         let numbers =
@@ -158,7 +159,7 @@ impl Version {
     }
 }
 
-/// The words of the second block that come before the nonce.
+/// Returns the words of the header's second SHA-256 block that precede the nonce.
 fn tail(header: &[u8; HEADER_LEN]) -> [u32; 3] {
     array::from_fn(|i| {
         let at = BLOCK_LEN + 4 * i;

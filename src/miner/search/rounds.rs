@@ -1,18 +1,24 @@
-//! The hashes of the kernels that search by ordinary instructions, written once for all of them.
+//! Double SHA-256 shared by the kernels without hardware SHA instructions (`portable`, `avx2`,
+//! `avx512`).
 //!
-//! A kernel defines a type `V` of `LANES` words and functions on it: `add`, `big0`, `big1`, `small0`, `small1`, `ch`, `maj`,
-//! `splat`, `swap_bytes`, `first_lanes` (the numbers of the lanes) and `at_most` (the lanes that are, as bits, the first one
-//! lowest). [`define_scan_batches`] adds `scan_batches`, which hashes as many nonces at once as there are lanes.
+//! A kernel defines a type `V` of `LANES` words and these functions on it: `add`, `big0`, `big1`,
+//! `small0`, `small1`, `ch`, `maj`, `splat`, `swap_bytes`, `lane_indices` and `at_most` (a
+//! comparison that returns a bitmask, with lane 0 in the lowest bit). [`define_scan_batches`]
+//! generates `scan_batches`, which hashes one nonce per lane.
 //!
-//! The schedule of the inner hash is made once for all versions. Left out is what no nonce changes (rounds 0 to 3 of the inner
-//! hash, round 0 of the outer, and there sums with words that are padding), and what the top word of the hash does not need: it
-//! is `e` after round 60 of the outer hash plus a constant, and from round 57 on no `a` reaches it.
+//! The inner hash's message schedule is computed once for all header versions. Two kinds of work
+//! are skipped:
 //!
-//! State and schedule are arrays with constant indices, so the compiler keeps them in registers. Eight rounds of each kind are a
-//! function of their own: one straight line would not fit into what processors keep of their instructions, which costs more than
-//! the calls.
+//! - Work that is independent of the nonce: rounds 0 to 3 of the inner hash, round 0 of the outer
+//!   hash, and the outer hash's additions of padding words.
+//! - Work that does not affect the top word of the hash. That word is `e` after outer round 60 plus
+//!   a constant, and no `a` computed from round 57 on contributes to it.
+//!
+//! The state and the schedule are arrays with constant indices, so the compiler keeps them in
+//! registers. Each run of eight rounds is a separate function, because fully unrolled code would
+//! overflow the CPU's instruction cache, which costs more than the calls.
 
-/// Runs the code for each of 0 to 7, as constants.
+/// Unrolls `$code` eight times, with `$i` bound to the constants 0 to 7.
 macro_rules! eight_times {
     ($i:ident: $code:expr) => {
         eight_times!(@ $i $code; 0 1 2 3 4 5 6 7)
@@ -25,13 +31,14 @@ macro_rules! eight_times {
     };
 }
 
-/// Defines `scan_batches` with the given attributes; see the module.
+/// Defines `scan_batches` and its helpers with the given attributes; see the module documentation.
 macro_rules! define_scan_batches {
     ($(#[$attribute:meta])*) => {
-        /// The constants of the rounds, eight by eight.
+        /// The round constants, in groups of eight.
         const EIGHTS: &[[u32; 8]] = K.as_chunks().0;
 
-        /// Round `I`; `kw` is the sum of its constant and its word. Instead of the words their names move: `a` is at −`I`.
+        /// Runs round `I`; `kw` is the round constant plus the schedule word. The state is not
+        /// shifted. Instead the indices rotate: `a` is at index −`I` mod 8.
         $(#[$attribute])*
         #[inline]
         fn round<const I: usize>(s: &mut [V; 8], kw: V) {
@@ -43,7 +50,7 @@ macro_rules! define_scan_batches {
             s[h] = add(add(t, maj(s[a], s[b], s[c])), big0(s[a]));
         }
 
-        /// The part of a round that makes `e`.
+        /// Runs only the half of round `I` that computes the new `e`.
         $(#[$attribute])*
         #[inline]
         fn round_of_e<const I: usize>(s: &mut [V; 8], kw: V) {
@@ -52,8 +59,8 @@ macro_rules! define_scan_batches {
             s[d] = add(s[d], add(add(add(s[h], kw), ch(s[e], s[f], s[g])), big1(s[e])));
         }
 
-        /// Makes word `I` of eight, in the place of the word 16 before it, which is in `a` as the words after it are, until they
-        /// go on in `b` (FIPS 180-4, 6.2.2, step 1).
+        /// Computes a new schedule word into `a[I]`, overwriting the word 16 positions before it.
+        /// `a` followed by `b` is a ring buffer of the last 16 words (FIPS 180-4, 6.2.2, step 1).
         $(#[$attribute])*
         #[inline]
         fn extend<const I: usize>(a: &mut [V; 8], b: &[V; 8]) {
@@ -62,21 +69,22 @@ macro_rules! define_scan_batches {
             a[I] = add(old, add(word(I + 9), small1(word(I + 14))));
         }
 
-        /// Eight rounds; `kw` are the sums of their constants and words.
+        /// Runs eight rounds with precomputed K + W sums.
         $(#[$attribute])*
         #[inline(never)]
         fn summed_rounds(s: &mut [V; 8], kw: &[V; 8]) {
             eight_times!(I: round::<I>(s, kw[I]));
         }
 
-        /// Eight rounds with constants `k` and words `w`.
+        /// Runs eight rounds with round constants `k` and schedule words `w`.
         $(#[$attribute])*
         #[inline(never)]
         fn rounds(s: &mut [V; 8], w: &[V; 8], k: &[u32; 8]) {
             eight_times!(I: round::<I>(s, add(w[I], splat(k[I]))));
         }
 
-        /// Eight rounds with constants `k` and the words that follow `a` and `b`; they take the place of `a`.
+        /// Runs eight rounds with round constants `k`, extending the schedule in `a` and `b` on the
+        /// way. The new words overwrite `a`.
         $(#[$attribute])*
         #[inline(never)]
         fn next_rounds(s: &mut [V; 8], a: &mut [V; 8], b: &[V; 8], k: &[u32; 8]) {
@@ -92,7 +100,8 @@ macro_rules! define_scan_batches {
             [splat(a), splat(b), splat(c), splat(d), splat(e), splat(f), splat(g), splat(h)]
         }
 
-        /// The sums of constants and words for the rounds of the inner hash, eight at a time.
+        /// Computes the K + W sums for all rounds of the inner hash's second block, in groups of
+        /// eight.
         $(#[$attribute])*
         #[inline]
         fn inner_sums(prepared: &Prepared, nonce: V) -> [[V; 8]; 8] {
@@ -111,11 +120,12 @@ macro_rules! define_scan_batches {
             sums
         }
 
-        /// The last words of the hashes of a version with the nonce words of `nonce`, to which `inner` belongs.
+        /// Returns the last hash word of one header version for each nonce word in `nonce`. `inner`
+        /// must be the result of `inner_sums` for the same nonces.
         $(#[$attribute])*
         #[inline]
         fn top_words(version: &Version, nonce: V, inner: &[[V; 8]; 8]) -> V {
-            // The inner hash from round 4 on, before which `a` is at 4.
+            // Inner hash, starting at round 4, where `a` is at index 4.
             let [a, b, c, d, e, f, g, h] = splat_each(version.after_round_3);
             let mut s = [add(e, nonce), f, g, h, add(a, nonce), b, c, d];
             let (first, others) = inner.split_first().expect("there are eight");
@@ -127,13 +137,14 @@ macro_rules! define_scan_batches {
                 summed_rounds(&mut s, kw);
             }
 
-            // The outer hash from round 1 on. Words 0 to 7 are the inner one; 8 and 15 are padding, 9 to 14 are 0.
+            // Outer hash, starting at round 1. Message words 0 to 7 are the inner digest, 8 and 15
+            // are padding, and 9 to 14 are zero.
             eight_times!(I: s[I] = add(s[I], splat(version.midstate[I])));
             let [w0, w1, w2, w3, w4, w5, w6, w7] = s;
             const FIRST: [u32; 8] = scalar::round(INITIAL, K[0]);
             let [a, b, c, d, e, f, g, h] = FIRST;
             let (a, e) = (add(splat(a), w0), add(splat(e), w0));
-            // Before round 1 `a` is at 7.
+            // At round 1, `a` is at index 7.
             let mut s = [splat(b), splat(c), splat(d), e, splat(f), splat(g), splat(h), a];
             round::<1>(&mut s, add(w1, splat(K[1])));
             round::<2>(&mut s, add(w2, splat(K[2])));
@@ -176,18 +187,19 @@ macro_rules! define_scan_batches {
             round_of_e::<59>(&mut s, add(v[3], splat(K[59])));
             extend::<4>(&mut v, &u);
             round_of_e::<60>(&mut s, add(v[4], splat(K[60])));
-            // The `e` of round 60 is where its `d` was, and is the `h` of round 63.
+            // Round 60 stores its new `e` at the index of its `d`; that value is the final `h`
+            // (round 63).
             add(s[(64 + 3 - 60) % 8], splat(INITIAL[7]))
         }
 
-        /// As [`Scan`](super::kernel::Scan) says.
+        /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
         fn scan_batches(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
             let top = splat(prepared.top);
             for batch in 0..range.count.div_ceil(LANES) {
                 let first = range.first.wrapping_add(batch * LANES);
-                // The nonce is little-endian, the words are big-endian.
+                // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let nonces = swap_bytes(add(splat(first), first_lanes()));
                 let inner = inner_sums(prepared, nonces);
                 for version in &prepared.versions {

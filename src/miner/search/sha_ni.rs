@@ -1,7 +1,7 @@
-//! The kernel for Intel's SHA extensions.
+//! SHA-256d kernel for the x86 SHA extensions (SHA-NI).
 //!
-//! A state is two vectors, from the lowest word: F E B A and H G D C. The instruction for two rounds makes the first of two rounds
-//! later from both; the first is then the second.
+//! The state is two vectors, lowest word first: F E B A and H G D C. `sha256rnds2` takes both and
+//! returns F E B A after two more rounds; the old F E B A then becomes the new H G D C.
 
 use std::arch::asm;
 use std::arch::x86_64::{
@@ -70,8 +70,9 @@ fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
     }
 }
 
-/// Does nothing, but needs the states of all versions in registers. Without it the compiler takes the versions two by two, which
-/// uses fewer registers, and the instructions wait for each other.
+/// Emits no code, but forces the states of all interleaved versions into registers at this point.
+/// Without it the compiler processes the versions in pairs to save registers, and the SHA
+/// instructions stall on each other's results.
 #[expect(
     unsafe_code,
     reason = "an empty instruction that takes and gives registers"
@@ -79,7 +80,7 @@ fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn keep_in_step([a, b, c, d]: &mut PerVersion, [e, f, g, h]: &mut PerVersion) {
-    // SAFETY: there is no instruction, only a comment.
+    // SAFETY: the template is only an assembler comment, so no instruction is executed.
     unsafe {
         asm!(
             "/* {} {} {} {} {} {} {} {} */",
@@ -96,7 +97,8 @@ fn keep_in_step([a, b, c, d]: &mut PerVersion, [e, f, g, h]: &mut PerVersion) {
     }
 }
 
-/// The `e` of round 60, by then `f`, is the `h` of round 63.
+/// Returns the final `h` (round 63). It equals `e` after round 60, which is `f` after the two
+/// rounds run here.
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn top_word(x: Vector, y: Vector, sums: Vector) -> u32 {
@@ -105,20 +107,21 @@ fn top_word(x: Vector, y: Vector, sums: Vector) -> u32 {
 
 define_scan_batches!(#[target_feature(enable = "sha,sse4.1,ssse3")]);
 
-/// Whether this processor has what the kernel needs.
+/// Returns whether the CPU supports this kernel.
 pub(super) fn is_available() -> bool {
     is_x86_feature_detected!("sha")
         && is_x86_feature_detected!("sse4.1")
         && is_x86_feature_detected!("ssse3")
 }
 
-/// As [`Scan`](super::kernel::Scan) says.
+/// Scans a nonce range; see [`Scan`](super::kernel::Scan).
 ///
 /// # Panics
-/// Where [`is_available`] is false.
+/// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a function of a processor's features")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
     assert!(is_available(), "the processor has SHA, SSE4.1 and SSSE3");
-    // SAFETY: the features that the function is compiled for were found just now; it has no other condition.
+    // SAFETY: `scan_batches` requires only the SHA, SSE4.1 and SSSE3 target features, which the
+    // assertion above has checked.
     unsafe { scan_batches(prepared, range, judge) }
 }

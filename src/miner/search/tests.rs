@@ -1,4 +1,5 @@
-//! Every kernel against the `sha2` crate, at the edges, and on Bitcoin's headers.
+//! Tests every available kernel against the `sha2` crate, on edge cases and on Bitcoin mainnet
+//! headers.
 
 use proptest::prelude::*;
 
@@ -6,7 +7,7 @@ use super::*;
 use crate::consensus::ChainSpec;
 use crate::primitives::{CompactTarget, Decode, HEADER_LEN};
 
-/// Hashes of each kernel that are compared with `sha2`; more with `QUARRY_KERNEL_HASHES`.
+/// Default number of hashes compared with `sha2` per kernel; `QUARRY_KERNEL_HASHES` overrides it.
 const HASHES: u64 = 1 << 22;
 
 fn around(nonce: u32, before: u32, count: u32) -> SearchRange {
@@ -21,7 +22,8 @@ fn searches(header: &BlockHeader, target: Target) -> impl Iterator<Item = Search
     kernels.map(move |kernel| Search::with_kernel(header, &target, kernel))
 }
 
-/// What a search looks at: the header with each nonce of a range, and each time with four bits of the version in all ways.
+/// Enumerates the headers that a scan covers: each nonce of `range` with all 16 values of the four
+/// rolled version bits.
 fn searched(header: &BlockHeader, range: SearchRange) -> impl Iterator<Item = BlockHeader> {
     let header = *header;
     let last = u64::from(range.first) + u64::from(range.count);
@@ -35,14 +37,14 @@ fn searched(header: &BlockHeader, range: SearchRange) -> impl Iterator<Item = Bl
     })
 }
 
-/// The hash as a number, its highest byte first.
+/// Returns the header's hash as a big-endian number.
 fn hash(header: &BlockHeader) -> [u8; 32] {
     let mut hash = header.hash().to_bytes();
     hash.reverse();
     hash
 }
 
-/// A generator of test data (SplitMix64, <https://prng.di.unimi.it/splitmix64.c>).
+/// A PRNG for test data (SplitMix64, <https://prng.di.unimi.it/splitmix64.c>).
 struct Random(u64);
 
 impl Random {
@@ -66,7 +68,8 @@ impl Random {
     }
 }
 
-/// The nonces of a range that pass on the top bits, with the versions that they do it with.
+/// Returns the sorted (nonce, version) pairs in `range` that pass the kernel's check of the top 32
+/// bits.
 fn passing(kernel: Kernel, prepared: &Prepared, range: SearchRange) -> Vec<(u32, i32)> {
     let mut found = Vec::new();
     let judged = kernel.scan(prepared, range, &mut |version, nonce| {
@@ -80,7 +83,7 @@ fn passing(kernel: Kernel, prepared: &Prepared, range: SearchRange) -> Vec<(u32,
     found
 }
 
-// Headers, targets and ranges are random; about one hash in 2 to one in 4096 passes.
+// Uses random headers, targets and ranges. Between 1 in 2 and 1 in 4096 hashes are candidates.
 #[test]
 fn kernels_find_what_sha2_finds() {
     let hashes = std::env::var("QUARRY_KERNEL_HASHES")
@@ -95,7 +98,8 @@ fn kernels_find_what_sha2_finds() {
         let top = random.word() >> (random.word() % 12);
         target[..4].copy_from_slice(&top.to_be_bytes());
         let prepared = Prepared::new(&header, &Target::from_be_bytes(target));
-        // From one nonce to hundreds: many headers, and ranges that end anywhere in a batch.
+        // Ranges of one to hundreds of nonces cover many headers and end at every position in a
+        // batch.
         let count = 1 + random.word() % (1 << (random.word() % 10));
         let first = match random.word() % 4 {
             0 => 0,
@@ -115,7 +119,7 @@ fn kernels_find_what_sha2_finds() {
     }
 }
 
-// The kernel of `sha2` against the hash of the header, so that what all are compared with is right.
+// Checks the kernels, including the `sha2` reference kernel, against `BlockHeader::hash`.
 #[test]
 fn sha2_hashes_headers() {
     let mut random = Random(getrandom::u64().unwrap());
@@ -135,8 +139,8 @@ fn sha2_hashes_headers() {
     }
 }
 
-// Of all that is searched one header passes: it is found with every version, in every lane, and not when the range ends before it
-// or begins after it.
+// Exactly one header in the window meets the target. It must be found for every version and lane,
+// but not if the range ends before it or starts after it.
 #[test]
 fn one_hit_is_found_in_every_lane() {
     const WINDOW: u32 = 64;
@@ -190,7 +194,8 @@ fn where_all_pass_one_of_the_range_is_found() {
     }
 }
 
-// A kernel may look at nonces behind the range, and from 0 on behind the last: those are not found.
+// A kernel may hash nonces past the end of the range, wrapping from `u32::MAX` to 0. They must not
+// be returned as solutions.
 #[test]
 fn what_passes_behind_the_range_is_not_found() {
     let mut random = Random(6);
@@ -224,7 +229,7 @@ fn where_none_passes_the_search_ends_with_the_nonces() {
     }
 }
 
-// Headers pass the top word and miss the target: the search goes on behind them.
+// Scanning must continue after candidates that pass the top 32 bits but miss the full target.
 #[test]
 fn what_passes_the_top_only_does_not_end_the_search() {
     let mut random = Random(4);
@@ -248,8 +253,9 @@ fn what_passes_the_top_only_does_not_end_the_search() {
     }
 }
 
-// Headers of Bitcoin's main chain, by height. 0: Bitcoin Core, `kernel/chainparams.cpp` (`CreateGenesisBlock`). The others as any
-// node shows them: `getblockheader $(getblockhash HEIGHT) false`. The hashes make sure of them.
+// Bitcoin mainnet headers in height order, verified here by their hashes. The genesis block is from
+// Bitcoin Core's `kernel/chainparams.cpp` (`CreateGenesisBlock`); the others are the output of
+// `getblockheader $(getblockhash HEIGHT) false`.
 #[test]
 fn bitcoins_blocks_are_found() {
     let headers = [
@@ -263,25 +269,25 @@ fn bitcoins_blocks_are_found() {
              57233e0e61bc6649ffff001d01e36299",
             "00000000839a8e6886ab5951d76f411475428afc90947ee320161bbf18eb6048",
         ),
-        // 170, the first payment.
+        // Height 170, with the first non-coinbase transaction.
         (
             "0100000055bd840a78798ad0da853f68974f3d183e2bd1db6a842c1feecf222a00000000ff104ccb05421ab93e63f8c3ce5c2c2e9dbb37de2764b3a3175c8166\
              562cac7d51b96a49ffff001d283e9e70",
             "00000000d1145790a8694403d4063f323d499e655c83426834d4ce2f8dd4a2ee",
         ),
-        // 100,000.
+        // Height 100,000.
         (
             "0100000050120119172a610421a6c3011dd330d9df07b63616c2cc1f1cd00200000000006657a9252aacd5c0b2940996ecff952228c3067cc38d4885efb5a4ac\
              4247e9f337221b4d4c86041b0f2b5710",
             "000000000003ba27aa200b1cecaad478d2b00432346c3f1f3986da1afd33e506",
         ),
-        // 200,000.
+        // Height 200,000.
         (
             "0200000015a20d97f5a65e130e08f2b254f97f65b96173a7057aef0da203000000000000887e309c02ebdddbd0f3faff78f868d61b1c4cff2a25e5b3c9d90ff5\
              01818fa0e7965d508bdb051a40d8d8f7",
             "000000000000034a7dedef4a161fa058a2d67a173a90155f3a2fe6fc132e0ebf",
         ),
-        // 481,824, where segregated witness began.
+        // Height 481,824, where segwit activated.
         (
             "02000020801b81629334be8e7af5ebfb9df09c18e1f833b5f0efcb00000000000000000040d1ca077fefe7fb797711baa0c063eca9b8ed9469ae0128982b44ad\
              0c25386491329e59e93c011822ff5422",
@@ -339,7 +345,7 @@ proptest! {
         }
     }
 
-    // The look at the top bits must not decide where they are equal.
+    // If the top 32 bits of hash and target are equal, the remaining bits must decide.
     #[test]
     fn the_target_is_met_to_the_last_bit(bytes: [u8; HEADER_LEN], below: bool, bits in 0_u32..=5) {
         let header = BlockHeader::from_bytes(&bytes).unwrap();
@@ -354,7 +360,8 @@ proptest! {
     }
 }
 
-// A compact target of each exponent: the top word is all ones, some, or none.
+// Covers compact targets of every exponent, so that the target's top word ranges from zero to its
+// maximum.
 #[test]
 fn targets_of_every_size_are_met_alike() {
     let mut random = Random(5);

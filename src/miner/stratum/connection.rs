@@ -1,4 +1,4 @@
-//! One connection: its socket, between which and its session lines go to and fro.
+//! Socket I/O for one Stratum connection: feeds lines to its session and writes the responses.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::shared::Shared;
 use super::throttle::Throttle;
 use super::workers::Workers;
 
-/// Lines of bounded length from a stream.
+/// Reads newline-terminated lines of bounded length from a stream.
 pub(super) struct Lines<R> {
     stream: BufReader<R>,
     line: Vec<u8>,
@@ -30,11 +30,11 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         }
     }
 
-    /// The next line without its end; `None` at the end of the stream, where a line without an end is none. Dropping the
-    /// future loses nothing.
+    /// Returns the next line without its newline, or `None` at EOF. An unterminated last line is
+    /// discarded. Cancel-safe.
     ///
     /// # Errors
-    /// Those of the stream, and [`io::ErrorKind::InvalidData`] for a line that is too long.
+    /// Returns stream errors, and [`io::ErrorKind::InvalidData`] if a line is too long.
     pub(super) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
             let read = self.stream.fill_buf().await?;
@@ -56,14 +56,14 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     }
 }
 
-/// Serves one connection to its end.
+/// Serves one connection until it closes.
 pub(super) async fn run(
     stream: TcpStream,
     shared: Arc<Shared>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
     seat: Arc<Seat>,
 ) {
-    // Without the option answers are only slower.
+    // Failing to set `TCP_NODELAY` only delays responses.
     let _ = stream.set_nodelay(true);
     let latest = work.borrow_and_update().clone();
     let mut counted = Counted::new(Arc::clone(&shared.workers), shared.session(latest));
@@ -74,7 +74,7 @@ pub(super) async fn run(
     tracing::debug!(reason, "a miner's connection ended");
 }
 
-/// A session that the statistics count for as long as it is there, even where a panic ends it.
+/// A session that is counted in the statistics until it is dropped, including by a panic.
 struct Counted {
     workers: Arc<Workers>,
     session: Session,
@@ -93,7 +93,7 @@ impl Drop for Counted {
     }
 }
 
-/// Talks until the connection ends; returns why.
+/// Runs the connection's event loop and returns the reason for closing.
 async fn talk(
     stream: TcpStream,
     shared: &Shared,
@@ -109,7 +109,8 @@ async fn talk(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let reaction = tokio::select! {
-            // News come first: a share for a tip that has passed counts only where it is a block.
+            // Handle new work before input: a share for the previous tip counts only if it is a
+            // block.
             biased;
             changed = work.changed() => {
                 let latest = work.borrow_and_update().clone();
@@ -162,7 +163,7 @@ async fn talk(
     }
 }
 
-/// The next line, not read before `time`.
+/// Waits until `time`, then reads the next line.
 async fn line_after<R: AsyncRead + Unpin>(
     time: Instant,
     lines: &mut Lines<R>,
@@ -181,7 +182,7 @@ mod tests {
     use std::net::SocketAddr;
     use std::time::Duration;
 
-    // It once stayed in the statistics for as long as the node ran.
+    // A panicked connection must not stay in the statistics for the node's lifetime.
     #[test]
     fn a_connection_that_ends_by_a_panic_is_counted_no_longer() {
         let workers = Arc::new(Workers::default());

@@ -1,7 +1,8 @@
-//! How rare a share is: how many times rarer than a hash below the target of difficulty 1, which takes about 2^32 hashes.
+//! Share difficulty: the difficulty-1 target divided by the share target. A share of difficulty 1
+//! takes about 2^32 hashes.
 //!
-//! Private networks are below 1 for as long as processors mine them, so the number is a fraction. From 1 on it is a whole number,
-//! since some hardware reads nothing else.
+//! CPU-mined networks stay below 1, so difficulties may be fractional. Difficulties of 1 or more
+//! are sent as integers, because some hardware cannot parse anything else.
 
 use crate::primitives::{BlockHash, Target};
 
@@ -12,44 +13,45 @@ const TARGET_ONE: [u8; 32] = {
     bytes[5] = 0xff;
     bytes
 };
-/// Hashes that a share of difficulty 1 takes on average.
+/// Expected number of hashes per share at difficulty 1.
 const HASHES_OF_ONE: f64 = 4_294_967_296.0;
-/// The bits of a floating-point number's fraction.
+/// Number of mantissa bits in an `f64`.
 const FRACTION_BITS: i32 = 52;
-/// How much below a block's own difficulty one is that must not miss it: miners compute the target with less precision.
+/// Factor that keeps a share difficulty slightly below the block difficulty. Miners compute the
+/// target with less precision and could otherwise miss a block.
 const BELOW_BLOCK: f64 = 1.0 - 1.0 / 1_048_576.0;
 
 /// A share's difficulty.
 ///
 /// # Invariants
-/// From [`Difficulty::MIN`] to [`Difficulty::MAX`].
+/// The value is between [`Difficulty::MIN`] and [`Difficulty::MAX`].
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub(super) struct Difficulty(f64);
 
 impl Difficulty {
-    /// Nearly every hash is a share.
+    /// The lowest difficulty, at which nearly every hash is a share.
     pub(super) const MIN: Self = Self(1.0 / HASHES_OF_ONE);
-    /// More than any miner will ever need: 2^92 hashes.
+    /// The highest difficulty, about 2^92 hashes per share and more than any miner needs.
     pub(super) const MAX: Self = Self(1e18);
-    /// What a connection begins with that says nothing: two seconds of one thread, and so little that a slow chip adapts from
-    /// it in a minute.
+    /// Initial difficulty if the miner requests none. A share takes one CPU thread about two
+    /// seconds, and a slow chip adapts from it within a minute.
     pub(super) const START: Self = Self(1.0 / 256.0);
 
-    /// What is below it floods us from any processor: a share in a quarter of a second at a million hashes a second. Until more is
-    /// known of a miner nothing easier is given out, even where blocks are.
+    /// Difficulty below which any CPU would flood the server: four shares per second at 1 MH/s.
+    /// Until a miner's rate is known, easy blocks do not pull its difficulty below this.
     pub(super) const SLOW_CPU: Self = Self(1.0 / 16_384.0);
 
-    /// The nearest difficulty; `None` for what is no positive number.
+    /// Clamps `value` to the valid range. Returns `None` unless it is finite and positive.
     pub(super) fn new(value: f64) -> Option<Self> {
         (value.is_finite() && value > 0.0).then(|| Self(value.clamp(Self::MIN.0, Self::MAX.0)))
     }
 
-    /// The difficulty of a target.
+    /// Returns the difficulty of `target`.
     pub(super) fn of(target: &Target) -> Self {
         Self(target.difficulty().clamp(Self::MIN.0, Self::MAX.0))
     }
 
-    /// The hardest target's difficulty that a hash meets.
+    /// Returns the highest difficulty that `hash` satisfies.
     pub(super) fn of_hash(hash: &BlockHash) -> Self {
         let mut bytes = hash.to_bytes();
         bytes.reverse();
@@ -59,12 +61,12 @@ impl Difficulty {
         }
     }
 
-    /// One at which every hash that meets a block's target is a share.
+    /// Returns a difficulty at which every hash that meets the block `target` is also a share.
     pub(super) fn not_above_block(target: &Target) -> Self {
         Self((target.difficulty() * BELOW_BLOCK).clamp(Self::MIN.0, Self::MAX.0)).whole()
     }
 
-    /// A whole number from 1 on, rounded down.
+    /// Rounds down to an integer, leaving values below 1 unchanged.
     pub(super) fn whole(self) -> Self {
         match self.0 < 1.0 {
             true => self,
@@ -72,7 +74,7 @@ impl Difficulty {
         }
     }
 
-    /// A whole number from 1 on, rounded up.
+    /// Rounds up to an integer, leaving values below 1 unchanged.
     pub(super) fn whole_or_more(self) -> Self {
         match self.0 < 1.0 {
             true => self,
@@ -80,42 +82,41 @@ impl Difficulty {
         }
     }
 
-    /// `factor` times as much, within bounds; `factor` is a positive number.
+    /// Multiplies by a positive `factor` and clamps the result to the valid range.
     pub(super) fn times(self, factor: f64) -> Self {
         Self::new(self.0 * factor).unwrap_or(self)
     }
 
-    /// The lesser of two.
     pub(super) fn min(self, other: Self) -> Self {
         Self(self.0.min(other.0))
     }
 
-    /// The greater of two.
     pub(super) fn max(self, other: Self) -> Self {
         Self(self.0.max(other.0))
     }
 
-    /// The number.
     pub(super) const fn value(self) -> f64 {
         self.0
     }
 
-    /// How many hashes a share takes on average.
+    /// Returns the expected number of hashes per share.
     pub(super) fn hashes(self) -> f64 {
         self.0 * HASHES_OF_ONE
     }
 
-    /// The nearest difficulty whose shares take so many hashes.
+    /// Returns the difficulty whose shares take `hashes` hashes on average, clamped to the valid
+    /// range.
     pub(super) fn of_hashes(hashes: f64) -> Option<Self> {
         Self::new(hashes / HASHES_OF_ONE)
     }
 
-    /// The target that a share meets.
+    /// Returns the share target for this difficulty.
     pub(super) fn target(self) -> Target {
-        // 1 / difficulty as a whole number of 53 bits and a power of two.
+        // Express 1 / difficulty as a 53-bit integer divided by a power of two.
         let inverse = 1.0 / self.0;
         let shift = FRACTION_BITS - inverse.log2().floor() as i32;
-        // Exact: a power of two changes the exponent alone. At most 2^53, and the shift is 20 to 112.
+        // Exact, because multiplying by a power of two changes only the exponent. `factor` is at
+        // most 2^53, and `shift` is 20 to 112.
         let factor = (inverse * 2_f64.powi(shift)) as u64;
         let shift = u32::try_from(shift).unwrap_or(0);
         let limit = Target::from_be_bytes([0xff; 32]);

@@ -1,4 +1,4 @@
-//! The jobs of a connection, and judging the shares of them. No I/O; the time is an argument.
+//! A connection's Stratum jobs, and share validation. Performs no I/O; the time is an argument.
 
 use std::collections::{HashSet, VecDeque};
 use std::mem;
@@ -14,52 +14,53 @@ use crate::miner::coinbase::{Coinbase, EXTRA_NONCE_LEN};
 use crate::miner::template::Template;
 use crate::primitives::{Block, BlockHash, BlockHeader, PubkeyHash, Target};
 
-/// The bytes of the extra nonce that tell connections apart.
+/// Length in bytes of `extranonce1`, the part of the extra nonce that is unique per connection.
 pub(super) const EXTRA_NONCE1_LEN: usize = EXTRA_NONCE_LEN - EXTRA_NONCE2_LEN;
 
-/// What all connections work on.
+/// The work shared by all connections.
 #[derive(Debug)]
 pub(super) struct Work {
-    /// The block. Its own payout is nobody's: each job has a coinbase of its own.
+    /// The block template. Its payout is a placeholder, because each job has its own coinbase.
     pub(super) template: Template,
-    /// Whether miners must leave what they have at once: the tip is another, or the target easier.
+    /// Whether miners must abandon their current jobs (`clean_jobs`), for example after a tip
+    /// change or when the target becomes easier.
     pub(super) urgent: bool,
 }
 
-/// A share that was taken.
+/// An accepted share.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Share {
-    /// What it counts.
+    /// The difficulty credited to the worker.
     pub(super) difficulty: Difficulty,
-    /// What its hash would have sufficed for.
+    /// The highest difficulty that the share's hash satisfies.
     pub(super) reached: Difficulty,
-    /// The block, where it is one.
+    /// The full block, if the share also meets the network target.
     pub(super) block: Option<Block>,
 }
 
-/// What does not change from job to job.
+/// Per-connection parameters for validating shares.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) spec: Arc<ChainSpec>,
     pub(super) extra_nonce1: [u8; EXTRA_NONCE1_LEN],
-    /// The bits of the version that the miner may vary.
+    /// Version bits that the miner may roll (BIP310).
     pub(super) version_mask: u32,
 }
 
 #[derive(Debug)]
 struct Job {
     number: u32,
-    /// That of the header as it was sent.
+    /// The `ntime` sent in `mining.notify`.
     time: u32,
     work: Arc<Work>,
     coinbase: Coinbase,
     difficulty: Difficulty,
-    /// What a share must meet: the target of the difficulty, or the block's where that is easier.
+    /// The share target, or the block target if that is easier.
     target: Target,
 }
 
-/// The latest jobs of a connection: on the tip, and on the one before it, as whatever meets the network's target there is still a
-/// block.
+/// A connection's recent jobs on the current tip and on the previous tip. The latter are kept
+/// because a late share that meets the network target is still a valid block.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
     present: Round,
@@ -67,21 +68,23 @@ pub(super) struct Jobs {
     next: u32,
 }
 
-/// The latest jobs on one parent.
+/// A connection's recent jobs on one parent block.
 #[derive(Debug, Default)]
 struct Round {
     jobs: VecDeque<Job>,
-    /// The hashes of the shares on this parent that were taken. Not job by job: one header may be searched under several numbers,
-    /// as the same work is sent again for another difficulty, and with another time that the miner may roll back.
+    /// Hashes of the accepted shares, for duplicate detection. The set spans all jobs on this
+    /// parent, because one header can be submitted under several job IDs: the same work is resent
+    /// when the difficulty changes, and the miner can roll `ntime` back.
     taken: HashSet<BlockHash>,
 }
 
 impl Jobs {
-    /// Makes a job of the work; returns the parameters of its `mining.notify`. Jobs on the parent before last are forgotten, and so
-    /// are the oldest. `now` is in seconds since 1970.
+    /// Creates a job for `work` and returns its `mining.notify` parameters. Drops the oldest job if
+    /// the limit is reached, and all jobs from before the previous tip. `now` is Unix time in
+    /// seconds.
     ///
-    /// Each has a later time than the one before, so that it is not the same header again. Work that was sent before leaves the miner
-    /// what it has.
+    /// Each job gets a later timestamp than the previous one where possible, so that the miner does
+    /// not repeat headers. Resending the same work never sets `clean_jobs`.
     pub(super) fn add(
         &mut self,
         spec: &ChainSpec,
@@ -103,12 +106,13 @@ impl Jobs {
         let is_again = latest.is_some_and(|job| Arc::ptr_eq(&job.work, work));
         let clean = !is_again && (work.urgent || jobs.is_empty());
         let before = latest.map(|job| job.time);
-        // Beyond the last time of this target other work is about to come.
+        // Cap the timestamp at the last one valid for this target; new work is published after
+        // that.
         let last = *template.times(spec).end();
         let drift = now.saturating_add(spec.max_future_drift.into());
         let most = u32::try_from(drift).unwrap_or(last).min(last);
         let now = u32::try_from(now).unwrap_or(last);
-        // One from before the clock was set back does not count.
+        // Ignore the previous job's timestamp if it is out of range because the clock was set back.
         let later = before.filter(|time| *time <= most);
         let later = later.map_or(0, |time| time.saturating_add(1));
         let time = now.max(later).min(most).max(template.time());
@@ -126,7 +130,7 @@ impl Jobs {
         params
     }
 
-    /// Judges a share. `now` is in seconds since 1970.
+    /// Validates a submitted share and records it. `now` is Unix time in seconds.
     pub(super) fn judge(
         &mut self,
         rules: &Rules,
@@ -146,20 +150,20 @@ impl Jobs {
 }
 
 impl Round {
-    /// The job that a share is for.
+    /// Looks up the job that `submission` refers to.
     fn job(&self, submission: &Submission) -> Option<&Job> {
         let number = u32::from_str_radix(&submission.job, 16).ok()?;
         self.jobs.iter().find(|job| job.number == number)
     }
 
-    /// Takes a good share, unless it was taken before.
+    /// Records a valid share. Rejects duplicates, and shares beyond the per-tip limit.
     fn take(&mut self, hash: BlockHash, share: Share) -> Result<Share, Refusal> {
         if self.taken.contains(&hash) {
             return Err(Refusal::new(Code::Duplicate, "Duplicate share"));
         }
-        // A block is taken in any case: it is what all this is for.
+        // A share that solves a block is accepted even beyond the limit.
         if self.taken.len() >= MAX_SHARES && share.block.is_none() {
-            // No fault of the miner, as little as a share that comes late.
+            // Report it as stale, because hitting the limit is not the miner's error.
             let message = "too many shares on one tip; wait for the next";
             return Err(Refusal::new(Code::Stale, message));
         }
@@ -169,10 +173,10 @@ impl Round {
 }
 
 impl Job {
-    /// The parameters of `mining.notify`.
+    /// Returns the parameters of `mining.notify`.
     fn notify(&self, clean: bool) -> Value {
         let template = &self.work.template;
-        // For reasons lost in time, each word of four bytes is turned round.
+        // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
         let mut previous = template.parent().to_bytes();
         previous.chunks_mut(4).for_each(<[u8]>::reverse);
         let branch: Vec<String> = template.merkle_branch().iter().map(hex::encode).collect();
@@ -189,7 +193,8 @@ impl Job {
         ])
     }
 
-    /// The share and its hash, if it is good but for being sent before.
+    /// Validates a share against this job, except for the duplicate check. Returns its hash and the
+    /// share.
     fn judge(
         &self,
         rules: &Rules,
@@ -234,7 +239,7 @@ impl Job {
             return Err(Refusal::new(Code::LowDifficulty, message));
         }
         let is_block = template.target().is_met_by(&hash);
-        // A block may be easier than a share.
+        // A block that misses the share target is credited at the lower block difficulty.
         let difficulty = match self.difficulty.target().is_met_by(&hash) {
             true => self.difficulty,
             false => Difficulty::of(template.target()),
@@ -250,7 +255,7 @@ impl Job {
     }
 }
 
-/// The whole extra nonce.
+/// Concatenates `extranonce1` and `extranonce2`.
 fn extra_nonce(one: [u8; EXTRA_NONCE1_LEN], two: [u8; EXTRA_NONCE2_LEN]) -> [u8; EXTRA_NONCE_LEN] {
     let mut whole = [0; EXTRA_NONCE_LEN];
     whole[..EXTRA_NONCE1_LEN].copy_from_slice(&one);
@@ -258,7 +263,7 @@ fn extra_nonce(one: [u8; EXTRA_NONCE1_LEN], two: [u8; EXTRA_NONCE2_LEN]) -> [u8;
     whole
 }
 
-/// The version with the miner's bits within the mask (BIP310).
+/// Replaces the bits of `version` within `mask` by the miner's `bits` (BIP310).
 const fn roll(version: i32, bits: u32, mask: u32) -> i32 {
     let rolled = version.cast_unsigned() & !mask | bits & mask;
     rolled.cast_signed()
@@ -269,7 +274,7 @@ mod tests {
     use super::super::tests::rig::{parent, work_on};
     use super::*;
 
-    // Memory is bounded, and no block is lost to the bound.
+    // The limit on remembered shares bounds memory, but must never cause a block to be rejected.
     #[test]
     fn shares_of_a_tip_are_remembered_up_to_a_number_and_blocks_taken_beyond() {
         let spec = ChainSpec::regtest();

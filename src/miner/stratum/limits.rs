@@ -1,50 +1,61 @@
-//! What miners can cost us. Each limit says what it bounds.
+//! Resource limits and timeouts for Stratum connections.
 
 use std::time::Duration;
 
-/// Connections at a time: bounds tasks, descriptors and memory (some kilobytes each). For one more, the one that can best be done
-/// without is closed; where there is none, it is told so and closed itself.
+/// Maximum concurrent connections, which bounds tasks, file descriptors and memory (a few kilobytes
+/// each). When full, the server evicts the least useful connection. If none is evictable, the new
+/// one gets an error and is closed.
 pub(super) const MAX_CONNECTIONS: usize = 512;
-/// Connections at a time from one address, or one public /64 of IPv6, so that one machine does not take them all. Loopback is exempt: a
-/// proxy may be there.
+/// Maximum connections per IP address or public IPv6 /64, so that one host cannot occupy all slots.
+/// Loopback is exempt, because a proxy may connect from there.
 pub(super) const MAX_PER_ADDRESS: usize = 128;
-/// Who has more of them keeps only so many where all places are taken, although all may mine: a share now and then costs little.
+/// When all slots are in use, connections of an IP group with more than this many can be evicted
+/// even if they submit shares, because an occasional share is cheap to produce.
 pub(super) const FAIR_PLACES: usize = 64;
-/// Bytes of a line. The longest that miners send are some hundred; a longer one ends the connection.
+/// Maximum line length in bytes; a longer line closes the connection. Real miners send a few
+/// hundred bytes at most.
 pub(super) const MAX_LINE: usize = 4096;
-/// Lines a second that a connection may send for long, and how many at once, without those that bring a share which took work. More
-/// are not refused, but read later: they fill the sender's own buffers.
+/// Sustained number of lines per second read from a connection. Lines with an accepted share of
+/// non-trivial difficulty are exempt. Excess lines are delayed rather than rejected, which applies
+/// backpressure to the sender.
 pub(super) const LINES_PER_SECOND: f64 = 50.0;
-/// See [`LINES_PER_SECOND`].
+/// Burst size for [`LINES_PER_SECOND`].
 pub(super) const LINES_AT_ONCE: f64 = 1000.0;
-/// Refused requests in a row, shares that are not just late and malformed lines alike, after which a connection is closed:
-/// whoever is always wrong costs hashes and answers, and may do better after connecting anew.
+/// Consecutive rejected requests (malformed lines and invalid shares, but not stale shares) after
+/// which a connection is closed. Such a miner wastes server CPU and bandwidth, and may recover by
+/// reconnecting.
 pub(super) const MAX_REFUSALS: u32 = 64;
-/// How long a connection may take until it mines, and so how long one that only listens holds a place.
+/// Time allowed to subscribe and authorize, which limits how long a passive connection holds a
+/// slot.
 pub(super) const UNAUTHORIZED_TIME: Duration = Duration::from_secs(20);
-/// How long a miner may send nothing. Slow ones on a fixed difficulty may need long for a share.
+/// Time without any input after which a mining connection is closed. It is long because a slow
+/// miner on a fixed difficulty rarely finds a share.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(30 * 60);
-/// How long after its last share a miner keeps its place when all are taken: a dozen times what is aimed at between two.
+/// Time since its last share during which a connection is not evicted as idle: twelve times the
+/// target share interval.
 pub(super) const SHARE_PATIENCE: Duration = Duration::from_secs(60);
-/// How long a connection without a share keeps it then: a processor's first takes two seconds.
+/// Time during which a new connection without a share is not evicted as idle. A CPU finds its first
+/// share in about two seconds.
 pub(super) const NEWCOMER_PATIENCE: Duration = Duration::from_secs(10);
-/// How long a miner may take nothing of what it is sent.
+/// Time after which a blocked write closes the connection.
 pub(super) const WRITE_PATIENCE: Duration = Duration::from_secs(15);
-/// How often a connection looks at its clock.
+/// Interval at which a connection checks its timeouts and vardiff.
 pub(super) const TICK: Duration = Duration::from_secs(5);
-/// Jobs of a connection on one tip that shares are taken for, and as many on the tip before it: bounds the templates that are
-/// kept in memory. Older ones are stale. New fees and times make one in 10 s at most, so even with some for other difficulties
-/// these are those of minutes, after which no miner is still with the first.
+/// Jobs kept per connection and tip (current and previous), which bounds the templates held in
+/// memory. Shares for older jobs are stale. Fee and time updates create at most one job per 10 s,
+/// so even with difficulty changes this covers minutes, longer than any miner stays on a job.
 pub(super) const MAX_JOBS: usize = 32;
-/// Shares of a connection on one tip that are remembered, to tell duplicates, and as many on the tip before it: half an hour of the
-/// densest that are let through for long, half a megabyte. More are refused until the next tip, blocks apart.
+/// Share hashes kept per connection and tip (current and previous) for duplicate detection: about
+/// half a megabyte, or half an hour at the highest sustained share rate. Further shares are
+/// rejected until the tip changes, unless they solve a block.
 pub(super) const MAX_SHARES: usize = 8192;
-/// Workers that one connection may name, as a proxy does.
+/// Maximum workers authorized on one connection, as used by proxies.
 pub(super) const MAX_NAMES: usize = 32;
-/// Characters of a worker's name: an address, a dot and a label.
+/// Maximum length of a worker name (`address.label`), in characters.
 pub(super) const MAX_NAME: usize = 128;
-/// Characters that are kept of what a miner calls itself.
+/// Length to which a miner's user agent is truncated, in characters.
 pub(super) const MAX_AGENT: usize = 64;
-/// Workers that statistics are kept of. Where they are more, those that left longest ago are forgotten; those that are connected
-/// never, which bounds them by connections and names.
+/// Number of workers for which statistics are kept. Above it, the least recently seen disconnected
+/// workers are dropped. Connected workers are never dropped; the connection and name limits bound
+/// them.
 pub(super) const MAX_WORKERS: usize = 1024;

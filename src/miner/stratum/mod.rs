@@ -1,28 +1,30 @@
-//! Stratum v1: external miners, from a clock radio to a farm's proxy.
+//! Stratum v1 server for external miners, from single small devices to mining farm proxies.
 //!
-//! [`serve`] starts one task, which builds work and owns the task of each connection; all end with its cancellation token, and
-//! whoever called it joins the task. Nothing but `server`, `connection`, `shared` and `source` does I/O: a [`session::Session`]
-//! turns lines, work and time into a [`session::Reaction`].
+//! [`serve`] spawns one task, which builds templates and owns the per-connection tasks. The
+//! cancellation token stops them all, and the caller joins the task. Only `server`, `connection`
+//! and `job_source` perform I/O. A [`session::Session`] is a pure state machine that turns lines,
+//! work and time into a [`session::SessionOutput`].
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `limits` | what miners can cost us |
-//! | `protocol` | lines in, answers out |
-//! | `difficulty` | how rare a share is |
-//! | `vardiff` | which difficulty suits a connection |
-//! | `payout` | whom a worker's name pays |
-//! | `jobs` | the jobs of a connection, and judging shares |
-//! | `session` | a connection's state |
-//! | `throttle` | lines in a second |
-//! | `workers` | statistics, by worker |
-//! | `source` | the work that all connections share |
-//! | `connection`, `server` | sockets |
-//! | `shared` | what connections share, and where their blocks go |
-//! | `seat` | which connection makes way for a new one |
-//! | `rehearsal` | a session without a socket, to be fuzzed |
+//! | `limits` | resource limits and timeouts |
+//! | `protocol` | request parsing and response encoding |
+//! | `difficulty` | share difficulty and targets |
+//! | `vardiff` | per-connection difficulty adjustment |
+//! | `payout` | mapping from worker name to payout address |
+//! | `jobs` | a connection's jobs, and share validation |
+//! | `session` | a connection's protocol state machine |
+//! | `throttle` | input rate limit |
+//! | `stats` | per-worker statistics |
+//! | `job_source` | the template shared by all connections |
+//! | `connection` | socket I/O for one connection |
+//! | `server` | accept loop, eviction and block submission |
+//! | `slot` | a connection's share activity, which decides eviction |
+//! | `fuzzing` | fuzz harness for a session |
 //!
-//! The coinbase of a job is a [`Coinbase`](super::coinbase::Coinbase): BIP34's height, then the extra nonce, four bytes that tell
-//! connections apart and four that the miner varies.
+//! Each job has its own [`Coinbase`](super::coinbase::Coinbase). The scriptSig holds the BIP34
+//! height, four bytes of `extranonce1` (unique per connection) and four bytes of `extranonce2`
+//! (chosen by the miner).
 
 mod connection;
 mod difficulty;

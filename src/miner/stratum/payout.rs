@@ -1,32 +1,34 @@
-//! Whom a worker's name pays: `address`, `address.label`, or a name of any kind, which pays the node.
+//! Maps a worker name to a payout address. `address` and `address.label` pay that address; any
+//! other name pays the node's mining address.
 
 use crate::keys::{Address, AddressError};
 use crate::primitives::PubkeyHash;
 
 use super::limits::MAX_NAME;
 
-/// Letters and digits in a row from which on a name was meant to be an address: the shortest one has as many, and labels rarely do.
+/// Length from which an alphanumeric run is assumed to be meant as an address. It is the length of
+/// the shortest address, which labels rarely reach.
 const LIKE_AN_ADDRESS: usize = 26;
 
-/// Whom blocks pay that external miners find.
+/// Settings that determine the payout address of externally mined blocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Payouts {
     /// The version byte of the network's addresses.
     pub address_version: u8,
-    /// Who is paid for workers whose name is no address; without, such workers are refused.
+    /// Payout for workers whose name is not an address. With `None`, such workers are rejected.
     pub node: Option<PubkeyHash>,
 }
 
-/// Why a name is refused.
+/// The reason for rejecting a worker name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NameError {
-    /// Too long, empty, or not plain text.
+    /// The name is empty, too long, or not printable ASCII.
     #[error("a worker's name has 1 to {MAX_NAME} printable ASCII characters")]
     Form,
-    /// An address, but not one that this network could pay.
+    /// The name looks like an address, but is not a valid P2PKH address on this network.
     #[error("{0}")]
     Address(AddressError),
-    /// No address, and nobody else to pay.
+    /// The name is not an address, and the node has no mining address to fall back on.
     #[error(
         "the worker's name must be an address, as this node has no address of its own to mine to"
     )]
@@ -34,10 +36,10 @@ pub(super) enum NameError {
 }
 
 impl Payouts {
-    /// Whom the worker of this name mines for.
+    /// Returns the payout for the worker called `name`.
     ///
-    /// A name that looks like an address but is none of this network (cut off, mistyped, of another network or kind) was meant to
-    /// be one: it is refused, and never paid to somebody else.
+    /// A name that looks like an address but is invalid (truncated, mistyped, or of another network
+    /// or type) is rejected, so that its rewards never silently go to the node.
     pub(super) fn of(&self, name: &str) -> Result<PubkeyHash, NameError> {
         let is_plain = name.bytes().all(|byte| byte.is_ascii_graphic());
         if name.is_empty() || name.len() > MAX_NAME || !is_plain {
@@ -63,7 +65,7 @@ impl Payouts {
     }
 }
 
-/// Whether there is a row of letters and digits as long as an address.
+/// Returns whether `name` contains an alphanumeric run as long as an address.
 fn looks_like_an_address(name: &str) -> bool {
     name.split(|character: char| !character.is_ascii_alphanumeric())
         .any(|row| row.len() >= LIKE_AN_ADDRESS)
@@ -73,7 +75,7 @@ fn looks_like_an_address(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    // Each of them once mined for the node, and nobody was told.
+    // None of these names may silently mine to the node's address.
     #[test]
     fn what_was_meant_to_be_an_address_is_refused() {
         let payouts = Payouts {

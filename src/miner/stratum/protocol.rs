@@ -1,7 +1,7 @@
-//! Lines in, answers out: JSON-RPC as miners speak it, one object a line.
+//! Stratum v1 message parsing and encoding: JSON-RPC with one object per line.
 //!
-//! What comes in is as strangers wrote it: everything is bounded by the length of a line, and checked for its form here, so that
-//! a [`Call`] needs no further look at JSON.
+//! Input is untrusted. The line length limit bounds its size, and this module checks its syntax, so
+//! code that handles a [`Call`] never inspects JSON.
 
 use serde_json::{Value, json};
 
@@ -9,17 +9,17 @@ use super::difficulty::Difficulty;
 use super::limits::MAX_AGENT;
 use crate::primitives::Target;
 
-/// The bytes of the extra nonce that the miner varies.
+/// Length in bytes of `extranonce2`, the part of the extra nonce that the miner varies.
 pub(super) const EXTRA_NONCE2_LEN: usize = 4;
 
-/// Why a request is refused: the numbers that miners know.
+/// The conventional Stratum error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Code {
-    /// Anything else.
+    /// Any other error.
     Other = 20,
-    /// The job is not, or no longer, known.
+    /// The job is unknown or has expired.
     Stale = 21,
-    /// The share was sent before.
+    /// The share was already submitted.
     Duplicate = 22,
     /// The hash is above the share's target.
     LowDifficulty = 23,
@@ -29,11 +29,11 @@ pub(super) enum Code {
     NotSubscribed = 25,
 }
 
-/// A refusal.
+/// An error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) code: Code,
-    /// For a person.
+    /// Human-readable description.
     pub(super) message: String,
 }
 
@@ -50,10 +50,10 @@ impl Refusal {
     }
 }
 
-/// What a miner asks.
+/// A parsed Stratum method call.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Call {
-    /// `mining.subscribe`, with what the miner calls itself.
+    /// `mining.subscribe`, with the miner's user agent.
     Subscribe { agent: String },
     /// `mining.authorize`.
     Authorize { name: String, password: String },
@@ -71,20 +71,20 @@ pub(super) enum Call {
     GetVersion,
 }
 
-/// An extension that a miner would like.
+/// An extension requested through `mining.configure`.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Extension {
-    /// Varying these bits of the version.
+    /// The miner wants to roll the version bits in `mask`.
     VersionRolling { mask: u32 },
-    /// Nothing easier than this.
+    /// The lowest share difficulty that the miner supports.
     MinimumDifficulty(Difficulty),
-    /// News of changed extra nonces.
+    /// The miner wants notifications when its extra nonce changes.
     SubscribeExtraNonce,
-    /// Whatever else.
+    /// An unsupported extension, by name.
     Unknown(String),
 }
 
-/// A share as it was sent.
+/// The parameters of `mining.submit`, not yet validated against a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Submission {
     pub(super) worker: String,
@@ -92,26 +92,27 @@ pub(super) struct Submission {
     pub(super) extra_nonce2: [u8; EXTRA_NONCE2_LEN],
     pub(super) time: u32,
     pub(super) nonce: u32,
-    /// The rolled bits of the version, where the miner rolls it.
+    /// The rolled version bits, if the miner uses version rolling.
     pub(super) version_bits: Option<u32>,
 }
 
-/// A line that was understood.
+/// A well-formed request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Request {
     pub(super) id: Value,
     pub(super) call: Call,
 }
 
-/// A line that was not.
+/// A line that could not be parsed as a request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Malformed {
-    /// The id, as far as there is one; else null.
+    /// The request ID, or null if none could be read.
     pub(super) id: Value,
     pub(super) refusal: Refusal,
 }
 
-/// Reads a line without its end. `None` for what needs no answer: empty lines, and answers to what we sent.
+/// Parses one line, given without its newline. Returns `None` for lines that need no response:
+/// blank lines and the miner's own responses.
 pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     if line.iter().all(u8::is_ascii_whitespace) {
         return Ok(None);
@@ -141,7 +142,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     };
     let params = match fields.remove("params") {
         Some(Value::Array(params)) => params,
-        // Some leave out an empty list.
+        // Some miners omit an empty parameter list.
         _ => Vec::new(),
     };
     match call(&method, &params) {
@@ -150,7 +151,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     }
 }
 
-/// Whether a line is a request of miners. Public for the fuzz target.
+/// Returns whether `line` is a well-formed Stratum request. Public for the fuzz target.
 pub fn check_line(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Some(_)))
 }
@@ -204,7 +205,8 @@ fn text(params: &[Value], index: usize) -> Option<&str> {
     params.get(index)?.as_str()
 }
 
-/// What may be shown and logged of a stranger's text.
+/// Filters untrusted text to printable ASCII and truncates it, so that it is safe to display and
+/// log.
 fn plain(text: &str) -> String {
     let shown = text.chars().filter(|c| c.is_ascii_graphic() || *c == ' ');
     shown.take(MAX_AGENT).collect()
@@ -248,39 +250,40 @@ fn extensions(params: &[Value]) -> Option<Vec<Extension>> {
     names.iter().map(extension).collect()
 }
 
-/// Exactly so many bytes in hexadecimal.
+/// Decodes exactly `N` bytes of hex.
 fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     hex::decode_to_slice(text, &mut bytes).ok()?;
     Some(bytes)
 }
 
-/// Up to eight hexadecimal digits, the highest first: NerdMiners leave out the zeros in front of a nonce.
+/// Parses a big-endian hex number of up to eight digits. NerdMiner omits the leading zeros of a
+/// nonce.
 fn hex_number(text: &str) -> Option<u32> {
-    // The conversion alone would take a sign.
+    // `from_str_radix` alone would accept a leading sign.
     let has_digits_only = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let number = u32::from_str_radix(text, 16).ok();
     number.filter(|_| has_digits_only)
 }
 
-/// A target above 0.
+/// Parses a non-zero 256-bit target from hex.
 fn target(text: &str) -> Option<Target> {
     let bytes: [u8; 32] = bytes(text.trim_start_matches("0x"))?;
     (bytes != [0; 32]).then(|| Target::from_be_bytes(bytes))
 }
 
-/// The line of an answer.
+/// Encodes a success response.
 pub(super) fn answer(id: &Value, result: &Value) -> String {
     json!({ "id": id, "result": result, "error": null }).to_string()
 }
 
-/// The line of a refusal.
+/// Encodes an error response.
 pub(super) fn refuse(id: &Value, refusal: &Refusal) -> String {
     let error = json!([refusal.code as u8, refusal.message, null]);
     json!({ "id": id, "result": null, "error": error }).to_string()
 }
 
-/// The line of something that the miner did not ask for.
+/// Encodes a server notification.
 pub(super) fn notify(method: &str, params: &Value) -> String {
     json!({ "id": null, "method": method, "params": params }).to_string()
 }
@@ -307,7 +310,7 @@ mod tests {
         refusal.message
     }
 
-    // As cpuminer 2.5, ESP-Miner 2.4 (Bitaxe) and cgminer 4.12 send them.
+    // Messages as sent by cpuminer 2.5, ESP-Miner 2.4 (Bitaxe) and cgminer 4.12.
     #[test]
     fn what_real_miners_send_is_understood() {
         assert_eq!(
@@ -350,7 +353,7 @@ mod tests {
         assert_eq!(call_of(both), Call::Configure(expected));
     }
 
-    // One share in sixteen was refused, and the blocks among them were lost.
+    // Requiring eight digits would reject one in sixteen of a NerdMiner's shares, including blocks.
     #[test]
     fn a_nonce_may_lack_its_leading_zeros() {
         let nonce = |text: &str| {

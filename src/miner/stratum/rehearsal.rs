@@ -1,4 +1,4 @@
-//! A connection without a socket: its session with a clock and work to order. For the fuzz target of sessions.
+//! Fuzz harness for a Stratum session: no socket, and the caller controls the clock and the work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{Block, BlockHash, CompactTarget, PubkeyHash};
 
-/// A session that nobody is connected to.
+/// A Stratum session driven directly by a fuzz target.
 #[derive(Debug)]
 pub struct Rehearsal {
     session: Session,
@@ -19,21 +19,21 @@ pub struct Rehearsal {
     now: Now,
 }
 
-/// What a session did.
+/// A session's output for one input.
 #[derive(Debug)]
 pub struct SessionReply {
-    /// What it sent, one line each.
+    /// The lines sent to the miner.
     pub lines: Vec<String>,
-    /// The block that it found.
+    /// The block solved by a submitted share, if any.
     pub block: Option<Block>,
-    /// Whether it counted a share.
+    /// Whether a share was accepted.
     pub took_share: bool,
-    /// Why it closed the connection.
+    /// The reason for closing the connection, if the session closed it.
     pub closed: Option<&'static str>,
 }
 
 impl Rehearsal {
-    /// A new connection on a network whose next block has this target, without work yet.
+    /// Creates a session without work, on a chain whose next block has the target `base`.
     pub fn new(spec: ChainSpec, payouts: Payouts, base: CompactTarget) -> Self {
         let genesis = spec.genesis_block();
         let now = Now {
@@ -57,37 +57,37 @@ impl Rehearsal {
         }
     }
 
-    /// The time, in seconds since 1970.
+    /// Returns the simulated Unix time in seconds.
     pub const fn time(&self) -> u64 {
         self.now.unix
     }
 
-    /// A line has come.
+    /// Delivers one line from the miner.
     pub fn line(&mut self, line: &[u8]) -> SessionReply {
         self.session.on_line(line, self.now).into()
     }
 
-    /// Time has passed.
+    /// Advances the clock by `seconds` and runs the session's timer.
     pub fn pass(&mut self, seconds: u32) -> SessionReply {
         self.now.unix += u64::from(seconds);
         self.now.uptime += Duration::from_secs(seconds.into());
         self.session.on_tick(self.now).into()
     }
 
-    /// There is work on the tip of this number.
+    /// Publishes work on a fake tip identified by `tip`. `urgent` requests `clean_jobs`.
     pub fn work(&mut self, tip: u8, urgent: bool) -> SessionReply {
         let mut parent = self.parent;
         parent.hash = BlockHash::from_bytes([tip; 32]);
         let nobody = PubkeyHash::ZERO;
         let template = Template::assemble(&self.spec, parent, Vec::new(), nobody, self.now.unix);
-        // A time after 2106 has none.
+        // After 2106 no template can be built, so the session gets no work.
         let work = template
             .ok()
             .map(|template| Arc::new(Work { template, urgent }));
         self.session.on_work(work, self.now).into()
     }
 
-    /// There is no work for a while.
+    /// Withdraws the current work, as during initial block download.
     pub fn pause(&mut self) -> SessionReply {
         self.session.on_work(None, self.now).into()
     }

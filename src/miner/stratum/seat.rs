@@ -1,8 +1,9 @@
-//! What a connection's place is worth: it is its own for as long as it brings shares.
+//! Connection slots with idle eviction: a connection keeps its slot as long as it submits shares.
 //!
-//! Whoever opens many connections, and says something now and then, would keep all others out. So where all places are taken, the
-//! connection that can best be done without is closed for a new one. A share is soon made where its difficulty is low, so those who
-//! hold many places count as well.
+//! An attacker could otherwise lock miners out by opening many connections and sending an
+//! occasional line on each. When all slots are in use, the server evicts the least useful
+//! connection to admit a new one. Low-difficulty shares are cheap, so the number of slots held by
+//! an IP group counts as well.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::limits::{NEWCOMER_PATIENCE, SHARE_PATIENCE};
 
-/// The place of one connection.
+/// One connection's slot, which tracks its share activity.
 #[derive(Debug)]
 pub(super) struct Seat {
     began: Duration,
     last_share: Mutex<Option<Duration>>,
-    /// Cancelled when the connection is to end.
+    /// Cancelled to close the connection.
     pub(super) close: CancellationToken,
 }
 
@@ -29,12 +30,12 @@ impl Seat {
         }
     }
 
-    /// A share was taken.
+    /// Records an accepted share.
     pub(super) fn brought_share(&self, now: Duration) {
         *self.last_share() = Some(now);
     }
 
-    /// Whether it lost its claim for want of shares.
+    /// Returns whether the connection has gone without a share long enough to be evictable.
     pub(super) fn is_idle(&self, now: Duration) -> bool {
         let (is_new, since) = self.idleness(now);
         since
@@ -45,14 +46,15 @@ impl Seat {
             }
     }
 
-    /// How well it can be done without, the more the greater: whether it never brought a share, and for how long none.
+    /// Returns the eviction rank, highest evicted first: whether the connection has never submitted
+    /// a share, then the time since its last share (or since it connected).
     pub(super) fn idleness(&self, now: Duration) -> (bool, Duration) {
         let last = *self.last_share();
         let since = now.saturating_sub(last.unwrap_or(self.began));
         (last.is_none(), since)
     }
 
-    /// Whole after any panic: it is one assignment.
+    /// Ignores lock poisoning, which is safe because each update is a single assignment.
     fn last_share(&self) -> MutexGuard<'_, Option<Duration>> {
         self.last_share
             .lock()

@@ -1,4 +1,5 @@
-//! The accept loop.
+//! The Stratum server: accept loop, connection eviction, and the context through which connections
+//! submit blocks.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -24,24 +25,26 @@ use crate::chain::{ChainHandle, Clock};
 use crate::http::turn_away;
 use crate::mempool::MempoolHandle;
 
-/// Pause after a failed accept, which is most often "too many open files": without it the loop would spin.
+/// Backoff after a failed `accept` (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Refused blocks whose parents the source of work has not looked at yet; more say nothing new.
+/// Capacity of the channel that reports parents of rejected blocks to the job source. Further
+/// reports would be redundant and are dropped.
 const REFUSED: usize = 8;
-/// What a connection above the limit gets, best effort.
+/// Error sent, best effort, to a connection that exceeds a connection limit.
 const BUSY: &[u8] =
     b"{\"id\":null,\"result\":null,\"error\":[20,\"too many connections; try again later\",null]}\n";
 
-/// How the server is run.
+/// Configuration of the Stratum server.
 #[derive(Debug, Clone, Copy)]
 pub struct StratumConfig {
-    /// Whom blocks pay.
+    /// Payout settings for mined blocks.
     pub payouts: Payouts,
-    /// Connections at a time, where fewer than the server's own limit must do (the process may open only so many files).
+    /// Maximum concurrent connections, for staying within the file descriptor limit. The server's
+    /// built-in limit also applies.
     pub connections: usize,
 }
 
-/// Asks the server. Clones share it.
+/// A cloneable handle to the Stratum server.
 #[derive(Debug, Clone)]
 pub struct StratumHandle {
     listening: SocketAddr,
@@ -51,26 +54,27 @@ pub struct StratumHandle {
 }
 
 impl StratumHandle {
-    /// How all are doing.
+    /// Returns server-wide statistics.
     pub fn info(&self) -> StratumInfo {
         self.workers.info(self.listening, self.started.elapsed())
     }
 
-    /// How each worker is doing, by name.
+    /// Returns per-worker statistics, sorted by name.
     pub fn workers(&self) -> Vec<WorkerInfo> {
         self.workers.list(self.started.elapsed())
     }
 
-    /// Switches new work on or off, as while the node catches up with the network.
+    /// Enables or disables sending jobs, for example during initial block download.
     pub fn set_enabled(&self, enabled: bool) {
         self.enabled.send_replace(enabled);
     }
 }
 
-/// Serves miners on `listener` until `cancel`. Whoever calls it joins the task.
+/// Serves Stratum miners on `listener` until `cancel` is triggered. The caller must join the
+/// returned task.
 ///
 /// # Errors
-/// Where the socket has no address, or the system gives no random number.
+/// Fails if the listener's local address is unavailable or the OS random number generator fails.
 pub fn serve(
     listener: TcpListener,
     config: StratumConfig,
@@ -104,14 +108,15 @@ pub fn serve(
         clock,
         started,
         payouts: config.payouts,
-        // Nodes that mine to one address must not give out the same ones.
+        // Start at a random value, so that nodes mining to the same address assign different extra
+        // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
         refused: refused_sender,
         workers: Arc::clone(&handle.workers),
         forked: Mutex::default(),
     });
     let limit = config.connections.min(MAX_CONNECTIONS);
-    // One task, so that a panic of either half ends it, which the node notices.
+    // Run both in one task, so that a panic in either ends the task and the node notices.
     let task = tokio::spawn(async move {
         tokio::join!(
             source.run(cancel.clone()),
@@ -150,7 +155,7 @@ async fn accept(
             turn_away(stream, BUSY);
             continue;
         }
-        // Free already, or as soon as the closed connection's task runs.
+        // A permit is either free now or will be as soon as the evicted connection's task exits.
         let Ok(slot) = Arc::clone(&slots).acquire_owned().await else {
             break;
         };
@@ -168,7 +173,7 @@ async fn accept(
     }
 }
 
-/// The tasks of connections, and whose they are.
+/// The connection tasks, with the IP group and slot of each.
 #[derive(Default)]
 struct Connections {
     tasks: JoinSet<()>,
@@ -176,7 +181,8 @@ struct Connections {
     count: HashMap<Owner, usize>,
 }
 
-/// Whose a connection is: one address, or a /64 of the public addresses of IPv6, which is the least that anybody has there.
+/// The unit for per-host limits: one IP address, or one /64 for public IPv6, where that is the
+/// smallest allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Owner(IpAddr);
 
@@ -194,7 +200,7 @@ impl Owner {
 }
 
 impl Connections {
-    /// Whether one more from this address is taken.
+    /// Returns whether the per-address limit allows another connection from `from`.
     fn admits(&self, from: IpAddr) -> bool {
         let owner = Owner::of(from);
         owner.0.is_loopback() || self.places(&owner) < MAX_PER_ADDRESS
@@ -204,14 +210,15 @@ impl Connections {
         self.count.get(owner).copied().unwrap_or(0)
     }
 
-    /// Closes the connection that can best be done without, for one more from this address: an idle one, or one of somebody who has
-    /// many more places.
+    /// Evicts the least useful connection to admit one from `from`: an idle connection, or else one
+    /// from an IP group with more than its fair share of slots. Returns whether a connection was
+    /// evicted.
     fn make_way(&self, from: IpAddr, now: Duration) -> bool {
         let fair = (self.places(&Owner::of(from)) + 1).max(FAIR_PLACES);
         let open = self.of.values();
         let open = open.filter(|(_, seat)| !seat.close.is_cancelled());
         let ranked = open.map(|(owner, seat)| {
-            // Behind loopback there may be a proxy of many miners.
+            // Loopback has no fair-share limit, because it may be a proxy for many miners.
             let places = match owner.0.is_loopback() {
                 true => 0,
                 false => self.places(owner),
@@ -239,7 +246,8 @@ impl Connections {
         *self.count.entry(owner).or_default() += 1;
     }
 
-    /// Waits for one to end. A panic is a bug and ends its connection only; it is told loudly.
+    /// Waits for one connection task to finish. A panic is logged as an error and affects only that
+    /// connection.
     async fn ended(&mut self) {
         let id = match self.tasks.join_next_with_id().await {
             None => return,
@@ -297,7 +305,7 @@ mod tests {
         }
         assert!(!connections.admits(v6(1, 999)) && connections.admits(v6(2, 0)));
         assert!(connections.admits(here) && !connections.admits(there));
-        // As a socket of IPv6 tells of them.
+        // A dual-stack socket reports IPv4 peers as IPv4-mapped addresses.
         let mapped = |ip: [u8; 4]| IpAddr::from(Ipv4Addr::from(ip).to_ipv6_mapped());
         assert!(connections.admits(mapped([127, 0, 0, 1])));
         assert!(!connections.admits(mapped([10, 0, 0, 1])));
@@ -310,7 +318,8 @@ mod tests {
         assert!(connections.count.is_empty() && connections.of.is_empty());
     }
 
-    // Whoever sent a line now and then, of whatever kind, once kept a place for good, and 512 of them all.
+    // Sending an occasional line must not hold a slot forever, or 512 such connections would lock
+    // out all miners.
     #[tokio::test]
     async fn where_all_places_are_taken_the_one_without_shares_makes_way() {
         let mut connections = Connections::default();
@@ -326,7 +335,8 @@ mod tests {
             let closed = seats.iter().map(|seat| seat.close.is_cancelled());
             closed.collect()
         };
-        // First those that never brought one, the oldest first; then those whose last one is long ago.
+        // Connections without any share are evicted first, oldest first, then those whose last
+        // share is oldest.
         let make_way = |now: Duration| connections.make_way([127, 0, 0, 1].into(), now);
         assert!(!make_way(12 * second), "the third may still bring one");
         assert!(make_way(14 * second));
@@ -341,7 +351,8 @@ mod tests {
         }
     }
 
-    // A share now and then costs next to nothing, and 512 places were so held from four addresses.
+    // Occasional shares are cheap, so without a fair-share limit four addresses could hold all 512
+    // slots.
     #[tokio::test]
     async fn who_has_many_places_makes_way_although_he_mines() {
         let now = Duration::from_secs(1);
@@ -366,7 +377,7 @@ mod tests {
         assert!(!mining(Ipv4Addr::LOCALHOST.into()).make_way(one, now));
     }
 
-    /// What the server says to one that connects; nothing where it says nothing until it closes.
+    /// Connects and returns everything that the server sends before it closes the connection.
     fn last_word(address: SocketAddr) -> String {
         let mut text = String::new();
         let mut stream = std::net::TcpStream::connect(address).expect("it listens");
@@ -377,7 +388,7 @@ mod tests {
         text
     }
 
-    // The answer was once written by tokio, and so hardly ever.
+    // A non-blocking tokio write on a newly accepted socket would hardly ever deliver this error.
     #[test]
     fn whoever_finds_no_place_is_told_so() {
         let node = Node::new();

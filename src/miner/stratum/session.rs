@@ -1,7 +1,8 @@
-//! A connection's state: what it is told, and what becomes of what it sends. No I/O; time is an argument.
+//! The protocol state machine of one Stratum connection. Performs no I/O; the time is an argument.
 //!
-//! A miner subscribes (and learns its extra nonce) and authorizes a worker (which says whom to pay), in any order; then it gets
-//! jobs. The first worker decides whom the connection's jobs pay; others, as a proxy names them, must be paid alike.
+//! A miner subscribes (receiving its `extranonce1`) and authorizes a worker (selecting the payout
+//! address), in either order, and then receives jobs. The first worker fixes the connection's
+//! payout address. Further workers, as authorized by proxies, must use the same address.
 
 use std::mem;
 use std::sync::Arc;
@@ -20,19 +21,19 @@ use super::vardiff::Vardiff;
 use crate::consensus::ChainSpec;
 use crate::primitives::{Block, PubkeyHash};
 
-/// The bits of a version that miners may vary (BIP320).
+/// Version bits that miners may roll (BIP320).
 const ROLLABLE: u32 = 0x1fff_e000;
 
-/// The time, on both clocks.
+/// The current wall-clock and monotonic time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Now {
-    /// Seconds since 1970, for blocks.
+    /// Unix time in seconds, for block timestamps.
     pub(super) unix: u64,
-    /// Since the server started, for everything else.
+    /// Monotonic time since the server started, for timeouts and rates.
     pub(super) uptime: Duration,
 }
 
-/// Who mines here.
+/// A connection's payout address and authorized workers.
 #[derive(Debug)]
 struct Account {
     payout: PubkeyHash,
@@ -40,7 +41,7 @@ struct Account {
     names: Vec<Arc<str>>,
 }
 
-/// How far a connection has come.
+/// Progress of the subscribe and authorize handshake.
 #[derive(Debug)]
 enum Stage {
     New,
@@ -49,56 +50,60 @@ enum Stage {
     Mining(Account),
 }
 
-/// What happened to a worker, for its statistics.
+/// A worker event to record in the statistics.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Event {
-    /// It was authorized.
+    /// The worker was authorized.
     Joined { payout: PubkeyHash, agent: String },
-    /// A share was taken.
+    /// A share was accepted.
     Accepted {
         difficulty: Difficulty,
         reached: Difficulty,
     },
-    /// A share came too late.
+    /// A share was rejected as stale.
     Stale,
-    /// A share was refused for another reason.
+    /// A share was rejected for another reason.
     Rejected,
 }
 
-/// A block, to be given to the chain.
+/// A solved block to submit to the chain, and the worker that found it.
 #[derive(Debug)]
 pub(super) struct Found {
     pub(super) block: Block,
     pub(super) worker: Arc<str>,
 }
 
-/// What is to be done, in the order of the fields.
+/// The actions that the connection must perform after a session has handled an input.
 #[derive(Debug, Default)]
 pub(super) struct Reaction {
-    /// A block for the chain.
+    /// A block to submit to the chain.
     pub(super) block: Option<Found>,
-    /// For the statistics.
+    /// A worker name and an event to record for that worker.
     pub(super) event: Option<(Arc<str>, Event)>,
-    /// What to send, one line each.
+    /// Lines to send to the miner.
     pub(super) lines: Vec<String>,
-    /// Why the connection is to be closed, once the lines are sent.
+    /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
 }
 
 impl Reaction {
-    /// Whether a share was counted.
+    /// Returns whether a share was accepted.
     pub(super) const fn took_share(&self) -> bool {
         matches!(self.event, Some((_, Event::Accepted { .. })))
     }
 
-    /// Whether that share took more work than reading it does. A fast miner sends thousands before it adopts a difficulty that suits
-    /// it: read slowly, they would keep its blocks waiting for minutes, and tell of a slow miner.
+    /// Returns whether a share was accepted that cost more to find than to process, which exempts
+    /// its line from rate limiting.
+    ///
+    /// A fast miner sends thousands of shares before it switches to a suitable difficulty.
+    /// Throttling them would delay its blocks by minutes and make vardiff underestimate its hash
+    /// rate.
     pub(super) fn was_worked_for(&self) -> bool {
         matches!(&self.event, Some((_, Event::Accepted { difficulty, .. })) if *difficulty >= Difficulty::SLOW_CPU)
     }
 }
 
-/// One connection.
+/// The state of one Stratum connection.
 #[derive(Debug)]
 pub(super) struct Session {
     payouts: Payouts,
@@ -106,18 +111,19 @@ pub(super) struct Session {
     stage: Stage,
     agent: String,
     vardiff: Vardiff,
-    /// The difficulty that was sent last.
+    /// The difficulty most recently sent in `mining.set_difficulty`.
     sent: Option<Difficulty>,
     jobs: Jobs,
     work: Option<Arc<Work>>,
     began: Duration,
     heard: Duration,
-    /// Refusals in a row.
+    /// Number of consecutive rejected requests.
     refusals: u32,
 }
 
 impl Session {
-    /// A new connection. No two have the same `extra_nonce1`, so none repeats another's hashes.
+    /// Creates a session. `extra_nonce1` must be unique per connection, so that no two miners hash
+    /// the same headers.
     pub(super) fn new(
         spec: Arc<ChainSpec>,
         payouts: Payouts,
@@ -144,7 +150,7 @@ impl Session {
         }
     }
 
-    /// The names of the workers that were authorized.
+    /// Returns the names of the authorized workers.
     pub(super) fn names(&self) -> &[Arc<str>] {
         match &self.stage {
             Stage::New | Stage::Subscribed => &[],
@@ -152,7 +158,7 @@ impl Session {
         }
     }
 
-    /// A line has come.
+    /// Handles one line from the miner.
     pub(super) fn on_line(&mut self, line: &[u8], now: Now) -> Reaction {
         self.heard = now.uptime;
         let mut reaction = Reaction::default();
@@ -167,11 +173,12 @@ impl Session {
         match result {
             Ok(result) => {
                 self.refusals = 0;
-                // The answer comes before what follows from it: miners wait for it first.
+                // Miners expect the response before any notifications that the request triggered.
                 reaction.lines.insert(0, protocol::answer(&id, &result));
             }
             Err(refusal) => {
-                // A share may come late for no fault of the miner.
+                // Stale shares are not the miner's error, so they do not count towards
+                // disconnection.
                 self.refusals += u32::from(refusal.code != Code::Stale);
                 reaction.lines.insert(0, protocol::refuse(&id, &refusal));
                 if self.refusals >= MAX_REFUSALS {
@@ -182,10 +189,11 @@ impl Session {
         reaction
     }
 
-    /// There is other work, or none for a while. What was sent before stays good: a share of it may be a block.
+    /// Handles new work, or its withdrawal (`None`). Jobs already sent stay valid, because their
+    /// shares may still solve a block.
     pub(super) fn on_work(&mut self, work: Option<Arc<Work>>, now: Now) -> Reaction {
         if self.work.is_none() {
-            // What did not come meanwhile tells nothing about the miner.
+            // A lack of shares while there was no work says nothing about the miner's hash rate.
             self.vardiff.restart(now.uptime);
         }
         self.work = work;
@@ -194,7 +202,7 @@ impl Session {
         reaction
     }
 
-    /// Time has passed.
+    /// Checks the timeouts and runs vardiff.
     pub(super) fn on_tick(&mut self, now: Now) -> Reaction {
         let mut reaction = Reaction::default();
         let since = |then: Duration| now.uptime.saturating_sub(then);
@@ -229,7 +237,7 @@ impl Session {
                 self.resend_job(reaction, now);
                 Ok(json!(true))
             }
-            // Extra nonces never change, so there is never news of it.
+            // A connection's `extranonce1` never changes, so `mining.set_extranonce` is never sent.
             Call::SubscribeExtraNonce => Ok(json!(true)),
             Call::Ping => Ok(json!("pong")),
             Call::GetVersion => Ok(json!(concat!("Quarry/", env!("CARGO_PKG_VERSION")))),
@@ -355,14 +363,15 @@ impl Session {
         }
     }
 
-    /// Sends a job if the difficulty is another now, or none was sent: a difficulty holds from the next job on.
+    /// Sends a job if none was sent yet or the difficulty has changed. A new difficulty takes
+    /// effect only with the next job.
     fn resend_job(&mut self, reaction: &mut Reaction, now: Now) {
         if self.sent.is_none() || self.sent != self.difficulty() {
             self.send_job(reaction, now);
         }
     }
 
-    /// The difficulty that suits miner and work.
+    /// Returns the share difficulty for this miner and the current work, or `None` without work.
     fn difficulty(&self) -> Option<Difficulty> {
         let work = self.work.as_ref()?;
         let block = Difficulty::not_above_block(work.template.target());
@@ -398,7 +407,8 @@ impl Account {
         }
     }
 
-    /// Takes one more name, unless it is here already.
+    /// Adds a worker name unless it is already present. Fails if the payout differs or the name
+    /// limit is reached.
     fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
         if payout != self.payout {
             return Err(
@@ -416,12 +426,13 @@ impl Account {
     }
 }
 
-/// A difficulty as JSON: whole numbers without a point, for hardware that reads no other.
+/// Encodes a difficulty as JSON, using an integer from 1 upwards because some hardware parses only
+/// integers.
 fn number(difficulty: Difficulty) -> Value {
     let value = difficulty.value();
     match value < 1.0 {
         true => json!(value),
-        // Below 10^18, and whole from 1 on.
+        // The cast is lossless: the value is an integer of at most 10^18.
         false => json!(value as u64),
     }
 }
@@ -437,7 +448,8 @@ fn event(judged: &Result<Share, Refusal>) -> Event {
     }
 }
 
-/// The difficulty in a password such as `x` or `d=0.01`, or in one of several parts with commas between.
+/// Extracts the difficulty from a `d=N` option in a comma-separated password, such as `d=0.01` or
+/// `x,d=0.01`.
 fn password_difficulty(password: &str) -> Option<Difficulty> {
     let mut parts = password.split(',').map(str::trim);
     let number = parts.find_map(|part| part.strip_prefix("d="))?;

@@ -1,4 +1,4 @@
-//! What connections share: their numbers, the time, and the chain that takes their blocks.
+//! State shared by all Stratum connections.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use super::workers::Workers;
 use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::primitives::BlockHash;
 
-/// What connections share.
+/// State shared by all connections: the clock, extra nonce allocation and block submission.
 pub(super) struct Shared {
     pub(super) chain: ChainHandle,
     pub(super) clock: Clock,
@@ -22,12 +22,11 @@ pub(super) struct Shared {
     pub(super) next_extra_nonce: AtomicU32,
     pub(super) refused: mpsc::Sender<BlockHash>,
     pub(super) workers: Arc<Workers>,
-    /// The last tip beside which a block was handed in.
+    /// The most recent tip during which a stale block was submitted.
     pub(super) forked: Mutex<Option<BlockHash>>,
 }
 
 impl Shared {
-    /// The time now.
     pub(super) fn now(&self) -> Now {
         Now {
             unix: (self.clock)(),
@@ -35,23 +34,24 @@ impl Shared {
         }
     }
 
-    /// The session of a new connection.
+    /// Creates the session for a new connection, with a unique `extranonce1`.
     pub(super) fn session(&self, work: Option<Arc<Work>>) -> Session {
         let spec = Arc::clone(self.chain.reader().spec());
         let number = self.next_extra_nonce.fetch_add(1, Ordering::Relaxed);
         Session::new(spec, self.payouts, extra_nonce1(number), work, self.now())
     }
 
-    /// Whether a block on `parent` comes too late, and not as the first beside this tip. One shows the fork; where blocks are easy
-    /// whoever sends them all would fill the disk.
+    /// Returns whether a block on `parent` is stale and another stale block was already submitted
+    /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
+    /// all would let a miner fill the disk.
     fn is_superfluous(&self, parent: &BlockHash) -> bool {
         let tip = self.chain.reader().tip().hash;
-        // Whole after any panic: it is one assignment.
+        // Ignoring poison is safe: each update is a single assignment.
         let mut forked = self.forked.lock().unwrap_or_else(PoisonError::into_inner);
         *parent != tip && forked.replace(tip) == Some(tip)
     }
 
-    /// Gives a block to the chain, which tells the network.
+    /// Submits a solved block to the chain, from where it is announced to peers.
     pub(super) async fn submit(&self, found: Found) {
         let Found { block, worker } = found;
         let (hash, parent) = (block.hash(), block.header.prev_block);
@@ -71,19 +71,20 @@ impl Shared {
             Ok(BlockAccepted::AlreadyKnown) => {}
             Err(error) if error.blames_block() => {
                 tracing::error!(%error, %hash, "an external miner's block was refused; its miners work without transactions on this tip");
-                // Full means that it knows by now.
+                // If the channel is full, the job source already has reports to act on.
                 let _ = self.refused.try_send(parent);
             }
             Err(error) => {
-                // The chain's own thread tells the node of its end.
+                // The chain writer thread reports its own failure to the node.
                 tracing::debug!(%error, "an external miner's block was not taken");
             }
         }
     }
 }
 
-/// The extra nonce of a connection. The third byte is one that the counters of the node's own threads never reach, so that those
-/// that mine to the same address search other headers.
+/// Derives `extranonce1` from a connection number. The third byte is 0xff, which the CPU miner's
+/// counters never reach, so external miners and CPU threads paying the same address hash different
+/// headers.
 const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
     let [_, a, b, c] = number.to_be_bytes();
     [a, b, 0xff, c]
@@ -95,7 +96,7 @@ mod tests {
     use crate::chain::testing::TestChain;
     use crate::primitives::Block;
 
-    // A miner once filled the disk with blocks beside the tip: on regtest every other hash is one.
+    // On regtest every second hash solves a block, so unlimited stale blocks would fill the disk.
     #[test]
     fn of_the_blocks_beside_a_tip_one_is_kept() {
         let chain = TestChain::new();

@@ -1,4 +1,5 @@
-//! The work that all connections share: a new block for a new tip, new fees, and a new time.
+//! Builds the template shared by all Stratum connections, and updates it when the tip, the mempool
+//! or the time changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,45 +16,48 @@ use crate::miner::building::{Building, Reasons, adds_nothing, empty_template, is
 use crate::miner::template::{Template, TemplateError};
 use crate::primitives::{BlockHash, PubkeyHash};
 
-/// How often mempool and clock are looked at.
+/// Interval at which the mempool and the clock are polled.
 const REFRESH: Duration = Duration::from_secs(1);
-/// How long miners keep their work when only the fees have changed: a job costs a line to each of them.
+/// Minimum template age before a mempool change triggers a new job. Each job costs one message per
+/// miner.
 const FEES_WAIT: Duration = Duration::from_secs(10);
-/// How long they keep it when nothing but the time has.
+/// Template age at which a new job is sent only to update the timestamp.
 const TIME_WAIT: Duration = Duration::from_secs(30);
-/// Each connection has a coinbase of its own; the payout of the shared work is never used.
+/// Payout of the shared template. It is never used, because each connection builds its own
+/// coinbase.
 const NOBODY: PubkeyHash = PubkeyHash::ZERO;
 
-/// Builds work until it is told to end.
+/// Builds templates and publishes them to the connections until cancelled.
 pub(super) struct Source {
     pub(super) chain: ChainHandle,
     pub(super) mempool: MempoolHandle,
     pub(super) clock: Clock,
-    /// Whether there is to be work: not while the node catches up.
+    /// Whether to publish work; false during initial block download.
     pub(super) enabled: watch::Receiver<bool>,
-    /// Tips on which a block with transactions of the mempool was refused.
+    /// Tips on which a block with mempool transactions was rejected.
     pub(super) refused: mpsc::Receiver<BlockHash>,
     pub(super) work: watch::Sender<Option<Arc<Work>>>,
-    /// How fast the miners are, and since when they are counted.
+    /// Worker statistics, for the miners' total hash rate. Their times are relative to `started`.
     pub(super) workers: Arc<Workers>,
     pub(super) started: std::time::Instant,
 }
 
-/// The work that the miners have.
+/// The most recently published work.
 struct Posted {
     work: Arc<Work>,
     at: Instant,
-    /// Whether it has no transactions only because the mempool has not chosen any yet.
+    /// Whether the template is empty only because the mempool's selection is still pending.
     is_stopgap: bool,
 }
 
-/// What there is of work.
+/// The job source's current and pending templates.
 #[derive(Default)]
 struct Desk {
     posted: Option<Posted>,
-    /// What comes after it.
+    /// The next template, while the mempool selects its transactions.
     building: Option<Building>,
-    /// The tip on which the mempool is not to be trusted: a bug, but no reason to stand still.
+    /// Tip on which a block with mempool transactions was rejected. That indicates a bug; mining
+    /// continues on this tip with empty blocks.
     distrusted: Option<BlockHash>,
     reasons: Reasons,
 }
@@ -74,7 +78,8 @@ impl Source {
                     Ok(full) => self.fill(&mut desk, full),
                     Err(error) => {
                         self.fail(&mut desk, &error);
-                        // Not at once: a mempool that has stopped would answer as soon again.
+                        // Wait for the next tick or event before retrying: a stopped mempool would
+                        // fail again immediately.
                         continue;
                     }
                 },
@@ -98,18 +103,20 @@ impl Source {
         }
     }
 
-    /// Takes the work back: what is begun on a tip that is about to pass is wasted.
+    /// Withdraws the current work, because mining on a tip that is about to change is wasted.
     fn pause(&self, desk: &mut Desk) {
         (desk.posted, desk.building) = (None, None);
         self.tell_no_work();
     }
 
-    /// Tells the connections that there is no work, those to come as well, unless that is what they were told last.
+    /// Publishes "no work" to current and future connections, without waking them if that is
+    /// already the state.
     fn tell_no_work(&self) {
         self.work.send_if_modified(|work| work.take().is_some());
     }
 
-    /// Begins work for a new tip.
+    /// Requests a template for a new tip. If blocks are slow, publishes an empty one in the
+    /// meantime.
     fn begin(&self, desk: &mut Desk) {
         let reader = self.chain.reader();
         let tip = reader.tip().hash;
@@ -128,7 +135,8 @@ impl Source {
         }
     }
 
-    /// The mempool has chosen. Where it took too long for this tip, that is of no use.
+    /// Handles the mempool's transaction selection. Discards it if the tip has changed since the
+    /// request.
     fn fill(&self, desk: &mut Desk, full: Template) {
         let tip = self.chain.reader().tip().hash;
         if full.parent() != tip {
@@ -137,7 +145,7 @@ impl Source {
         let posted = desk.posted.as_mut();
         let posted = posted.filter(|posted| posted.work.template.parent() == tip);
         if adds_nothing(&full, posted.as_ref().map(|posted| &posted.work.template)) {
-            // There was nothing to choose: what the miners have is all there is.
+            // The mempool selected nothing, so the published empty template is final.
             if let Some(posted) = posted {
                 posted.is_stopgap = false;
             }
@@ -147,7 +155,7 @@ impl Source {
         self.post(desk, full, urgent, false);
     }
 
-    /// New work where the mempool or the time has changed.
+    /// Refreshes the template if the mempool or the time has changed.
     fn refresh(&self, desk: &mut Desk, mempool_changed: &mut watch::Receiver<u64>) {
         let Some(posted) = &desk.posted else { return };
         let reader = self.chain.reader();
@@ -183,7 +191,7 @@ impl Source {
         self.work.send_replace(Some(work));
     }
 
-    /// There is no work; it is tried again with the next tick.
+    /// Logs a template error and withdraws the work. The next tick retries.
     fn fail(&self, desk: &mut Desk, error: &TemplateError) {
         desk.reasons.tell(error, "external miners");
         self.pause(desk);
@@ -191,7 +199,7 @@ impl Source {
 }
 
 impl Desk {
-    /// Whether there is work for this tip, or about to be.
+    /// Returns whether a template for `tip` is published or pending.
     fn has_work_for(&self, tip: &BlockHash) -> bool {
         let posted = self.posted.as_ref();
         posted.is_some_and(|posted| posted.work.template.parent() == *tip)
@@ -202,13 +210,15 @@ impl Desk {
     }
 }
 
-/// Whether miners are to leave what they have at once: some stay with it for a minute, unless they must not.
+/// Returns whether `full` needs `clean_jobs`: it is the tip's first template, replaces a
+/// provisional one, or has an easier target. Without that flag some miners stay on the old job for
+/// a minute.
 fn is_urgent(full: &Template, posted: Option<&Posted>) -> bool {
     posted.is_none_or(|posted| posted.is_stopgap || full.target() > posted.work.template.target())
 }
 
-/// Waits until something happens in the node, and forgets what: whatever it is, or however much was missed, the reader knows
-/// the tip.
+/// Waits for a node event and discards all queued ones. Events are only wakeups: the tip is read
+/// from the chain, so missed events do not matter.
 async fn next_event(events: &mut EventReader) {
     let _ = events.next().await;
     while events.try_next().is_some() {}
@@ -223,14 +233,14 @@ mod tests {
     use crate::miner::tests::node::payable;
     use crate::primitives::CompactTarget;
 
-    /// What the mempool chooses.
+    /// Waits for the pending template.
     fn chosen(desk: &mut Desk) -> Template {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let chosen = Building::finish(&mut desk.building);
         runtime.unwrap().block_on(chosen).unwrap()
     }
 
-    // Miners once had to leave what they had at once for the first fees, although the mempool had answered long before.
+    // Once the mempool has returned an empty selection, later fees must not force `clean_jobs`.
     #[test]
     fn work_is_a_stopgap_until_the_mempool_has_answered() {
         let (node, payment) = payable();
@@ -278,7 +288,8 @@ mod tests {
         assert!(is_urgent(&template, None));
     }
 
-    // A block was refused, and then no work could be built on its tip: connections once kept the work of before.
+    // If a block is rejected and no new template can be built, connections must not keep the old
+    // work.
     #[test]
     fn no_work_is_told_whatever_was_posted() {
         let (node, _) = payable();

@@ -1,4 +1,4 @@
-//! The state of a connection, against a miner written a second time (`rig`).
+//! Session tests, driven by the independent Stratum client in `rig`.
 
 pub(super) mod rig;
 pub(super) mod source;
@@ -106,7 +106,7 @@ fn shares_are_refused_as_duplicate_stale_and_low() {
     assert_eq!(rig.code(rig.good()), 0);
 }
 
-// The later of two blocks on one parent was once thrown away, and no fork was ever seen.
+// The second of two sibling blocks must be submitted too, or no fork would ever be visible.
 #[test]
 fn a_block_on_the_tip_before_is_still_handed_in() {
     let spec = ChainSpec::regtest();
@@ -128,7 +128,8 @@ fn a_block_on_the_tip_before_is_still_handed_in() {
     assert_eq!(rig.send_to("worker", &second.id, share)["error"][0], 21);
 }
 
-// A share once counted again under the number of the same work, sent anew for another difficulty.
+// A difficulty change resends the same work under a new job ID. A share must not be credited under
+// both IDs.
 #[test]
 fn a_share_counts_once_although_its_work_is_sent_again() {
     let mut rig = Rig::mining();
@@ -141,7 +142,7 @@ fn a_share_counts_once_although_its_work_is_sent_again() {
     assert_ne!(again.id, first.id);
     assert!(!again.clean, "what the miner has is as good");
     assert_eq!(again.time, first.time + 5, "another header");
-    // Nothing keeps a miner from the time before.
+    // The miner can roll `ntime` back to the earlier job's value.
     for job in [&again, &first] {
         assert_eq!(rig.send_to("worker", &job.id, share)["error"][0], 22);
         assert!(rig.last.block.is_none());
@@ -207,7 +208,8 @@ fn only_the_agreed_bits_of_the_version_are_rolled() {
     assert_eq!(block_of(&mut rig.last).header.version, 0x2000_2000);
 }
 
-// The target follows the time where a network has a stall rule: a time that asks for another is refused.
+// With an emergency difficulty adjustment the target depends on `ntime`. A timestamp that requires
+// a different target is rejected.
 #[test]
 fn the_time_is_rolled_within_what_the_target_holds_for() {
     let spec = ChainSpec::dev();
@@ -228,7 +230,7 @@ fn the_time_is_rolled_within_what_the_target_holds_for() {
         };
         rig.code(share)
     };
-    // 23: the time is fine, and only the hash is not.
+    // Error 23 (low difficulty) means that the timestamp was accepted.
     assert_eq!(at(genesis + 1, genesis + 10), 23);
     assert_eq!(at(genesis, genesis + 10), 20, "the median");
     assert_eq!(at(genesis + 70, genesis + 10), 23, "the drift");
@@ -237,7 +239,7 @@ fn the_time_is_rolled_within_what_the_target_holds_for() {
     assert_eq!(at(genesis + 130, genesis + 130), 20, "an easier target");
 }
 
-/// A chain that retargets, and a parent on it after which blocks have difficulty 65536.
+/// Returns a retargeting chain, and a parent whose child block has difficulty 65536.
 fn hard_chain() -> (ChainSpec, ParentContext) {
     let spec = ChainSpec {
         pow_limit: CompactTarget(0x1d00_ffff),
@@ -286,7 +288,7 @@ fn difficulty_comes_before_the_job_it_holds_for_and_never_exceeds_the_block() {
     assert_eq!(other.difficulty, Some(2.0));
     other.ok("mining.suggest_difficulty", json!([1]));
     assert_eq!(other.difficulty, Some(2.0), "the password decides");
-    // Nothing comes for minutes: the server eases, but not for one that chose.
+    // After a minute without shares, vardiff lowers the difficulty unless the password fixed it.
     let mut eased = Rig::new(&work_on(&spec, hard, true), &spec);
     eased.join("worker");
     eased.pass(Duration::from_secs(61));
@@ -296,7 +298,8 @@ fn difficulty_comes_before_the_job_it_holds_for_and_never_exceeds_the_block() {
     assert_eq!(other.difficulty, Some(2.0));
 }
 
-// While the node caught up, the difficulty fell to a quarter each minute, and then came a flood.
+// Otherwise the difficulty would drop fourfold per minute of initial block download, causing a
+// flood of shares afterwards.
 #[test]
 fn a_miner_that_has_no_work_keeps_its_difficulty() {
     let (spec, hard) = hard_chain();

@@ -1,10 +1,10 @@
-//! Lines in a second: a bucket of permissions that fills with time.
+//! Token bucket that limits the rate of lines read from a Stratum connection.
 
 use std::time::Duration;
 
 use super::limits::{LINES_AT_ONCE, LINES_PER_SECOND};
 
-/// How fast one connection is read.
+/// One connection's token bucket.
 #[derive(Debug)]
 pub(super) struct Throttle {
     permits: f64,
@@ -12,7 +12,7 @@ pub(super) struct Throttle {
 }
 
 impl Throttle {
-    /// Full.
+    /// Creates a full bucket.
     pub(super) const fn new(now: Duration) -> Self {
         Self {
             permits: LINES_AT_ONCE,
@@ -20,7 +20,7 @@ impl Throttle {
         }
     }
 
-    /// Takes a permission for one line; returns how long to wait before the next is read.
+    /// Consumes one token and returns how long to wait before reading the next line.
     pub(super) fn take(&mut self, now: Duration) -> Duration {
         let filled = now.saturating_sub(self.at).as_secs_f64() * LINES_PER_SECOND;
         self.at = now;

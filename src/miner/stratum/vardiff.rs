@@ -1,50 +1,53 @@
-//! Which difficulty suits a connection: one with which it sends a share every few seconds.
+//! Variable share difficulty (vardiff), targeting one share every few seconds per connection.
 //!
-//! Fewer shares tell too little about a miner, more cost work without telling more. A change is made on evidence: a dozen shares,
-//! or a minute with fewer. What counts is the work of the shares that were taken: nobody can feign more than he does.
+//! Fewer shares give a poor hash rate estimate, and more add load without improving it. The
+//! difficulty is reconsidered after twelve shares or one minute. The estimate uses only the work of
+//! accepted shares, so a miner cannot overstate its rate.
 
 use std::time::Duration;
 
 use super::difficulty::Difficulty;
 
-/// Seconds between shares that are aimed at.
+/// Target interval between shares, in seconds.
 const SECONDS_A_SHARE: f64 = 5.0;
-/// Shares after which the rate is known well enough: to about 30 %.
+/// Number of shares that ends a sampling window; estimates the rate to about 30%.
 const ENOUGH_SHARES: u32 = 12;
-/// After this time, fewer shares are evidence too.
+/// Time that ends a sampling window with fewer shares.
 const LONG_ENOUGH: Duration = Duration::from_secs(60);
-/// By how much the rate may miss the aim before something is changed; what chance alone does must not.
+/// Factor by which the share rate may miss its target without an adjustment, so that random
+/// variation alone triggers none.
 const TOLERANCE: f64 = 1.6;
-/// The most by which one change eases: too few shares may be bad luck.
+/// Largest factor by which one adjustment lowers the difficulty. It is small because a lack of
+/// shares may be bad luck.
 const MOST_EASING: f64 = 4.0;
-/// The most by which one change raises: a rate that high is never luck, and a farm that begins with the difficulty of a single
-/// processor must not need long.
+/// Largest factor by which one adjustment raises the difficulty. It is large because a very high
+/// share rate is never luck, and a farm starting at a CPU's difficulty must converge quickly.
 const MOST_RAISING: f64 = 1_000_000.0;
-/// More shares a second than this are a flood, in which those that count come too late: it is held back even where a miner asked
-/// to keep its difficulty, and where blocks are easier than that.
+/// Share rate above which useful shares would be delayed by the flood. The difficulty is raised to
+/// stay below it, even if the miner requested a fixed difficulty or blocks are easier.
 const FLOOD_A_SECOND: f64 = 5.0;
 
-/// The adjustment of one connection.
+/// The vardiff state of one connection.
 #[derive(Debug)]
 pub(super) struct Vardiff {
     wanted: Difficulty,
-    /// The least that the miner can do with.
+    /// The minimum difficulty that the miner supports.
     floor: Option<Difficulty>,
-    /// What the miner asked to keep.
+    /// The fixed difficulty requested in the password.
     kept: Option<Difficulty>,
-    /// Whether a share was taken: from then on the evidence counts, and no suggestion.
+    /// Whether any share was accepted. From then on, suggested difficulties are ignored.
     has_shares: bool,
-    /// Begin of the evidence.
+    /// Start of the current sampling window.
     since: Duration,
     shares: u32,
-    /// The hashes that the shares took on average.
+    /// Expected number of hashes behind the shares in the current window.
     hashes: f64,
-    /// The difficulty below which the miner would flood us, as far as is known.
+    /// Estimated difficulty below which this miner would flood the server.
     flood: Difficulty,
 }
 
 impl Vardiff {
-    /// Begins with [`Difficulty::START`].
+    /// Starts at [`Difficulty::START`].
     pub(super) const fn new(now: Duration) -> Self {
         Self {
             wanted: Difficulty::START,
@@ -58,53 +61,57 @@ impl Vardiff {
         }
     }
 
-    /// Begins with another difficulty. Later it would throw the evidence away, and a miner that repeats it flood us for good.
+    /// Sets the initial difficulty. Ignored after the first share: it restarts the sampling window,
+    /// so a miner repeating it could flood the server indefinitely.
     pub(super) fn suggest(&mut self, difficulty: Difficulty, now: Duration) {
         if self.kept.is_none() && !self.has_shares {
             self.begin(difficulty, now);
         }
     }
 
-    /// Takes this difficulty and keeps it, unless shares come in floods.
+    /// Fixes the difficulty. It is raised only while shares flood the server.
     pub(super) fn keep(&mut self, difficulty: Difficulty, now: Duration) {
         self.kept = Some(difficulty);
         self.begin(difficulty, now);
     }
 
-    /// The miner can do with nothing easier, whatever the block needs.
+    /// Sets the miner's minimum difficulty, which applies even if blocks are easier.
     pub(super) fn at_least(&mut self, floor: Difficulty) {
-        // Rounded down it would be less than that.
+        // Round up, because rounding down would go below the miner's minimum.
         self.floor = Some(floor.whole_or_more());
     }
 
-    /// The difficulty for work whose blocks have difficulty `block`: not above, or blocks would be missed, unless the blocks
-    /// themselves would be a flood.
+    /// Returns the share difficulty for work with block difficulty `block`. It is capped at `block`
+    /// so that no blocks are missed, unless blocks alone would flood the server or the miner's
+    /// minimum is higher.
     pub(super) fn for_block(&self, block: Difficulty) -> Difficulty {
         let difficulty = self.wanted.min(block.max(self.flood)).whole();
         self.floor.map_or(difficulty, |floor| difficulty.max(floor))
     }
 
-    /// A share of this difficulty was taken.
+    /// Records an accepted share.
     pub(super) fn count(&mut self, difficulty: Difficulty) {
         self.has_shares = true;
         self.shares = self.shares.saturating_add(1);
         self.hashes += difficulty.hashes();
     }
 
-    /// Looks at the evidence; `difficulty` is the one that holds now.
+    /// Adjusts the difficulty if the sampling window is complete. `difficulty` is the one currently
+    /// in effect.
     pub(super) fn adjust(&mut self, difficulty: Difficulty, now: Duration) {
         let elapsed = now.saturating_sub(self.since);
         if self.shares < ENOUGH_SHARES && elapsed < LONG_ENOUGH {
             return;
         }
-        // Two shares at one instant are not infinitely many a second.
+        // Use at least 1 ms, so that simultaneous shares do not give an infinite rate.
         let rate = self.hashes / elapsed.as_secs_f64().max(0.001);
         let one = Difficulty::of_hashes(rate / FLOOD_A_SECOND);
         self.flood = one.unwrap_or(Difficulty::MIN);
         self.restart(now);
         let ratio = rate * SECONDS_A_SHARE / difficulty.hashes();
         match self.kept {
-            // Also where it was none for a while: a dozen shares may come at once by chance.
+            // This also restores a fixed difficulty after an apparent flood, because a burst of
+            // twelve shares can be random.
             Some(asked) if asked >= self.flood => self.wanted = asked,
             _ if !(1.0 / TOLERANCE..=TOLERANCE).contains(&ratio) => {
                 let change = ratio.clamp(1.0 / MOST_EASING, MOST_RAISING);
@@ -119,7 +126,7 @@ impl Vardiff {
         self.restart(now);
     }
 
-    /// Begins to gather evidence anew.
+    /// Starts a new sampling window.
     pub(super) const fn restart(&mut self, now: Duration) {
         (self.since, self.shares, self.hashes) = (now, 0, 0.0);
     }
@@ -129,7 +136,8 @@ impl Vardiff {
 mod tests {
     use super::*;
 
-    /// Lets a miner of `rate` hashes a second run for ten minutes; returns the last difficulty and the shares of the last minute.
+    /// Simulates ten minutes of mining at `rate` hashes per second. Returns the final difficulty
+    /// and the number of shares in the last minute.
     fn settle(mut vardiff: Vardiff, rate: f64, block: Difficulty) -> (Difficulty, u32) {
         let mut now = Duration::ZERO;
         let mut last_minute = 0;
@@ -166,7 +174,7 @@ mod tests {
         assert_eq!(difficulty, block);
     }
 
-    // As on regtest, where a processor finds a block in a millionth of a second, and would send nothing but stale ones.
+    // On regtest a CPU finds a block every microsecond, and would otherwise submit only stale ones.
     #[test]
     fn blocks_that_are_a_flood_are_held_back() {
         let block = Difficulty::new(1e-9).unwrap();
@@ -190,7 +198,8 @@ mod tests {
         assert!(settle(keeping(), 1e12, Difficulty::MAX).0 > asked);
     }
 
-    /// With three shares a second it was given up within a minute, by chance and for good.
+    /// At three shares per second, a random burst soon looks like a flood. That must not discard
+    /// the fixed difficulty permanently.
     #[test]
     fn a_difficulty_that_was_asked_for_comes_back_after_a_flood() {
         let asked = Difficulty::new(0.5).unwrap();

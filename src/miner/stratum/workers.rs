@@ -1,4 +1,4 @@
-//! Statistics, by worker: all connections of one name together. Kept while the server runs, within a number.
+//! In-memory Stratum statistics per worker name, aggregated over all connections that use the name.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,67 +10,68 @@ use super::limits::MAX_WORKERS;
 use super::session::{Event, Now};
 use crate::primitives::PubkeyHash;
 
-/// How fast a hash rate forgets: after this time a change shows by 63 %. Shares are few, so a shorter one would jump about.
+/// Time constant of the hash rate average: after this long it reflects 63% of a change. Shares are
+/// infrequent, so a shorter one would be noisy.
 const TIME_CONSTANT: Duration = Duration::from_secs(120);
 
-/// What is known of a worker.
+/// Statistics of one Stratum worker.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WorkerInfo {
-    /// Its name, as it was authorized.
+    /// The name given in `mining.authorize`.
     pub name: String,
-    /// Whom it mines for.
+    /// The worker's payout address.
     pub payout: PubkeyHash,
-    /// What its latest connection calls itself.
+    /// The user agent of the worker's most recent connection.
     pub agent: String,
-    /// Its connections now.
+    /// Number of open connections.
     pub connections: u32,
-    /// The latest difficulty of a share of it.
+    /// Difficulty of the most recent accepted share.
     pub difficulty: f64,
-    /// Hashes a second, from the shares of the last minutes.
+    /// Hashes per second, estimated from the shares of the last few minutes.
     pub hash_rate: f64,
-    /// Shares that were taken.
+    /// Number of accepted shares.
     pub accepted: u64,
-    /// Shares that came too late.
+    /// Number of stale shares.
     pub stale: u64,
-    /// Shares that were refused for other reasons.
+    /// Number of shares rejected for other reasons.
     pub rejected: u64,
-    /// Blocks of it that became the tip.
+    /// Number of blocks that became the tip.
     pub blocks_found: u64,
-    /// Blocks of it that came a moment too late to.
+    /// Number of blocks found too late to become the tip.
     pub stale_blocks: u64,
-    /// The most that a share's hash would have sufficed for.
+    /// The highest difficulty achieved by any share's hash.
     pub best_share: f64,
-    /// When its last share was taken, in seconds since 1970.
+    /// Unix time of the most recent accepted share, in seconds.
     pub last_share: Option<u64>,
 }
 
-/// What is known of all.
+/// Server-wide Stratum statistics. Share and block counts are totals since startup.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StratumInfo {
-    /// Where miners connect.
+    /// The server's listen address.
     pub listening: SocketAddr,
-    /// Connections now, also those without a worker.
+    /// Number of open connections, including those without an authorized worker.
     pub connections: usize,
-    /// Workers that are connected.
+    /// Number of connected workers.
     pub active_workers: usize,
-    /// Hashes a second of all workers, from the shares of the last minutes.
+    /// Total hashes per second, estimated from the shares of the last few minutes.
     pub hash_rate: f64,
-    /// Shares that were taken, since the start, as the following.
+    /// Number of accepted shares.
     pub accepted: u64,
-    /// Shares that came too late.
+    /// Number of stale shares.
     pub stale: u64,
-    /// Shares that were refused for other reasons.
+    /// Number of shares rejected for other reasons.
     pub rejected: u64,
-    /// Blocks that became the tip.
+    /// Number of blocks that became the tip.
     pub blocks_found: u64,
-    /// Blocks that came a moment too late to.
+    /// Number of blocks found too late to become the tip.
     pub stale_blocks: u64,
 }
 
-/// A hash rate from shares: an average that forgets.
+/// A hash rate estimated from shares, as an exponential moving average.
 #[derive(Debug, Clone, Copy)]
 struct ShareRate {
-    /// Hashes, the older the fewer.
+    /// Exponentially decayed sum of the shares' expected hashes.
     hashes: f64,
     began: Duration,
     at: Duration,
@@ -85,7 +86,7 @@ impl ShareRate {
         }
     }
 
-    /// What is left after a time.
+    /// Returns the fraction that remains after decaying for `time`.
     fn fade(time: Duration) -> f64 {
         (-time.as_secs_f64() / TIME_CONSTANT.as_secs_f64()).exp()
     }
@@ -97,7 +98,8 @@ impl ShareRate {
 
     fn per_second(&self, now: Duration) -> f64 {
         let left = self.hashes * Self::fade(now.saturating_sub(self.at));
-        // At first the time that was looked at is shorter than the average remembers.
+        // Correct the startup bias while the observed period is short relative to the time
+        // constant.
         let seen = 1.0 - Self::fade(now.saturating_sub(self.began).max(Duration::from_secs(1)));
         left / (TIME_CONSTANT.as_secs_f64() * seen)
     }
@@ -107,7 +109,7 @@ impl ShareRate {
 struct Worker {
     info: WorkerInfo,
     rate: ShareRate,
-    /// When it last joined or sent a share.
+    /// When the worker last authorized or had a share accepted.
     seen: Duration,
 }
 
@@ -127,22 +129,22 @@ struct Book {
     totals: Totals,
 }
 
-/// The statistics of a server.
+/// The server's statistics, shared between connections.
 #[derive(Debug, Default)]
 pub(super) struct Workers(Mutex<Book>);
 
 impl Workers {
     fn book(&self) -> MutexGuard<'_, Book> {
-        // Counts are right or one behind after any panic.
+        // Ignoring poison is safe: after a panic a counter is at most one behind.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A connection was opened.
+    /// Records a new connection.
     pub(super) fn connected(&self) {
         self.book().totals.connections += 1;
     }
 
-    /// A connection was closed that had these workers.
+    /// Records the closing of a connection on which the workers in `names` were authorized.
     pub(super) fn disconnected(&self, names: &[Arc<str>]) {
         let mut book = self.book();
         book.totals.connections = book.totals.connections.saturating_sub(1);
@@ -154,7 +156,7 @@ impl Workers {
         book.forget_surplus();
     }
 
-    /// Something happened to a worker.
+    /// Records an event for the worker called `name`.
     pub(super) fn note(&self, name: &Arc<str>, event: Event, now: Now) {
         let mut book = self.book();
         if let Event::Joined { payout, agent } = event {
@@ -187,7 +189,7 @@ impl Workers {
         }
     }
 
-    /// A worker's block became the tip.
+    /// Records a block that became the tip.
     pub(super) fn found_block(&self, name: &Arc<str>) {
         let mut book = self.book();
         book.totals.blocks_found += 1;
@@ -196,7 +198,7 @@ impl Workers {
         }
     }
 
-    /// A worker's block came a moment too late to become the tip.
+    /// Records a block found too late to become the tip.
     pub(super) fn missed_block(&self, name: &Arc<str>) {
         let mut book = self.book();
         book.totals.stale_blocks += 1;
@@ -205,12 +207,12 @@ impl Workers {
         }
     }
 
-    /// Hashes a second of all together.
+    /// Returns the total hashes per second of all workers.
     pub(super) fn hash_rate(&self, now: Duration) -> f64 {
         self.book().hash_rate(now)
     }
 
-    /// All workers, by name.
+    /// Returns the statistics of all workers, sorted by name.
     pub(super) fn list(&self, now: Duration) -> Vec<WorkerInfo> {
         let book = self.book();
         let shown = |worker: &Worker| WorkerInfo {
@@ -220,7 +222,7 @@ impl Workers {
         book.workers.values().map(shown).collect()
     }
 
-    /// All together.
+    /// Returns the server-wide statistics.
     pub(super) fn info(&self, listening: SocketAddr, now: Duration) -> StratumInfo {
         let book = self.book();
         let is_active = |worker: &&Worker| worker.info.connections > 0;
@@ -241,7 +243,7 @@ impl Workers {
 impl Book {
     fn hash_rate(&self, now: Duration) -> f64 {
         let workers = self.workers.values();
-        // Not `sum`, which is -0 where there is nothing to add.
+        // `sum` would return -0.0 for an empty iterator.
         workers.fold(0.0, |sum, worker| sum + worker.rate.per_second(now))
     }
 
@@ -272,7 +274,8 @@ impl Book {
         self.forget_surplus();
     }
 
-    /// Forgets those without a connection that were seen longest ago, as far as there are too many.
+    /// Drops the least recently seen disconnected workers while there are more than
+    /// [`MAX_WORKERS`].
     fn forget_surplus(&mut self) {
         let surplus = self.workers.len().saturating_sub(MAX_WORKERS);
         if surplus == 0 {
@@ -364,7 +367,7 @@ mod tests {
         assert_eq!((info.connections, info.active_workers), (0, 1));
     }
 
-    // They once vanished, and their shares from the sums with them.
+    // Connected workers and their shares must be counted even above `MAX_WORKERS`.
     #[test]
     fn whoever_mines_is_counted_however_many_they_are() {
         let workers = Workers::default();

@@ -1,10 +1,11 @@
-//! Row B26 at the edges: the largest transactions, and the number of transactions where its length changes.
+//! Edge cases of B26 (`tests/faults.md`): maximum-size transactions, and the boundary at which the
+//! encoded transaction count grows.
 
 use super::*;
 use crate::mempool::Policy;
 use crate::primitives::UncheckedAmount;
 
-/// A chain whose first block's coinbase has `count` coins of the first key.
+/// Returns a node whose block 1 has `count` coinbase outputs to test key 1, and their outpoints.
 fn with_coins(max_block_size: u32, count: usize) -> (Node, Vec<OutPoint>) {
     let node = Node::with_spec(ChainSpec {
         name: "unit".into(),
@@ -25,19 +26,21 @@ fn with_coins(max_block_size: u32, count: usize) -> (Node, Vec<OutPoint>) {
     (node, coins.collect())
 }
 
-/// As large as policy takes, within one output (34 bytes): most of it inputs.
+/// Builds a transaction within about one output (34 bytes) of the policy size limit, spending
+/// `coins`.
 fn largest(coins: &[OutPoint]) -> Transaction {
     let limit = usize::try_from(Policy::default().max_tx_size).unwrap();
     let outputs = |count: usize| vec![(2, COIN / 100_000); count];
     let bare = pay(1, coins, &outputs(1));
-    // Signatures differ in length by a byte or two.
+    // Allow for signatures varying in length by a byte or two.
     let room = limit - bare.encoded_len() - 2 * coins.len();
     let tx = pay(1, coins, &outputs(1 + room / 34));
     assert!((limit - 2 * coins.len() - 68..=limit).contains(&tx.encoded_len()));
     tx
 }
 
-// Ten transactions fit by their bytes alone; header, count and coinbase leave room for nine.
+// Ten such transactions would fill a block exactly; with the header, count and coinbase only nine
+// fit.
 #[test]
 fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
     const EACH: usize = 300;
@@ -56,8 +59,9 @@ fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
     }
 }
 
-// The count of a block's transactions takes one byte up to 252 and three beyond: blocks whose limit lies around there are valid,
-// and no more than the length of a count and one transaction stay empty.
+// The transaction count is encoded in one byte up to 252 and in three bytes above. Blocks that fill
+// up near that boundary must be valid, and may leave at most one transaction's size plus the
+// count's reserve unused.
 #[test]
 fn b26_blocks_around_the_length_of_the_count_are_valid() {
     let sizes = {

@@ -1,4 +1,4 @@
-//! A chain with a mempool, for tests of whatever mines on it.
+//! Test fixtures for mining: a chain with a mempool, and helpers to run a CPU miner on it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,10 +17,10 @@ use crate::miner::{
 };
 use crate::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
 
-/// How long a test waits for what must come; only a broken build needs that long.
+/// Timeout for events that must happen; generous enough that only a bug reaches it.
 pub(in crate::miner) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A miner of this many threads that mines for nobody.
+/// Returns a miner configuration without a payout address, so the miner builds no templates.
 pub(in crate::miner) fn config(threads: usize) -> MinerConfig {
     MinerConfig {
         threads: ThreadCount::new(threads).unwrap(),
@@ -32,7 +32,7 @@ pub(in crate::miner) fn config(threads: usize) -> MinerConfig {
     }
 }
 
-/// A miner of this many threads that mines for somebody.
+/// Returns a miner configuration with a payout address.
 pub(in crate::miner) fn paid(threads: usize) -> MinerConfig {
     MinerConfig {
         payout: Some(key_hash(9)),
@@ -68,7 +68,7 @@ impl Node {
         self.mempool.handle()
     }
 
-    /// Counts from now on how often whoever is given the clock looks at it.
+    /// Replaces the node's clock with one that counts its reads, and returns the counter.
     pub(in crate::miner) fn count_looks_at_the_clock(&mut self) -> Arc<AtomicU64> {
         let looks = Arc::new(AtomicU64::new(0));
         let (counted, clock) = (Arc::clone(&looks), Arc::clone(&self.clock));
@@ -103,13 +103,13 @@ impl Node {
             .unwrap();
     }
 
-    /// A transaction that spends the coin of a new block.
+    /// Mines a block and returns a transaction that spends its coinbase.
     pub(in crate::miner) fn payment(&self) -> Transaction {
         let blocks = self.generate(1);
         pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)])
     }
 
-    /// Solves the template on the tip and hands it in.
+    /// Builds a template on the tip, solves it and submits the block.
     pub(in crate::miner) fn mine_template(&self) -> Block {
         let now = (self.clock)();
         let template =
@@ -132,7 +132,8 @@ impl Node {
     }
 }
 
-/// A chain on which nobody finds a block, of 2^72 hashes each: the work stays, and so do the numbers.
+/// Returns a node whose blocks need 2^72 hashes each, so the tip and the block counters never
+/// change.
 pub(in crate::miner) fn hopeless() -> Node {
     Node::with_spec(hopeless_spec())
 }
@@ -146,7 +147,7 @@ fn hopeless_spec() -> ChainSpec {
     }
 }
 
-/// The same, with a coin in its first block and a transaction that spends it.
+/// Like [`unminable`], with a spendable genesis output and a transaction that spends it.
 pub(in crate::miner) fn payable() -> (Node, Transaction) {
     let mut spec = hopeless_spec();
     spec.genesis.payout = GenesisPayout::KeyHash(key_hash(1));
@@ -165,20 +166,21 @@ pub(in crate::miner) fn wait_until(what: &str, done: impl Fn() -> bool) {
     }
 }
 
-/// A short while in which something must not happen. A machine that is stuck may not show it; nothing fails for being slow.
+/// Sleeps briefly before asserting that something has not happened. A slow machine may hide a bug
+/// this way, but cannot fail the test.
 pub(in crate::miner) fn a_while() {
     thread::sleep(Duration::from_millis(50));
 }
 
-/// Waits for the end of a miner. One that does not end fails the test, and does not keep it for ever.
+/// Joins a miner with a timeout, so that a stuck miner fails the test instead of hanging it.
 pub(in crate::miner) fn join(task: MinerTask) -> Result<(), MinerError> {
     let (tell, told) = channel();
-    // Nobody listens any more where it comes too late.
+    // The send fails if the receiver has already timed out.
     thread::spawn(move || drop(tell.send(task.join())));
     told.recv_timeout(PATIENCE).expect("the miner ends")
 }
 
-/// Starts a miner.
+/// Starts a CPU miner on `node`.
 pub(in crate::miner) fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
     let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
     spawn(config, chain, mempool, Arc::clone(&node.clock)).unwrap()

@@ -1,4 +1,4 @@
-//! What a template says without a chain: its time, its target, and that its header commits to its block.
+//! Template tests that need no chain: timestamp, target and merkle commitment.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ fn the_time_follows_the_clock_but_stays_after_the_median() {
     assert_eq!(later.time(), genesis + 9);
 }
 
-// The stall rule: the later the block, the easier its target.
+// Under the emergency difficulty adjustment, a later timestamp gives an easier target.
 #[test]
 fn an_overdue_block_asks_for_an_easier_target() {
     let spec = ChainSpec::dev();
@@ -82,7 +82,7 @@ fn an_overdue_block_asks_for_an_easier_target() {
     assert!(late.target() > template.target());
 }
 
-// Miners that roll the time must not roll it into another target.
+// Miners that roll `nTime` must stay within the range for which the target is valid.
 #[test]
 fn the_times_of_a_template_are_those_with_its_target() {
     let spec = ChainSpec::dev();

@@ -1,4 +1,4 @@
-//! The searching threads, and the one that gives them work.
+//! Tests of the mining threads and their controller.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -36,7 +36,8 @@ fn threads_mine_pause_and_end() {
     assert!(!miner.status().running);
 }
 
-// The clock goes on: the search gets a header with the new time, in which all nonces are unsearched.
+// When the clock advances, the threads get a header with the new timestamp and so a fresh nonce
+// space.
 #[test]
 fn work_follows_the_clock_and_tells_how_long_a_block_takes() {
     let node = hopeless();
@@ -66,7 +67,8 @@ fn work_follows_the_clock_and_tells_how_long_a_block_takes() {
     join(task).unwrap();
 }
 
-// Another's block came first: the chain gets this one too, as the network may build on either.
+// A block that lost the race to another miner is still submitted, because the network may build on
+// either.
 #[test]
 fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
     let node = Node::new();
@@ -74,7 +76,8 @@ fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
     let reader = node.chain.reader();
     let stale = build_template_blocking(reader, None, key_hash(1), (node.clock)()).unwrap();
     node.generate(1);
-    // Without a payee the miner has no work of its own; the threads take what is on the board.
+    // Without a payout address the controller builds no templates, so the thread mines the one
+    // published here.
     miner.board.post(Arc::new(stale));
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     assert_eq!(miner.status().blocks_found, 0);
@@ -84,7 +87,8 @@ fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
     join(task).unwrap();
 }
 
-// Where blocks are easy all threads find one at once: these are no forks of the network, and one is enough.
+// At a low difficulty all threads find a block at once. These siblings are not network forks, so
+// only the first is submitted.
 #[test]
 fn a_miner_makes_no_branch_beside_its_own_block() {
     let node = Node::new();
@@ -100,7 +104,7 @@ fn a_miner_makes_no_branch_beside_its_own_block() {
     miner.board.post(second);
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     assert_eq!(reader.header_count(), 2);
-    // Taken off the chain, it has no other beside it.
+    // Once the miner's block is invalidated, a new block on the same parent is submitted again.
     let own = reader.tip().hash;
     let chain = node.chain.handle();
     chain.invalidate_block_blocking(own).unwrap();
@@ -110,7 +114,7 @@ fn a_miner_makes_no_branch_beside_its_own_block() {
     join(task).unwrap();
 }
 
-// The threads once got the same work anew for each of them.
+// A stale block must not make the controller republish the template that is already current.
 #[test]
 fn a_stale_block_leaves_the_present_work_alone() {
     let node = hopeless();
@@ -132,7 +136,7 @@ fn a_stale_block_leaves_the_present_work_alone() {
     miner.board.post(Arc::clone(&easy));
     let first = generation();
     wait_until("a stale block", || miner.status().stale_blocks == 1);
-    // With the second one the miner is through with the first.
+    // Once the second stale block is counted, the controller has finished handling the first.
     miner.board.post(easy);
     wait_until("another", || miner.status().stale_blocks == 2);
     assert_eq!(generation(), first + 1);
@@ -140,7 +144,7 @@ fn a_stale_block_leaves_the_present_work_alone() {
     join(task).unwrap();
 }
 
-// The search once went on with the old tip for as long as the mempool took.
+// The threads must not keep mining on the old tip while the mempool is busy.
 #[test]
 fn the_work_of_a_tip_does_not_wait_for_the_mempool() {
     let (node, payment) = payable();
@@ -156,7 +160,7 @@ fn the_work_of_a_tip_does_not_wait_for_the_mempool() {
     join(task).unwrap();
 }
 
-// Else most of the blocks of a network such as regtest would be empty.
+// Starting with an empty template would leave most blocks empty on a network such as regtest.
 #[test]
 fn where_blocks_are_fast_the_first_work_has_the_fees() {
     let node = Node::new();
@@ -174,13 +178,13 @@ fn where_blocks_are_fast_the_first_work_has_the_fees() {
     assert_eq!(block.transactions.len(), 2);
 }
 
-// Threads once went on for ever with the last work there was.
+// If no template can be built, the threads must not keep mining the previous one.
 #[test]
 fn where_there_is_no_work_the_threads_rest() {
     let node = hopeless();
     let (miner, task) = mine(&node, paid(1));
     wait_until("the search", || miner.status().running);
-    // A header's time ends in 2106.
+    // Header timestamps overflow in 2106.
     let now = node
         .chain
         .clock
@@ -194,7 +198,7 @@ fn where_there_is_no_work_the_threads_rest() {
     join(task).unwrap();
 }
 
-// They once made blocks that the chain refused as ones of the future.
+// The threads must not mine blocks that the chain would reject as too far in the future.
 #[test]
 fn where_the_chain_is_as_far_ahead_as_it_may_be_the_threads_wait() {
     let node = Node::with_spec(ChainSpec {
@@ -213,16 +217,16 @@ fn where_the_chain_is_as_far_ahead_as_it_may_be_the_threads_wait() {
     assert_eq!(miner.status().blocks_found, u64::from(height()));
 }
 
-/// The niceness of each thread of this process, by name.
+/// Returns the name and nice value of each thread in this process.
 #[cfg(target_os = "linux")]
 fn niceness_of_threads() -> Vec<(String, i32)> {
     let tasks = std::fs::read_dir("/proc/self/task").unwrap();
     let stats = tasks.filter_map(|task| {
-        // A thread may have ended meanwhile.
+        // The thread may have exited since the directory was listed.
         std::fs::read_to_string(task.ok()?.path().join("stat")).ok()
     });
     let fields = stats.map(|stat| {
-        // The name is in parentheses; of the fields after it, niceness is the seventeenth (proc(5)).
+        // The name is in parentheses, and the nice value is the 17th field after it (proc(5)).
         let (front, rest) = stat.rsplit_once(')').unwrap();
         let name = front.split_once('(').unwrap().1.to_owned();
         let niceness = rest.split_whitespace().nth(16).unwrap();
@@ -231,7 +235,7 @@ fn niceness_of_threads() -> Vec<(String, i32)> {
     fields.collect()
 }
 
-// The searching threads alone yield, not the one that hands their blocks in, nor anything else.
+// The configured nice value must not apply to the controller or to any other thread.
 #[cfg(target_os = "linux")]
 #[test]
 fn only_the_searching_threads_are_nice() {
@@ -253,7 +257,7 @@ fn only_the_searching_threads_are_nice() {
     join(task).unwrap();
 }
 
-// Whoever asks the node something goes before the threads that work through blocks.
+// Block validation runs at a lower priority, so that it does not delay requests to the node.
 #[cfg(target_os = "linux")]
 #[test]
 fn the_threads_that_work_through_blocks_yield() {
@@ -266,7 +270,7 @@ fn the_threads_that_work_through_blocks_yield() {
     });
 }
 
-// Two miners on one chain search different headers even where they pay the same key.
+// Two miners on one chain hash different headers even if they pay the same key.
 #[test]
 fn a_block_of_another_miner_moves_the_search_on() {
     let node = Node::new();
@@ -281,7 +285,7 @@ fn a_block_of_another_miner_moves_the_search_on() {
     }
 }
 
-// S2: a panic of a searching thread ends the others, and their owner learns of it.
+// S2: a panic in one mining thread stops the others and is returned by `MinerTask::join`.
 #[test]
 fn s02_a_panic_reaches_whoever_joins() {
     let node = Node::new();

@@ -1,4 +1,4 @@
-//! A miner written a second time: it knows the protocol from its description alone.
+//! An independent Stratum client for tests, based only on the protocol description.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(in super::super) fn work_on(
     })
 }
 
-/// A job as a miner understands it.
+/// A job as parsed from `mining.notify`.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) id: String,
@@ -100,7 +100,7 @@ pub(super) struct Share {
     pub(super) version_bits: u32,
 }
 
-/// A session, and what its miner has learned.
+/// A server session and the state of the simulated miner connected to it.
 pub(super) struct Rig {
     pub(super) session: Session,
     pub(super) now: Now,
@@ -131,7 +131,8 @@ impl Rig {
         }
     }
 
-    /// On regtest, where half of all hashes are blocks; subscribed and authorized.
+    /// Returns a subscribed and authorized miner on regtest, where half of all hashes solve a
+    /// block.
     pub(super) fn mining() -> Self {
         let spec = ChainSpec::regtest();
         let mut rig = Self::new(&work_on(&spec, parent(&spec), true), &spec);
@@ -144,7 +145,7 @@ impl Rig {
         self.ok("mining.authorize", json!([name, "x"]));
     }
 
-    /// Takes in what the session wants sent; returns the answer, if there is one.
+    /// Applies the notifications in the session's output and returns the response, if any.
     pub(super) fn learn(&mut self, reaction: Reaction) -> Option<Value> {
         let mut answer = None;
         for line in &reaction.lines {
@@ -165,7 +166,7 @@ impl Rig {
         answer
     }
 
-    /// There is other work, or none.
+    /// Publishes new work to the session, or withdraws it.
     pub(super) fn work(&mut self, work: Option<Arc<Work>>) {
         let reaction = self.session.on_work(work, self.now);
         self.learn(reaction);
@@ -192,7 +193,7 @@ impl Rig {
         self.jobs.last().expect("a job").clone()
     }
 
-    /// A share of the latest job for which `fits` holds.
+    /// Finds a share for the latest job whose hash satisfies `fits`.
     pub(super) fn find(&self, fits: impl Fn(BlockHash) -> bool) -> Share {
         let job = self.job();
         let share = |nonce| Share {
@@ -208,7 +209,7 @@ impl Rig {
             .expect("one of many fits")
     }
 
-    /// A share that is a block on regtest.
+    /// Finds a share that solves a block on regtest.
     pub(super) fn good(&self) -> Share {
         self.find(|hash| hash.to_bytes()[31] < 0x7f)
     }
@@ -232,7 +233,7 @@ impl Rig {
         self.send_to("worker", &self.job().id, share)
     }
 
-    /// The number of the refusal, or 0.
+    /// Submits `share` and returns the error code, or 0 if it was accepted.
     pub(super) fn code(&mut self, share: Share) -> u64 {
         self.send(share)["error"][0].as_u64().unwrap_or(0)
     }

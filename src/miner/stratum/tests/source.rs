@@ -1,4 +1,4 @@
-//! When there is work for external miners.
+//! Tests of when the job source publishes and withdraws work.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use super::super::jobs::Work;
 use super::super::source::Source;
 use crate::miner::tests::node::{Node, PATIENCE, a_while, hopeless, payable, wait_until};
 
-/// A source of work on a node; whether there is to be work, and what there is of it.
+/// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
 pub(in super::super) fn source_of(
     node: &Node,
 ) -> (
@@ -37,7 +37,7 @@ pub(in super::super) fn source_of(
     (source, enabled, work)
 }
 
-/// A running source, and what its miners are given. It ends when it is dropped.
+/// A running job source and its published work. Dropping it stops the source.
 struct Running {
     runtime: Runtime,
     enabled: watch::Sender<bool>,
@@ -59,7 +59,7 @@ impl Running {
         }
     }
 
-    /// The next work, or `None` where it was taken back.
+    /// Waits for the next update: new work, or `None` if the work was withdrawn.
     fn next(&mut self) -> Option<Arc<Work>> {
         let changed = async { timeout(PATIENCE, self.work.changed()).await };
         self.runtime.block_on(changed).unwrap().unwrap();
@@ -73,7 +73,7 @@ impl Drop for Running {
     }
 }
 
-// Miners once went on with the old tip for as long as the mempool took.
+// Miners must not stay on the old tip while the mempool is busy.
 #[test]
 fn a_new_tip_has_work_before_the_mempool_has_chosen() {
     let (node, payment) = payable();
@@ -89,7 +89,7 @@ fn a_new_tip_has_work_before_the_mempool_has_chosen() {
     assert!(full.urgent, "an empty block is not worth going on with");
 }
 
-// Else most of the blocks of a network such as regtest would be empty.
+// Starting with an empty template would leave most blocks empty on a network such as regtest.
 #[test]
 fn the_first_work_has_the_fees_where_blocks_are_fast() {
     let node = Node::new();
@@ -104,7 +104,7 @@ fn the_first_work_has_the_fees_where_blocks_are_fast() {
     assert_eq!(full.template.transactions()[0].txid, payment.txid());
 }
 
-// A connection that was made while the node caught up was once given work on a tip long passed.
+// A miner that connects during initial block download must not get work on an outdated tip.
 #[test]
 fn work_is_taken_back_while_the_node_catches_up() {
     let node = Node::new();
@@ -120,7 +120,7 @@ fn work_is_taken_back_while_the_node_catches_up() {
     assert_eq!(work.template.parent(), node.chain.reader().tip().hash);
 }
 
-// It once asked on and on, as fast as a processor can.
+// Retrying a stopped mempool must not become a busy loop.
 #[test]
 fn a_mempool_that_has_stopped_is_asked_once_a_tick() {
     let mut node = hopeless();
@@ -133,7 +133,7 @@ fn a_mempool_that_has_stopped_is_asked_once_a_tick() {
     let looks = || looks.load(Ordering::Relaxed);
     wait_until("a try", || looks() > 0);
     a_while();
-    // One at each tick, of which there is one a second, and at each event, of which there is none.
+    // There is one attempt per tick (each second) and per node event (none here).
     assert!(looks() < 100, "{} tries", looks());
     drop(running);
 }
