@@ -31,8 +31,8 @@ fn main() {
         block.push(start.elapsed().as_secs_f64());
         drop(node);
     }
-    report("RPC answers after", "s", &mut rpc);
-    report("first block after", "s", &mut block);
+    report("time to RPC", "s", &mut rpc);
+    report("time to first block", "s", &mut block);
 
     let (dir, node, _) = start(&["--no-mine"]);
     node::wait(|| node::height(dir.path(), CHAIN));
@@ -43,7 +43,7 @@ fn main() {
 }
 
 fn start(flags: &[&str]) -> (TempDir, Running, Instant) {
-    let dir = TempDir::new().expect("a folder");
+    let dir = TempDir::new().expect("a temporary directory");
     let begin = Instant::now();
     let node = node::start(dir.path(), CHAIN, flags);
     (dir, node, begin)
@@ -52,7 +52,7 @@ fn start(flags: &[&str]) -> (TempDir, Running, Instant) {
 /// Returns a process's resident memory in MiB (`VmRSS` in `/proc/<pid>/status`).
 fn resident_mib(pid: u32) -> f64 {
     let status =
-        fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux tells a process's memory");
+        fs::read_to_string(format!("/proc/{pid}/status")).expect("/proc/<pid>/status is readable");
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
     let kib = line
         .and_then(|line| line.split_whitespace().nth(1))
@@ -68,7 +68,7 @@ fn report(what: &str, unit: &str, values: &mut [f64]) {
         values[values.len() - 1],
     );
     println!(
-        "{what:<24} {median:8.2} {unit:<4} (least {least:.2}, most {most:.2}, of {})",
+        "{what:<24} {median:8.2} {unit:<4} (min {least:.2}, max {most:.2}, {} runs)",
         values.len()
     );
 }

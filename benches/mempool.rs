@@ -84,7 +84,7 @@ fn rate<T: Send>(
         for sender in 0..senders {
             let (work, send) = (&work, &send);
             scope.spawn(move || {
-                let next = || work.lock().expect("nobody panics").next();
+                let next = || work.lock().expect("no thread panicked").next();
                 while let Some(piece) = next() {
                     send(sender, piece);
                 }
@@ -98,12 +98,12 @@ fn by_rpc() {
     let spec = chain::spec(CHAIN, EASY);
     let mut chain = Chain::new(spec.clone());
     let coins = chain.coins(2 * PAYMENTS, &[owner()]);
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     folder::fill(folder.path(), &spec, &chain.blocks);
     let path = folder.path().join("spec.toml");
     let _node = node::start(
         folder.path(),
-        path.to_str().expect("letters"),
+        path.to_str().expect("a UTF-8 path"),
         &["--no-mine"],
     );
     node::wait(|| node::height(folder.path(), CHAIN));
@@ -113,12 +113,15 @@ fn by_rpc() {
         let clients = (0..senders).map(|_| Mutex::new(Client::connect(folder.path(), CHAIN)));
         let clients: Vec<_> = clients.collect();
         let rate = rate(senders, bodies, payments.len(), |sender, body| {
-            let answer = clients[sender].lock().expect("nobody panics").post(&body);
-            let answer = String::from_utf8(answer).expect("text");
+            let answer = clients[sender]
+                .lock()
+                .expect("no thread panicked")
+                .post(&body);
+            let answer = String::from_utf8(answer).expect("a UTF-8 response");
             assert!(!answer.contains(r#""error":{"#), "{answer}");
         });
         println!(
-            "sendrawtransaction, {BATCH} a request, {senders} connection(s): {rate:.0} payments a second"
+            "sendrawtransaction, {BATCH} per request, {senders} connection(s): {rate:.0} tx/s"
         );
     }
 }
@@ -154,7 +157,7 @@ impl Drop for Pool {
     fn drop(&mut self) {
         self.handle.stop_blocking();
         if let Some(task) = self.task.take() {
-            task.join().expect("the mempool ends in order");
+            task.join().expect("the mempool shuts down cleanly");
         }
     }
 }
@@ -170,18 +173,18 @@ fn by_gossip() {
             .map(|payments| encode_transaction_batch(payments, 0))
             .collect();
         let rate = rate(senders, messages, payments.len(), |sender, message| {
-            let batch = decode_transaction_batch(&message).expect("our own message");
+            let batch = decode_transaction_batch(&message).expect("the message round-trips");
             let from = TxSource::Peer(format!("peer {sender}").into());
             let answers = pool.handle.submit_many_blocking(batch, from);
             assert!(answers.iter().all(Result::is_ok), "{answers:?}");
         });
-        println!("gossip, {MESSAGE} a message, {senders} peer(s): {rate:.0} payments a second");
+        println!("gossip, {MESSAGE} per message, {senders} peer(s): {rate:.0} tx/s");
     }
 }
 
 fn large() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    eprintln!("making {MANY} coins and payments");
+    eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY + 3 * ROUNDS + 10 * BATCH, &[owner()]);
     let (many, rest) = coins.split_at(MANY);
     let policy = Policy {
@@ -193,7 +196,7 @@ fn large() {
     let mut rest = rest.iter().copied();
     let mut next = |fee| {
         pay(
-            rest.next().expect("there are enough"),
+            rest.next().expect("enough coins were created"),
             [owner(), owner()],
             fee,
         )
@@ -205,16 +208,18 @@ fn large() {
     let took = start.elapsed().as_secs_f64();
     tell(
         &pool,
-        &format!("filled at {:.0} payments a second", filled as f64 / took),
+        &format!("filled at {:.0} tx/s", filled as f64 / took),
     );
-    report("one more is taken", (0..ROUNDS).map(|_| next(FEE)), |tx| {
-        submit(&pool, tx)
-    });
+    report(
+        "accept one transaction",
+        (0..ROUNDS).map(|_| next(FEE)),
+        |tx| submit(&pool, tx),
+    );
     templates(&pool, &chain);
     fill(&pool, &payments[filled..]);
     tell(&pool, "full");
     report(
-        "one that pays more pushes one out",
+        "accept one, evicting one",
         (0..ROUNDS).map(|_| next(2 * FEE)),
         |tx| {
             submit(&pool, tx);
@@ -222,13 +227,9 @@ fn large() {
     );
     let batches = (0..10).map(|_| (0..BATCH).map(|_| next(2 * FEE)).collect::<Vec<_>>());
     let batches: Vec<_> = batches.collect();
-    report(
-        "500 that pay more push 500 out",
-        batches.into_iter(),
-        |batch| {
-            fill(&pool, &batch);
-        },
-    );
+    report("accept 500, evicting 500", batches.into_iter(), |batch| {
+        fill(&pool, &batch);
+    });
     templates(&pool, &chain);
 }
 
@@ -236,7 +237,7 @@ fn large() {
 /// an address query.
 fn reorg() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    eprintln!("making {MANY} coins and payments");
+    eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY, &[owner()]);
     let policy = Policy {
         max_usage: LARGE,
@@ -247,27 +248,27 @@ fn reorg() {
     let before = resident();
     fill(&pool, &payments[..MANY - 5_000]);
     let taken = (resident() - before) / 1e6;
-    tell(&pool, &format!("the process takes {taken:.0} MB for them"));
+    tell(&pool, &format!("resident memory grew by {taken:.0} MB"));
     let (mut coming, mut going) = (Vec::new(), Vec::new());
     let until_it_answers = || {
         let begin = Instant::now();
-        pool.handle.info_blocking().expect("it runs");
+        pool.handle.info_blocking().expect("the mempool is running");
         begin.elapsed()
     };
     for payments in payments.chunks(IN_BLOCK).take(BLOCKS) {
         chain.block(payments.to_vec());
         coming.push(until_it_answers());
-        let hash = chain.blocks.last().expect("one was made").hash();
+        let hash = chain.blocks.last().expect("a block was mined").hash();
         let gone = chain.handle.invalidate_block_blocking(hash);
-        gone.expect("it is the tip");
+        gone.expect("the tip can be invalidated");
         going.push(until_it_answers());
     }
-    summarise("a block of 2,000 of its payments", coming);
-    summarise("that block is taken back", going);
+    summarise("connect a block of 2,000 txs", coming);
+    summarise("disconnect that block", going);
     let nobody = quarry::primitives::PubkeyHash::ZERO;
     for (what, key) in [
-        ("an address without payments", nobody),
-        ("the address of all", owner()),
+        ("query an unused address", nobody),
+        ("query an address used by all txs", owner()),
     ] {
         report(what, 0..ROUNDS / 4, |_| {
             pool.handle.address_delta_blocking(key);
@@ -277,7 +278,7 @@ fn reorg() {
 
 fn submit(pool: &Pool, tx: Transaction) {
     let answer = pool.handle.submit_blocking(tx, TxSource::Local);
-    answer.expect("it pays enough");
+    answer.expect("the fee is sufficient");
 }
 
 /// Returns this process's resident memory in bytes, or 0 if it is unavailable.
@@ -298,7 +299,7 @@ fn fill(pool: &Pool, payments: &[Transaction]) {
 }
 
 fn tell(pool: &Pool, what: &str) {
-    let info = pool.handle.info_blocking().expect("it runs");
+    let info = pool.handle.info_blocking().expect("the mempool is running");
     println!(
         "a mempool of {:.0} MB, {} transactions: {what}",
         info.usage as f64 / 1e6,
@@ -312,9 +313,14 @@ fn templates(pool: &Pool, chain: &Chain) {
         u64::from(spec.max_block_size) - 1_000,
         u64::from(spec.max_block_sigops) - 1,
     );
-    report("a template of 1 MB", 0..ROUNDS / 4, |_| {
+    report("build a 1 MB template", 0..ROUNDS / 4, |_| {
         let template = pool.handle.template_blocking(bytes, sigops);
-        assert!(!template.expect("it runs").transactions.is_empty());
+        assert!(
+            !template
+                .expect("the mempool is running")
+                .transactions
+                .is_empty()
+        );
     });
 }
 
@@ -333,7 +339,7 @@ fn summarise(what: &str, mut times: Vec<Duration>) {
     times.sort();
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     println!(
-        "  {what:<36} median {:6.2}  most {:6.2} ms  ({})",
+        "  {what:<36} median {:6.2}  max {:6.2} ms  ({})",
         milliseconds(times[times.len() / 2]),
         milliseconds(times[times.len() - 1]),
         times.len()

@@ -77,7 +77,7 @@ impl BlockCost {
 }
 
 pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
-    println!("\nblocks of {IN_BLOCK} payments that spend from all over a set of coins");
+    println!("\nblocks of {IN_BLOCK} transactions that spend random coins, by UTXO set size");
     for (name, importer) in sides {
         let mut sets = SIZES.map(|size| Set::make(name, importer, files, size));
         for _ in 0..runs {
@@ -94,7 +94,7 @@ pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
             let merging: f64 = set.each.iter().map(|cost| cost.merging).sum();
             let merging = merging / runs as f64;
             println!(
-                "  {name:<8} {:>8} coins: {cpu:5.0} ms of CPU a block, {ratio:.2} {ratios} of the smallest set's, and {merging:.0} ms for merging files; peak {:4.0} MiB",
+                "  {name:<8} {:>8} coins: {cpu:5.0} ms CPU per block, {ratio:.2} {ratios} relative to the smallest set, plus {merging:.0} ms compaction; peak {:4.0} MiB",
                 set.size, set.peak
             );
         }
@@ -106,9 +106,9 @@ impl Set {
     /// during the measurement.
     fn make(name: &str, importer: &Importer, files: &Files, size: usize) -> Self {
         let (base, tail) = files.large_set(size, BLOCKS, IN_BLOCK);
-        let folder = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let Cost { wall, peak, .. } = importer.run(folder.path(), &base);
-        println!("  {name:<8} makes {size:>8} coins in {wall:6.2} s, peak {peak:4.0} MiB");
+        println!("  {name:<8} creates {size:>8} coins in {wall:6.2} s, peak {peak:4.0} MiB");
         if let Importer::Quarry(_) = importer {
             const CHAIN: &str = "regtest";
             let node = node::start(folder.path(), CHAIN, &["--no-mine"]);
@@ -132,18 +132,18 @@ impl Set {
             if read <= MOST_READ {
                 return self.each.push(cost);
             }
-            println!(
-                "  a run is repeated: {} MiB were read from the disk",
-                read >> 20
-            );
+            println!("  repeating run: {} MiB were read from disk", read >> 20);
         }
-        panic!("the system does not keep {} coins in its memory", self.size);
+        panic!(
+            "a UTXO set of {} coins does not stay in the page cache",
+            self.size
+        );
     }
 
     /// Imports the blocks into a copy of the data directory. Returns the cost per block and the
     /// bytes read from disk.
     fn spend_once(&mut self) -> (BlockCost, u64) {
-        let copy = TempDir::new().expect("a folder");
+        let copy = TempDir::new().expect("a temporary directory");
         system(
             "cp",
             &["--archive", "--no-target-directory"],
@@ -152,11 +152,11 @@ impl Set {
         read_all(copy.path());
         let pipe = copy.path().join("pipe");
         system("mkfifo", &[], &[&pipe]);
-        let blocks = fs::read(&self.tail).expect("the file was made");
+        let blocks = fs::read(&self.tail).expect("the block file exists");
         let mut importer = self.importer.start(copy.path(), &pipe);
-        let mut input = File::create(&pipe).expect("the importer reads it");
+        let mut input = File::create(&pipe).expect("the importer opens the pipe");
         let mut half = |blocks: &[u8]| {
-            input.write_all(blocks).expect("the importer reads on");
+            input.write_all(blocks).expect("the importer keeps reading");
             rest(importer.id(), QUIET_LOOKS);
             [
                 process_cpu(importer.id()),
@@ -171,7 +171,7 @@ impl Set {
         let (after, read_after) = (half(second), disk_reads(importer.id()));
         self.peak = self.peak.max(peak_mib(&importer).unwrap_or_default());
         drop(input);
-        assert!(importer.wait().expect("it ends").success());
+        assert!(importer.wait().expect("the importer exits").success());
         let [all, signatures, merging] =
             [0, 1, 2].map(|part| 1e3 * (after[part] - before[part]) / (BLOCKS / 2) as f64);
         let cost = BlockCost {
@@ -185,11 +185,11 @@ impl Set {
 
 /// Reads every file under `dir`, to load it into the page cache.
 fn read_all(folder: &Path) {
-    for entry in fs::read_dir(folder).expect("it can be listed") {
-        let path = entry.expect("it can be listed").path();
+    for entry in fs::read_dir(folder).expect("the directory is readable") {
+        let path = entry.expect("the directory is readable").path();
         match path.is_dir() {
             true => read_all(&path),
-            false => drop(fs::read(&path).expect("it can be read")),
+            false => drop(fs::read(&path).expect("the file is readable")),
         }
     }
 }

@@ -13,7 +13,9 @@ const LENGTH: usize = 1_000_000;
 const AT_ONCE: u32 = 8;
 
 pub fn measure() {
-    println!("\n{BLOCKS} bodies of {LENGTH} bytes, written per byte stored (log, tables, merges)");
+    println!(
+        "\n{BLOCKS} blocks of {LENGTH} bytes: bytes written per byte stored (WAL, flushes, compaction)"
+    );
     let by_height: fn(u32, &BlockHash) -> u32 = |number, _| number;
     // Simulates database keys that start with the block hash instead of the height.
     let by_hash: fn(u32, &BlockHash) -> u32 = |_, hash| {
@@ -21,7 +23,7 @@ pub fn measure() {
         u32::from_be_bytes([a, b, c, d])
     };
     for (name, place) in [("by height", by_height), ("by hash", by_hash)] {
-        let folder = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let store = Store::open(folder.path(), &ChainId::ZERO, "").expect("a new database");
         let before = written();
         for first in (0..BLOCKS).step_by(AT_ONCE as usize) {
@@ -32,9 +34,9 @@ pub fn measure() {
             }
             store
                 .commit(batch, Durability::Buffered)
-                .expect("the disk has room");
+                .expect("the write succeeds");
         }
-        store.flush().expect("the disk has room");
+        store.flush().expect("the write succeeds");
         drop(store);
         let stored = f64::from(BLOCKS) * LENGTH as f64;
         println!("  {name:<9} {:5.2}", (written() - before) / stored);
@@ -55,7 +57,7 @@ fn noise(seed: u32) -> Vec<u8> {
 
 /// Returns the bytes that this process has written to disk (`write_bytes` in `/proc/self/io`).
 fn written() -> f64 {
-    let io = fs::read_to_string("/proc/self/io").expect("Linux tells what a process writes");
+    let io = fs::read_to_string("/proc/self/io").expect("/proc/self/io is readable");
     let line = io
         .lines()
         .find_map(|line| line.strip_prefix("write_bytes: "));

@@ -61,7 +61,7 @@ impl Keys {
     fn new() -> Self {
         let keys = (0..KEYS as u64).map(|number| {
             let key = SecretKey::from_bytes(&sha256(&number.to_le_bytes()))
-                .expect("a hash is a key but with a probability of 2^-128");
+                .expect("a hash is a valid key except with probability 2^-128");
             let hash = key.public_key().pubkey_hash();
             (key, hash)
         });
@@ -150,7 +150,9 @@ fn input(outpoint: OutPoint) -> TxIn {
 }
 
 fn output(units: u64, script_pubkey: Script) -> TxOut {
-    let value = Amount::from_units(units).expect("below the supply").into();
+    let value = Amount::from_units(units)
+        .expect("the amount is in range")
+        .into();
     TxOut {
         value,
         script_pubkey,
@@ -206,7 +208,7 @@ impl Writer {
     fn new(path: &Path) -> Self {
         let partial = path.with_extension("partial");
         Self {
-            out: BufWriter::new(File::create(&partial).expect("the folder is writable")),
+            out: BufWriter::new(File::create(&partial).expect("the directory is writable")),
             partial,
             path: path.to_owned(),
             magic: ChainSpec::regtest().magic(),
@@ -214,12 +216,12 @@ impl Writer {
     }
 
     fn put(&mut self, block: &Block) {
-        write_record(&mut self.out, self.magic, &block.to_bytes()).expect("the disk has room");
+        write_record(&mut self.out, self.magic, &block.to_bytes()).expect("the write succeeds");
     }
 
     fn finish(mut self) {
-        self.out.flush().expect("the disk has room");
-        fs::rename(self.partial, self.path).expect("the folder is writable");
+        self.out.flush().expect("the write succeeds");
+        fs::rename(self.partial, self.path).expect("the directory is writable");
     }
 }
 
@@ -231,7 +233,7 @@ pub struct Files {
 
 impl Files {
     pub fn new(folder: &Path) -> Self {
-        fs::create_dir_all(folder).expect("the folder can be made");
+        fs::create_dir_all(folder).expect("the directory can be created");
         Self {
             folder: folder.to_owned(),
             keys: std::cell::OnceCell::new(),
@@ -247,7 +249,7 @@ impl Files {
         let path = self.folder.join(format!("v{VERSION}-{name}.dat"));
         let missing = !path.exists();
         if missing {
-            eprintln!("making {}", path.display());
+            eprintln!("generating {}", path.display());
         }
         (path, missing)
     }
@@ -320,7 +322,7 @@ impl Files {
                 let txs: Vec<Transaction> = (0..in_block)
                     .map(|number| {
                         let spent: Vec<Owned> = (0..inputs_of(number))
-                            .map(|_| coins.pop().expect("enough were made"))
+                            .map(|_| coins.pop().expect("enough coins were created"))
                             .collect();
                         payment(self.keys(), &mut random, &spent).0
                     })
@@ -396,7 +398,7 @@ impl LargeSet {
         Owned {
             outpoint: OutPoint {
                 txid,
-                vout: u32::try_from(vout).expect("below the limit of a block"),
+                vout: u32::try_from(vout).expect("the output index fits in a u32"),
             },
             units,
             key: key_of(number, vout),

@@ -16,11 +16,11 @@ const HEIGHTS: [u32; 3] = [1_000, 50_000, 200_000];
 const SPAN: u32 = 1_000;
 
 pub fn measure() {
-    println!("\nempty blocks, one after the other is answered, at growing heights");
-    let datadir = TempDir::new().expect("a folder");
+    println!("\nempty blocks, submitted sequentially, at increasing heights");
+    let datadir = TempDir::new().expect("a temporary directory");
     let spec = ChainSpec::regtest();
-    let (chain, writer) = open(datadir.path(), spec.clone(), ChainOptions::default())
-        .expect("a new chain can be made");
+    let (chain, writer) =
+        open(datadir.path(), spec.clone(), ChainOptions::default()).expect("the chain opens");
     let mut parent = spec.genesis_block().hash();
     let mut blocks = (1..).map(|height| {
         let block = empty_block(&spec, parent, height);
@@ -41,7 +41,7 @@ pub fn measure() {
         submit(&chain, batch);
         let each = begin.elapsed().as_secs_f64() * 1e6 / f64::from(SPAN);
         let ratio = each / *first.get_or_insert(each);
-        println!("  at {height:>7}: {each:7.1} µs a block ({ratio:.2} of the first)");
+        println!("  at {height:>7}: {each:7.1} µs per block ({ratio:.2} relative to the first)");
     }
     chain.stop_blocking();
     writer.join().expect("the chain closes");

@@ -54,12 +54,12 @@ fn main() {
         |part: &str| chosen.is_empty() || chosen.split_whitespace().any(|name| name == part);
     let sides = sides();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    println!("{cores} cores, {runs} runs of each, alternating; medians (least to most)");
+    println!("{cores} cores, {runs} alternating runs each; median (min to max)");
     if wants("payments") {
         let (count, in_block) = PAYMENTS;
         let file = files.payments(count, in_block);
         compare(
-            &format!("{count} payments, {in_block} a block"),
+            &format!("{count} transactions, {in_block} per block"),
             &file,
             &sides,
             runs,
@@ -79,7 +79,7 @@ fn main() {
         }
         let file = files.reorg(depth, in_block);
         compare(
-            &format!("reorg of {depth} blocks, {in_block} payments each"),
+            &format!("reorg of {depth} blocks, {in_block} transactions each"),
             &file,
             &sides,
             runs,
@@ -97,7 +97,7 @@ fn main() {
     if wants("sync") {
         let (count, in_block) = PAYMENTS;
         let file = files.payments(count, in_block);
-        let what = format!("{count} payments, {in_block} a block");
+        let what = format!("{count} transactions, {in_block} per block");
         compare_syncs(&what, &file, &sides, runs);
     }
     if wants("long-sync") {
@@ -108,7 +108,7 @@ fn main() {
 
 /// Compares initial block download with importing the same file, for each Quarry binary.
 fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
-    println!("\nsync of {what}, from two peers on this machine");
+    println!("\nsync of {what}, from two local peers");
     let (names, programs): (Vec<&str>, Vec<&Path>) = sides
         .iter()
         .filter_map(|(name, importer)| match importer {
@@ -123,7 +123,7 @@ fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], ru
         let ratio = wall(&costs.syncs) / wall(&costs.imports);
         print_cost("sync", &costs.syncs, &format!("sync/import {ratio:.2}"));
         let (cpu, range) = median(costs.serving);
-        println!("  the two peers spend {cpu:.2} s of CPU {range} on a sync");
+        println!("  the two peers use {cpu:.2} s CPU {range} per sync");
     }
 }
 
@@ -134,9 +134,7 @@ fn sides() -> Vec<(&'static str, Importer)> {
     let mut sides = vec![("quarry", Importer::Quarry(quarry))];
     match env::var_os("QUARRY_KERNEL_IMPORT") {
         Some(program) => sides.push(("kernel", Importer::Kernel(program.into()))),
-        None => println!(
-            "skipped: Bitcoin Core's kernel, because QUARRY_KERNEL_IMPORT names no importer"
-        ),
+        None => println!("skipping bitcoinkernel: QUARRY_KERNEL_IMPORT is not set"),
     }
     if let Some(program) = env::var_os("QUARRY_BEFORE") {
         sides.push(("before", Importer::Quarry(program.into())));
@@ -149,7 +147,7 @@ fn compare(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: us
     let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); sides.len()];
     for _ in 0..runs {
         for ((_, importer), costs) in sides.iter().zip(&mut costs) {
-            let datadir = TempDir::new().expect("a folder");
+            let datadir = TempDir::new().expect("a temporary directory");
             costs.push(importer.run(datadir.path(), file));
         }
     }

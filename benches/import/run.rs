@@ -57,7 +57,7 @@ impl Importer {
     /// Imports `file` into `datadir` and returns the cost.
     pub fn run(&self, datadir: &Path, file: &Path) -> Cost {
         // Load the file into the page cache, so that all importers start equal.
-        let bytes = fs::read(file).expect("the file was made");
+        let bytes = fs::read(file).expect("the block file exists");
         drop(bytes);
         let cpu_before = children_cpu();
         let start = Instant::now();
@@ -103,7 +103,7 @@ pub fn process_cpu(pid: u32) -> f64 {
 /// Returns the bytes that a process has read from disk (`read_bytes` in `/proc/<pid>/io`).
 pub fn disk_reads(pid: u32) -> u64 {
     let counts = fs::read_to_string(format!("/proc/{pid}/io"));
-    let counts = counts.expect("Linux tells what a process reads");
+    let counts = counts.expect("/proc/<pid>/io is readable");
     let mut lines = counts.lines();
     let read = lines.find_map(|line| line.strip_prefix("read_bytes: "));
     let read = read.and_then(|bytes| bytes.parse().ok());
@@ -112,8 +112,8 @@ pub fn disk_reads(pid: u32) -> u64 {
 
 /// Returns the CPU seconds of a process's threads whose names start with `name`.
 pub fn thread_cpu(pid: u32, name: &str) -> f64 {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("Linux tells of threads");
-    let threads = tasks.map(|task| task.expect("it can be listed").file_name());
+    let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("/proc/<pid>/task is readable");
+    let threads = tasks.map(|task| task.expect("the directory is readable").file_name());
     let threads = threads.map(|thread| format!("{pid}/task/{}", thread.display()));
     let is_named = |thread: &String| {
         let found = fs::read_to_string(format!("/proc/{thread}/comm"));
@@ -129,7 +129,7 @@ pub fn thread_cpu(pid: u32, name: &str) -> f64 {
 /// converts them to seconds.
 fn cpu(pid: &str, first: usize) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
-    let stat = stat.expect("Linux tells a process's times");
+    let stat = stat.expect("/proc/<pid>/stat is readable");
     // The process name may contain spaces, so split after it; the next field is number 3.
     let fields = stat.rsplit(')').next().unwrap_or_default();
     let ticks = |field: usize| -> f64 {

@@ -34,7 +34,7 @@ struct Source {
 
 impl Source {
     fn new(program: &Path, file: &Path) -> Self {
-        let dir = TempDir::new().expect("a folder");
+        let dir = TempDir::new().expect("a temporary directory");
         Importer::Quarry(program.to_owned()).run(dir.path(), file);
         let node = node::start_program(program, dir.path(), CHAIN, &["--no-mine"]);
         let height = node::wait(|| node::height(dir.path(), CHAIN));
@@ -65,7 +65,7 @@ pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
                 let sources = sources.iter();
                 sources.map(|source| process_cpu(source.node.0.id())).sum()
             };
-            let dir = TempDir::new().expect("a folder");
+            let dir = TempDir::new().expect("a temporary directory");
             let importer = Importer::Quarry(program.to_path_buf());
             costs.imports.push(importer.run(dir.path(), file));
             let before = served();
@@ -77,7 +77,7 @@ pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
 }
 
 fn sync_once(program: &Path, sources: &[Source; 2]) -> Cost {
-    let dir = TempDir::new().expect("a folder");
+    let dir = TempDir::new().expect("a temporary directory");
     let flags: Vec<&str> = sources
         .iter()
         .flat_map(|source| ["--peer", source.address.as_str()])

@@ -23,7 +23,10 @@ const RUNS: usize = 5;
 /// Prints the cancellation latency and the block rates.
 pub fn measure() {
     let ended = generation_ends();
-    println!("\na generation ends after {}", milliseconds(&ended));
+    println!(
+        "\ncancelling generation, median / 99 % / worst: {}",
+        milliseconds(&ended)
+    );
     blocks_a_second();
 }
 
@@ -33,7 +36,7 @@ fn generation_ends() -> Spread {
         pow_limit: CompactTarget(0x1000_ffff),
         ..ChainSpec::regtest()
     };
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let node = Node::new(folder.path(), spec);
     let cancel = AtomicBool::new(false);
     let mut times = Vec::new();
@@ -47,7 +50,7 @@ fn generation_ends() -> Spread {
             std::thread::sleep(Duration::from_micros(3000 + 377 * (round % 10)));
             let begin = Instant::now();
             cancel.store(true, Ordering::Relaxed);
-            let ended = generating.join().expect("it does not panic");
+            let ended = generating.join().expect("generation does not panic");
             times.push(ended.saturating_duration_since(begin));
         });
     }
@@ -55,7 +58,7 @@ fn generation_ends() -> Spread {
 }
 
 fn blocks_a_second() {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let node = Node::new(folder.path(), ChainSpec::regtest());
     let never = AtomicBool::new(false);
     let (mut at_once, mut singly) = (Vec::new(), Vec::new());
@@ -72,7 +75,7 @@ fn blocks_a_second() {
     let rate = |times: Vec<Duration>| f64::from(BLOCKS) / Spread::of(times).median.as_secs_f64();
     let (at_once, singly) = (rate(at_once), rate(singly));
     println!(
-        "empty blocks a second: {at_once:.0} with one call, {singly:.0} with one call each, {:.1} times as many",
+        "empty blocks per second: {at_once:.0} in one call, {singly:.0} with one call per block, ratio {:.1}",
         at_once / singly
     );
 }

@@ -16,11 +16,11 @@ use quarry::miner::{
 };
 
 /// Number of latency rounds per configuration.
-const ROUNDS: NonZeroUsize = NonZeroUsize::new(500).expect("it is above 0");
+const ROUNDS: NonZeroUsize = NonZeroUsize::new(500).expect("the count is non-zero");
 
 fn main() {
     println!(
-        "threads  kernel     share  nice   new work, median / 99 % / worst   end, median / 99 % / worst"
+        "threads  kernel     share  nice   new work, median / 99 % / worst   stop, median / 99 % / worst"
     );
     // Measure with a spare core for the controller thread (the default) and without one.
     let mut counts = vec![ThreadCount::default(), ThreadCount::all_cores()];
@@ -45,7 +45,7 @@ fn latency(threads: ThreadCount, kernel: Kernel, share: f64, niceness: u8) {
         payout: None,
         enabled: true,
     };
-    let latency = measure_latency(&config, ROUNDS).expect("there is something to search");
+    let latency = measure_latency(&config, ROUNDS).expect("the template can be built");
     println!(
         "{:<8} {:<10} {share:<6} {niceness:<6} {:<33} {}",
         config.threads.get(),

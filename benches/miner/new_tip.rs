@@ -64,13 +64,16 @@ type Sightings = Sender<(Instant, BlockHash, Seen)>;
 
 /// Runs the benchmark and prints the template latencies.
 pub fn measure() {
-    let key = SecretKey::from_bytes(&[7; 32]).expect("a small number is a key");
-    let folder = TempDir::new().expect("a folder");
+    let key = SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key");
+    let folder = TempDir::new().expect("a temporary directory");
     let node = Node::new(folder.path(), spec(&key));
     fill_mempool(&node, &key);
-    let info = node.mempool.info_blocking().expect("it runs");
+    let info = node
+        .mempool
+        .info_blocking()
+        .expect("the mempool is running");
     println!(
-        "\n{} transactions of {:.1} MB wait; {TIPS} blocks of 1 MB",
+        "\nmempool of {} transactions ({:.1} MB); {TIPS} blocks of 1 MB",
         info.count,
         info.bytes as f64 / 1e6
     );
@@ -90,7 +93,7 @@ pub fn measure() {
         thread::sleep(PATIENCE);
     }
     miner.stop();
-    task.join().expect("the miner ends in order");
+    task.join().expect("the miner shuts down cleanly");
     cancel.cancel();
     runtime.shutdown_timeout(PATIENCE);
     print(&tips, seen.try_iter());
@@ -110,7 +113,7 @@ fn print(tips: &[BlockHash], seen: impl Iterator<Item = (Instant, BlockHash, See
         }
     }
     println!(
-        "a new tip    work without fees, median / 99 % / worst   work with fees, median / 99 % / worst"
+        "new tip      empty template, median / 99 % / worst     full template, median / 99 % / worst"
     );
     for (stratum, name) in [(false, "threads"), (true, "Stratum")] {
         let spread = |full: bool| {
@@ -119,7 +122,7 @@ fn print(tips: &[BlockHash], seen: impl Iterator<Item = (Instant, BlockHash, See
                 Some(at.saturating_duration_since(*began.get(tip)?))
             });
             let times: Vec<Duration> = times.collect();
-            assert_eq!(times.len(), tips.len(), "work came for every tip");
+            assert_eq!(times.len(), tips.len(), "a template arrived for every tip");
             milliseconds(&Spread::of(times))
         };
         println!("{name:<12} {:<41} {}", spread(false), spread(true));
@@ -150,16 +153,19 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
         let fan_out = payment(key, &coinbase, 0, &vec![units; COINS as usize]);
         let chosen = vec![Arc::new(fan_out.clone())];
         let block = generate_block_blocking(&node.chain, chosen, hash, &clock, &never)
-            .expect("it is valid");
+            .expect("the block is valid");
         coinbase = block.transactions[0].clone();
         node.chain
             .submit_block_blocking(block)
-            .expect("it is valid");
+            .expect("the block is valid");
         let payments: Vec<_> = (0..COINS)
             .map(|vout| payment(key, &fan_out, vout, &[units - FEE]))
             .collect();
         let answers = node.mempool.submit_many_blocking(payments, TxSource::Local);
-        assert!(answers.iter().all(Result::is_ok), "all are valid");
+        assert!(
+            answers.iter().all(Result::is_ok),
+            "all transactions are accepted"
+        );
     }
 }
 
@@ -168,7 +174,7 @@ fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> T
     let script = Script::p2pkh(&key.public_key().pubkey_hash());
     let output = |units: &u64| TxOut {
         value: Amount::from_units(*units)
-            .expect("less than there is")
+            .expect("the amount is in range")
             .into(),
         script_pubkey: script.clone(),
     };
@@ -193,7 +199,7 @@ fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> T
 /// disturb the measurement.
 fn mine(node: &Node) -> (MinerHandle, quarry::miner::MinerTask) {
     let config = MinerConfig {
-        threads: ThreadCount::new(1).expect("one"),
+        threads: ThreadCount::new(1).expect("1 is a valid thread count"),
         kernel: None,
         share: CpuShare::new(0.001).expect("in range"),
         niceness: Niceness::default(),
@@ -258,21 +264,23 @@ fn serve(node: &Node, runtime: &Runtime, cancel: &CancellationToken) -> StratumH
             system_clock(),
             cancel.clone(),
         )
-        .expect("it listens");
+        .expect("the listener is up");
         handle
     })
 }
 
 /// Connects a Stratum client that records the arrival time of each job.
 fn listen(address: SocketAddr, sightings: Sightings) {
-    let mut stream = TcpStream::connect(address).expect("it listens");
+    let mut stream = TcpStream::connect(address).expect("the listener is up");
     let lines = concat!(
         r#"{"id":1,"method":"mining.subscribe","params":[]}"#,
         "\n",
         r#"{"id":2,"method":"mining.authorize","params":["bench","x"]}"#,
         "\n"
     );
-    stream.write_all(lines.as_bytes()).expect("it reads");
+    stream
+        .write_all(lines.as_bytes())
+        .expect("the server reads the request");
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             let at = Instant::now();
@@ -282,7 +290,8 @@ fn listen(address: SocketAddr, sightings: Sightings) {
             }
             let params = &message["params"];
             let mut parent = [0; 32];
-            hex::decode_to_slice(params[1].as_str().expect("a text"), &mut parent).expect("a hash");
+            hex::decode_to_slice(params[1].as_str().expect("a string"), &mut parent)
+                .expect("a hash");
             // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
             parent.chunks_mut(4).for_each(<[u8]>::reverse);
             let full = params[4]

@@ -18,7 +18,8 @@ pub struct Node {
 
 impl Node {
     pub fn new(folder: &Path, spec: ChainSpec) -> Self {
-        let (chain, writer) = open(folder, spec, ChainOptions::default()).expect("an empty folder");
+        let (chain, writer) = open(folder, spec, ChainOptions::default())
+            .expect("the directory is empty and writable");
         let (mempool, task) =
             mempool::spawn(chain.clone(), Policy::default(), system_clock()).expect("a thread");
         Self {
@@ -46,9 +47,9 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.mempool.stop_blocking();
         if let Some((writer, task)) = self.ends.take() {
-            task.join().expect("the mempool ends in order");
+            task.join().expect("the mempool shuts down cleanly");
             self.chain.stop_blocking();
-            writer.join().expect("the chain ends in order");
+            writer.join().expect("the chain shuts down cleanly");
         }
     }
 }

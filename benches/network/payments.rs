@@ -34,7 +34,7 @@ const LATE: Duration = Duration::from_secs(2);
 const TRIAL: u64 = 15;
 
 fn main() {
-    let runtime = tokio::runtime::Runtime::new().expect("threads can be had");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     runtime.block_on(async {
         let seconds = number("QUARRY_BENCH_SECONDS").unwrap_or(60);
         if env::var("QUARRY_BENCH_RATE").as_deref() != Ok("most") {
@@ -74,7 +74,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         nodes.push(node);
     }
     let all: Vec<&Node> = nodes.iter().collect();
-    let total = usize::try_from(rate * seconds).expect("not that many");
+    let total = usize::try_from(rate * seconds).expect("the count fits in a usize");
     let payments = make_payments(&nodes[0], total).await;
     agree("the coins arrive", &all).await;
     let (links_before, links_from) = (links(&all).await, Instant::now());
@@ -93,7 +93,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
     let used = cpu.until_now();
     for (salt, node) in (5_000_000..).zip(&all) {
         node.mine(salt, 0).await;
-        agree("news arrive", &all).await;
+        agree("the new block arrives", &all).await;
         blocks += 1;
     }
     let alive = are_alive(&links_before, &links(&all).await, links_from.elapsed());
@@ -102,25 +102,22 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         .map(|count| total.saturating_sub(*count))
         .collect();
     println!(
-        "{rate} a second for {seconds} s: {total} sent in {:.1} s (latest step {} ms late), everywhere after {:.1} s, {blocks} blocks; lost at each node: {lost:?}; links {}",
+        "{rate} tx/s for {seconds} s: {total} sent in {:.1} s (at most {} ms behind schedule), fully propagated after {:.1} s, {blocks} blocks; lost per node: {lost:?}; connections {}",
         sent.as_secs_f64(),
         late.as_millis(),
         arrived.as_secs_f64(),
-        if alive { "alive" } else { "changed" }
+        if alive { "stable" } else { "changed" }
     );
-    println!(
-        "  processor seconds a thousand payments: {}",
-        used.per(total)
-    );
+    println!("  CPU seconds per 1,000 transactions: {}", used.per(total));
     for node in nodes {
         node.stop().await;
     }
     let faults = [
-        (!alive).then(|| "links have died".to_owned()),
+        (!alive).then(|| "connections were dropped".to_owned()),
         lost.iter()
             .any(|lost| *lost > 0)
-            .then(|| format!("payments were lost at each node: {lost:?}")),
-        (late >= LATE).then(|| format!("a step was {} ms late", late.as_millis())),
+            .then(|| format!("transactions lost per node: {lost:?}")),
+        (late >= LATE).then(|| format!("a batch was {} ms behind schedule", late.as_millis())),
     ];
     faults.into_iter().flatten().collect()
 }
@@ -150,7 +147,10 @@ async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration
         let batch = payments[entered..due].to_vec();
         let results = node.mempool.submit_many(batch, TxSource::Local).await;
         let refused = results.iter().find_map(|result| result.as_ref().err());
-        assert!(refused.is_none(), "refused at its origin: {refused:?}");
+        assert!(
+            refused.is_none(),
+            "rejected by the originating node: {refused:?}"
+        );
         entered = due;
         if entered == payments.len() {
             break;
@@ -172,7 +172,7 @@ async fn mine(node: &Node, salt: u32) -> bool {
         .mempool
         .template(3_900_000, 79_000)
         .await
-        .expect("it runs");
+        .expect("the mempool is running");
     if template.tip != node.tip().1 {
         return false;
     }

@@ -39,14 +39,16 @@ const QUIET: Duration = Duration::from_millis(1_500);
 
 fn main() {
     if env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Runtime::new().expect("threads can be had");
+        let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
         return runtime.block_on(measure());
     }
     let program = env::current_exe().expect("this program has a path");
     let command = namespace::command("ip link set lo up");
     let mut command = command.map_or_else(
         || {
-            println!("bytes are not counted: 'unshare' and 'ip' cannot make a network here");
+            println!(
+                "traffic is not measured: cannot create a network namespace with 'unshare' and 'ip'"
+            );
             Command::new(&program)
         },
         |mut command| {
@@ -61,9 +63,9 @@ fn main() {
 async fn measure() {
     let blocks = env::var("QUARRY_BENCH_BLOCKS").ok();
     let blocks = blocks.and_then(|text| text.parse().ok()).unwrap_or(20);
-    println!("{NODES} nodes, {blocks} blocks of {PAYMENTS} known payments");
+    println!("{NODES} nodes, {blocks} blocks of {PAYMENTS} transactions already in every mempool");
     println!(
-        "announced by | KiB a block and node: median, largest | ms to the last node: median, 95th percentile, largest"
+        "relay mode   | KiB per block and node: median, max | ms to the last node: median, 95th percentile, max"
     );
     let mut made = Vec::new();
     for (name, compact) in [("short ids", true), ("header", false)] {
@@ -73,7 +75,7 @@ async fn measure() {
     }
     let mut figures = Figures::default();
     spread_whole(made, &mut figures).await;
-    println!("whole block  | {} | {}", figures.bytes(), figures.times());
+    println!("full block   | {} | {}", figures.bytes(), figures.times());
 }
 
 async fn spread_whole(blocks: Vec<Vec<u8>>, figures: &mut Figures) {
@@ -109,7 +111,7 @@ impl Figures {
 
     fn bytes(&mut self) -> String {
         if self.bytes.is_empty() {
-            return "not counted".into();
+            return "not measured".into();
         }
         self.bytes.sort_by(f64::total_cmp);
         format!("{:.1}, {:.1}", at(&self.bytes, 0.5), at(&self.bytes, 1.0))
@@ -165,12 +167,12 @@ async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec
                 .await;
             assert!(results.iter().all(Result::is_ok), "{results:?}");
         }
-        all_hold("the payments arrive", PAYMENTS, &all).await;
+        all_hold("the transactions arrive", PAYMENTS, &all).await;
         coins = payments.iter().map(OwnCoin::first_of).collect();
 
         tokio::time::sleep(QUIET).await;
         let miner = &nodes[(round * 3 + 1) % NODES];
-        let salt = u32::try_from(round).expect("small");
+        let salt = u32::try_from(round).expect("the round fits in a u32");
         let outputs = vec![node::to_us(miner.subsidy())];
         let block = miner.next_block(salt, outputs, payments);
         assert!(block.encoded_len() > 990_000, "{}", block.encoded_len());

@@ -46,7 +46,7 @@ impl Relays {
                 }
             });
             for address in &addresses[..addresses.len() - 1] {
-                swarm.dial(address.clone()).expect("it listens");
+                swarm.dial(address.clone()).expect("the listener is up");
             }
             let (order, ordered) = mpsc::channel(1);
             orders.push(order);
@@ -86,9 +86,9 @@ fn swarm() -> Swarm<Behaviour> {
         .forward_queue_duration(Duration::from_secs(2))
         .idontwant_on_publish(true)
         .build()
-        .expect("settings that fit together");
-    let mut gossip =
-        Behaviour::new(MessageAuthenticity::Anonymous, config).expect("settings that fit together");
+        .expect("the gossipsub configuration is valid");
+    let mut gossip = Behaviour::new(MessageAuthenticity::Anonymous, config)
+        .expect("the gossipsub configuration is valid");
     gossip.subscribe(&topic()).expect("a topic");
     SwarmBuilder::with_new_identity()
         .with_tokio()
@@ -114,7 +114,7 @@ async fn relay(
             order = ordered.recv() => {
                 let Some(block) = order else { return };
                 let published = swarm.behaviour_mut().publish(topic(), block);
-                published.expect("there are neighbours");
+                published.expect("the swarm has mesh peers");
             }
             event = swarm.select_next_some() => {
                 let SwarmEvent::Behaviour(Event::Message { propagation_source, message_id, message }) = event else {
@@ -124,7 +124,7 @@ async fn relay(
                 assert_eq!(block.compute_merkle_root(), (block.header.merkle_root, false));
                 let gossip = swarm.behaviour_mut();
                 gossip.report_message_validation_result(&message_id, &propagation_source, MessageAcceptance::Accept);
-                tell.send(()).await.expect("somebody waits");
+                tell.send(()).await.expect("the benchmark is receiving");
             }
         }
     }

@@ -23,7 +23,7 @@ impl Kind {
         times.sort_by(f64::total_cmp);
         let part = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize];
         format!(
-            "{:<44} median {:7.2}  99 % {:7.2}  most {:7.2} ms  ({})",
+            "{:<44} median {:7.2}  99 % {:7.2}  max {:7.2} ms  ({})",
             self.name,
             part(0.5),
             part(0.99),
@@ -36,7 +36,7 @@ impl Kind {
 /// Sends all kinds of request in rotation for `seconds`. Returns each kind's latencies in
 /// milliseconds, measured from the scheduled send time.
 pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec<f64>> {
-    let count = RATE as usize * usize::try_from(seconds).expect("not that long");
+    let count = RATE as usize * usize::try_from(seconds).expect("the duration fits in a usize");
     let start = Instant::now() + Duration::from_millis(100);
     let parts: Vec<Vec<(usize, f64)>> = thread::scope(|scope| {
         let running: Vec<_> = (0..CONNECTIONS)
@@ -60,7 +60,9 @@ pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec
             })
             .collect();
         let parts = running.into_iter().map(|thread| thread.join());
-        parts.map(|part| part.expect("every answer came")).collect()
+        parts
+            .map(|part| part.expect("every request succeeded"))
+            .collect()
     });
     let mut all = vec![Vec::new(); kinds.len()];
     for (kind, took) in parts.into_iter().flatten() {

@@ -58,11 +58,11 @@ impl Drop for Over<'_> {
 }
 
 fn measure(prepared: &Prepared, program: &Path) {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     prepared.copy_to(folder.path());
     let spec = folder.path().join("spec.toml");
     let flags = ["--threads", "1", "--mining-address", &prepared.miner];
-    let spec = spec.to_str().expect("a path of letters");
+    let spec = spec.to_str().expect("a UTF-8 path");
     let _node = node::start_program(program, folder.path(), spec, &flags);
     node::wait(|| node::height(folder.path(), CHAIN));
     let mut client = Client::connect(folder.path(), CHAIN);
@@ -72,7 +72,7 @@ fn measure(prepared: &Prepared, program: &Path) {
     let begin = Instant::now();
     let coins = client.call("listunspent", "[]").len();
     println!(
-        "  the first list of all coins: {:.0} ms, {:.1} MB",
+        "  first unfiltered listunspent: {:.0} ms, {:.1} MB",
         begin.elapsed().as_secs_f64() * 1e3,
         coins as f64 / 1e6
     );
@@ -85,7 +85,7 @@ fn measure(prepared: &Prepared, program: &Path) {
                 load::run(folder.path(), CHAIN, &kinds, SECONDS)
             });
             let told = beside(&stop);
-            (running.join().expect("every answer came"), told)
+            (running.join().expect("every request succeeded"), told)
         });
         println!("  {name}{told}");
         for (kind, times) in kinds.iter().zip(times) {
@@ -93,17 +93,17 @@ fn measure(prepared: &Prepared, program: &Path) {
         }
     };
     let blocks = &prepared.blocks[FIRST_BLOCKS..];
-    state("mines and imports", &|stop| {
+    state("mining and importing", &|stop| {
         import(folder.path(), blocks, stop)
     });
-    state("mines", &|_| String::new());
+    state("mining", &|_| String::new());
     state(
-        "mines, and a list of all coins is asked for each second",
+        "mining, with one unfiltered listunspent per second",
         &|stop| whole_lists(folder.path(), usize::MAX, Duration::from_secs(1), stop),
     );
     let never = AtomicBool::new(false);
     let lists = whole_lists(folder.path(), WHOLE_LISTS, Duration::ZERO, &never);
-    println!("  the list of all coins, alone{lists}");
+    println!("  unfiltered listunspent, no other load{lists}");
 }
 
 /// Submits one block every `BLOCK_EVERY` until `stop` is set, and returns a timing summary.
@@ -141,7 +141,7 @@ fn whole_lists(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) 
     times.sort_by(f64::total_cmp);
     let (median, most) = (times[times.len() / 2], times[times.len() - 1]);
     format!(
-        ": {median:.0} ms (median of {}, most {most:.0})",
+        ": {median:.0} ms (median of {}, max {most:.0})",
         times.len()
     )
 }

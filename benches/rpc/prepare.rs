@@ -43,16 +43,16 @@ pub struct Prepared {
 impl Prepared {
     /// Builds the fixture, which takes a minute or two.
     pub fn new() -> Self {
-        eprintln!("making {COINS} coins and {BLOCKS} blocks");
-        let folder = TempDir::new().expect("a folder");
+        eprintln!("generating {COINS} coins and {BLOCKS} blocks");
+        let folder = TempDir::new().expect("a temporary directory");
         let spec = chain::spec(CHAIN, TARGET);
-        let mut wallet =
-            Wallet::create(folder.path().join("wallet.json"), None).expect("an empty folder");
+        let mut wallet = Wallet::create(folder.path().join("wallet.json"), None)
+            .expect("the directory is empty and writable");
         let hashes: Vec<PubkeyHash> = (0..ADDRESSES)
             .map(|_| {
                 wallet
                     .new_address(spec.coin_type)
-                    .expect("the folder is writable")
+                    .expect("the directory is writable")
             })
             .collect();
         let mut chain = Chain::new(spec.clone());
@@ -135,14 +135,18 @@ impl Prepared {
 }
 
 fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("the folder is writable");
-    for entry in fs::read_dir(from).expect("the folder is there") {
-        let entry = entry.expect("the folder is there");
+    fs::create_dir_all(to).expect("the directory is writable");
+    for entry in fs::read_dir(from).expect("the directory is readable") {
+        let entry = entry.expect("the directory is readable");
         let place = to.join(entry.file_name());
-        match entry.file_type().expect("the folder is there").is_dir() {
+        match entry
+            .file_type()
+            .expect("the directory is readable")
+            .is_dir()
+        {
             true => copy(&entry.path(), &place),
             false => {
-                fs::copy(entry.path(), place).expect("the folder is writable");
+                fs::copy(entry.path(), place).expect("the directory is writable");
             }
         }
     }

@@ -41,7 +41,7 @@ pub fn spec(name: &str, target: CompactTarget) -> ChainSpec {
 
 /// Returns the key that owns all coins, except those explicitly created for other owners.
 pub fn key() -> SecretKey {
-    SecretKey::from_bytes(&[7; 32]).expect("a small number is a key")
+    SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key")
 }
 
 pub fn owner() -> PubkeyHash {
@@ -65,13 +65,13 @@ pub struct Chain {
 
 impl Chain {
     pub fn new(spec: ChainSpec) -> Self {
-        let folder = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a temporary directory");
         let options = ChainOptions {
             sync_writes: false,
             ..ChainOptions::default()
         };
-        let (handle, writer) =
-            chain::open(&folder.path().join("db"), spec, options).expect("an empty folder");
+        let (handle, writer) = chain::open(&folder.path().join("db"), spec, options)
+            .expect("the directory is empty and writable");
         Self {
             handle,
             writer: Some(writer),
@@ -97,7 +97,7 @@ impl Chain {
         let mut coins = Vec::with_capacity(count);
         self.block(Vec::new());
         while coins.len() < count {
-            let rewarded = &self.blocks.last().expect("one was made").transactions[0];
+            let rewarded = &self.blocks.last().expect("a block was mined").transactions[0];
             let reward = rewarded.outputs[0].value.0;
             let number = (count - coins.len()).min(FAN_OUT);
             let value = (reward - FEE) / number as u64;
@@ -124,14 +124,16 @@ impl Drop for Chain {
     fn drop(&mut self) {
         self.handle.stop_blocking();
         if let Some(writer) = self.writer.take() {
-            writer.join().expect("the chain ends in order");
+            writer.join().expect("the chain shuts down cleanly");
         }
     }
 }
 
 fn output(value: u64, owner: PubkeyHash) -> TxOut {
     TxOut {
-        value: Amount::from_units(value).expect("below the supply").into(),
+        value: Amount::from_units(value)
+            .expect("the amount is in range")
+            .into(),
         script_pubkey: Script::p2pkh(&owner),
     }
 }

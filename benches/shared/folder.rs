@@ -14,13 +14,13 @@ use super::node;
 /// Writes `spec` to `spec.toml` in `dir`, and imports `blocks` with `quarry import-blocks`.
 pub fn fill(folder: &Path, spec: &ChainSpec, blocks: &[Block]) {
     let at = folder.join("spec.toml");
-    fs::write(&at, spec.to_toml()).expect("the folder is writable");
+    fs::write(&at, spec.to_toml()).expect("the directory is writable");
     let file = folder.join("blocks.dat");
-    let mut out = BufWriter::new(File::create(&file).expect("the folder is writable"));
+    let mut out = BufWriter::new(File::create(&file).expect("the directory is writable"));
     for block in blocks {
-        write_record(&mut out, spec.magic(), &block.to_bytes()).expect("the disk has room");
+        write_record(&mut out, spec.magic(), &block.to_bytes()).expect("the write succeeds");
     }
-    out.flush().expect("the disk has room");
+    out.flush().expect("the write succeeds");
     drop(out);
     let import = Command::new(node::PROGRAM)
         .arg("--datadir")
@@ -32,5 +32,5 @@ pub fn fill(folder: &Path, spec: &ChainSpec, blocks: &[Block]) {
         .output()
         .expect("the program runs");
     assert!(import.status.success(), "{import:?}");
-    fs::remove_file(file).expect("the folder is writable");
+    fs::remove_file(file).expect("the directory is writable");
 }

@@ -36,11 +36,11 @@ impl Client {
         let out = self.stream.get_mut();
         out.write_all(request.as_bytes()).expect("the node reads");
         let (mut line, mut length) = (String::new(), 0);
-        self.stream.read_line(&mut line).expect("the node answers");
+        self.stream.read_line(&mut line).expect("the node responds");
         assert!(line.contains(" 200 "), "{line}");
         loop {
             line.clear();
-            self.stream.read_line(&mut line).expect("the node answers");
+            self.stream.read_line(&mut line).expect("the node responds");
             let Some((name, value)) = line.trim().split_once(':') else {
                 break;
             };
@@ -51,7 +51,7 @@ impl Client {
         let mut answer = vec![0; length];
         self.stream
             .read_exact(&mut answer)
-            .expect("the node answers");
+            .expect("the node responds");
         answer
     }
 

@@ -55,7 +55,7 @@ pub fn wait<T>(mut found: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = found() {
             return found;
         }
-        assert!(start.elapsed() < LIMIT, "nothing happens within {LIMIT:?}");
+        assert!(start.elapsed() < LIMIT, "timed out after {LIMIT:?}");
         sleep(LOOK_EVERY);
     }
 }

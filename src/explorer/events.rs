@@ -73,7 +73,7 @@ pub(super) async fn events(
     let Ok(place) = Arc::clone(&site.followers).try_acquire_owned() else {
         return (
             StatusCode::SERVICE_UNAVAILABLE,
-            "too many clients follow the events\n",
+            "too many event stream subscribers; try again later\n",
         )
             .into_response();
     };

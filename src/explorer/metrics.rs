@@ -21,50 +21,50 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
     let mut page = Page::default();
     page.gauge(
         "quarry_chain_height",
-        "Height of the active tip.",
+        "Height of the active chain tip.",
         tip.height,
     );
     page.gauge(
         "quarry_chain_header_height",
-        "Height of the best header.",
+        "Height of the best known header.",
         best.height,
     );
     page.gauge(
         "quarry_chain_tip_timestamp_seconds",
-        "Time in the header of the tip.",
+        "Header timestamp of the tip, as Unix time.",
         tip.header.time,
     );
     let age = unix_now().saturating_sub(tip.header.time.into());
     page.gauge(
         "quarry_chain_tip_age_seconds",
-        "Seconds since the time in the header of the tip.",
+        "Seconds since the header timestamp of the tip.",
         age,
     );
     page.gauge(
         "quarry_database_memory_bytes",
-        "Memory in the database's write buffers and block cache.",
+        "Memory used by RocksDB memtables and block cache, in bytes.",
         reader.database_memory(),
     );
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
     let counters = &site.counters;
     page.counter(
         "quarry_chain_blocks_connected_total",
-        "Blocks connected since the start.",
+        "Blocks connected since startup.",
         count(&counters.connected),
     );
     page.counter(
         "quarry_chain_reorgs_total",
-        "Reorganisations since the start.",
+        "Chain reorganisations since startup.",
         count(&counters.reorgs),
     );
     page.counter(
         "quarry_chain_blocks_rejected_total",
-        "Invalid blocks seen since the start.",
+        "Blocks rejected as invalid since startup.",
         count(&counters.rejected),
     );
     page.counter(
         "quarry_events_missed_total",
-        "Events that these counters missed.",
+        "Node events dropped before the chain counters could process them.",
         count(&counters.missed),
     );
     if let Some(mempool) = mempool {
@@ -73,10 +73,14 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
             "Transactions in the mempool.",
             mempool.count,
         );
-        page.gauge("quarry_mempool_bytes", "Their encoded size.", mempool.bytes);
+        page.gauge(
+            "quarry_mempool_bytes",
+            "Total serialized size of mempool transactions, in bytes.",
+            mempool.bytes,
+        );
         page.gauge(
             "quarry_mempool_usage_bytes",
-            "Memory they take, estimated.",
+            "Estimated memory usage of the mempool, in bytes.",
             mempool.usage,
         );
     }
@@ -84,7 +88,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         page.gauge("quarry_network_peers", "Connected peers.", network.peers);
         page.gauge(
             "quarry_network_peers_inbound",
-            "Those of them that dialled this node.",
+            "Connected inbound peers.",
             network.inbound,
         );
         network_metrics(&mut page, &network);
@@ -93,28 +97,28 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         let status = miner.status();
         page.gauge(
             "quarry_miner_hashes_per_second",
-            "Hash rate of this node.",
+            "Hash rate of the CPU miner.",
             status.hash_rate,
         );
         page.gauge(
             "quarry_miner_threads",
-            "Threads that search.",
+            "Number of CPU mining threads.",
             status.threads,
         );
         page.counter(
             "quarry_miner_blocks_found_total",
-            "Blocks found by this node.",
+            "Blocks found by the CPU miner that became the tip.",
             status.blocks_found,
         );
         page.counter(
             "quarry_miner_stale_blocks_total",
-            "Blocks found by this node for a tip that had passed.",
+            "Stale blocks found by the CPU miner.",
             status.stale_blocks,
         );
         if let Some(time) = status.expected_time {
             page.gauge(
                 "quarry_miner_expected_block_seconds",
-                "How long this node takes for a block on average.",
+                "Expected seconds for the CPU miner to find a block at the current hash rate and target.",
                 time.as_secs_f64(),
             );
         }
@@ -124,19 +128,19 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
     }
     page.gauge(
         "quarry_ready",
-        "1 if the node is of use.",
+        "1 if the node is ready (as reported by /ready), otherwise 0.",
         u8::from(why_not_ready(&site).is_none()),
     );
     page.gauge(
         "quarry_runtime_tasks",
-        "Tasks of the node that have not ended.",
+        "Number of live tokio tasks.",
         tokio::runtime::Handle::current()
             .metrics()
             .num_alive_tasks(),
     );
     page.gauge(
         "quarry_uptime_seconds",
-        "Seconds since the start.",
+        "Seconds since startup.",
         site.context.started.elapsed().as_secs(),
     );
     (
@@ -151,7 +155,7 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
     page.labelled(
         "gauge",
         "quarry_network_peers_by_direction",
-        "Connected peers by who dialled.",
+        "Connected peers, by connection direction.",
         "direction",
         &[
             ("inbound", network.inbound),
@@ -161,7 +165,7 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
     page.labelled(
         "gauge",
         "quarry_network_mesh_peers",
-        "Peers that gossip goes to directly, by topic.",
+        "Peers in the gossipsub mesh, by topic.",
         "topic",
         &[
             ("blocks", metrics.mesh_blocks),
@@ -170,10 +174,10 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
     );
     page.counter(
         "quarry_network_silent_links_total",
-        "Links ended because their gossip did not arrive, since the start.",
+        "Connections closed since startup because the peer's gossip did not arrive.",
         metrics.silent_links,
     );
-    page.gauge("quarry_network_bans", "Bans that hold.", metrics.bans);
+    page.gauge("quarry_network_bans", "Active bans.", metrics.bans);
     page.gauge(
         "quarry_network_known_peers",
         "Peers in the address book.",
@@ -182,7 +186,7 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
     page.labelled(
         "counter",
         "quarry_network_bytes_total",
-        "Bytes on the streams of peers since the start.",
+        "Bytes transferred on peer streams since startup, by direction.",
         "direction",
         &[
             ("received", metrics.bytes.received),
@@ -194,42 +198,42 @@ fn network_metrics(page: &mut Page, network: &NetworkStatus) {
 fn external_miners(page: &mut Page, stratum: &StratumInfo) {
     page.gauge(
         "quarry_stratum_connections",
-        "Connections of external miners.",
+        "Open Stratum connections.",
         stratum.connections,
     );
     page.gauge(
         "quarry_stratum_workers",
-        "Workers that are connected.",
+        "Connected Stratum workers.",
         stratum.active_workers,
     );
     page.gauge(
         "quarry_stratum_hashes_per_second",
-        "Hash rate of external miners, from their shares.",
+        "Hash rate of Stratum workers, estimated from accepted shares.",
         stratum.hash_rate,
     );
     page.counter(
         "quarry_stratum_shares_accepted_total",
-        "Shares that were taken.",
+        "Accepted Stratum shares.",
         stratum.accepted,
     );
     page.counter(
         "quarry_stratum_shares_stale_total",
-        "Shares that came too late.",
+        "Stale Stratum shares.",
         stratum.stale,
     );
     page.counter(
         "quarry_stratum_shares_rejected_total",
-        "Shares that were refused for other reasons.",
+        "Rejected Stratum shares, excluding stale shares.",
         stratum.rejected,
     );
     page.counter(
         "quarry_stratum_blocks_found_total",
-        "Blocks of external miners that became the tip.",
+        "Blocks found by Stratum workers that became the tip.",
         stratum.blocks_found,
     );
     page.counter(
         "quarry_stratum_stale_blocks_total",
-        "Blocks of external miners that came a moment too late to.",
+        "Stale blocks found by Stratum workers.",
         stratum.stale_blocks,
     );
 }

@@ -94,7 +94,7 @@ pub fn serve(
         let serving = http::serve("explorer", listener, router(site), limits, cancel);
         counting.await;
         if let Err(error) = serving.await {
-            tracing::error!(%error, "the explorer failed");
+            tracing::error!(%error, "explorer server failed");
         }
     })
 }

@@ -83,9 +83,11 @@ impl Reasons {
         }
         match error {
             TemplateError::MempoolStopped => {
-                tracing::debug!("no more work for {miners}: the mempool has stopped");
+                tracing::debug!(
+                    "cannot build a block template for {miners}: the mempool has stopped"
+                );
             }
-            error => tracing::warn!(%error, "no work for {miners}"),
+            error => tracing::warn!(%error, "cannot build a block template for {miners}"),
         }
     }
 

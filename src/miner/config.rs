@@ -40,9 +40,7 @@ pub enum MinerConfigError {
     #[error("expected a number from 0.001 to 1, such as 0.25 for a quarter of each thread's time")]
     Share,
     /// Invalid nice value.
-    #[error(
-        "expected a whole number from 0 (like any program) to {MAX_NICENESS} (yields to all others)"
-    )]
+    #[error("expected a whole number from 0 (normal priority) to {MAX_NICENESS} (lowest priority)")]
     Niceness,
 }
 
@@ -82,7 +80,7 @@ impl Default for ThreadCount {
 
 impl CpuShare {
     /// Hash continuously, without sleeping.
-    pub const WHOLE: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("it is above 0"));
+    pub const WHOLE: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("SHARE_PARTS is non-zero"));
 
     /// Validates a CPU share, rounding it to thousandths.
     ///

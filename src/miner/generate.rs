@@ -35,13 +35,13 @@ pub struct Wanted {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GenerateError {
     /// The caller cancelled generation.
-    #[error("cancelled before the first block")]
+    #[error("block generation was cancelled before any block was found")]
     Cancelled,
     /// The block template could not be built.
     #[error(transparent)]
     Template(#[from] TemplateError),
     /// The given transactions do not form a valid block.
-    #[error("the block would be refused: {reason}, {message}")]
+    #[error("the block would be invalid: {reason}, {message}")]
     Proposal {
         /// The reject reason, such as `bad-txns-inputs-missingorspent`.
         reason: &'static str,
@@ -52,7 +52,7 @@ pub enum GenerateError {
     #[error(transparent)]
     Submit(#[from] SubmitError),
     /// The OS random number generator failed.
-    #[error("the system gives no random numbers: {0}")]
+    #[error("cannot read from the OS random number generator: {0}")]
     Random(String),
 }
 
@@ -108,7 +108,7 @@ pub fn generate_within_blocking(
         return ended.map(|()| found);
     }
     if let Err(reason) = ended {
-        tracing::info!(%reason, found = found.len(), wanted = wanted.count, "fewer blocks were generated than wanted");
+        tracing::info!(%reason, found = found.len(), wanted = wanted.count, "block generation stopped early");
     }
     // Only the batch's final block is fsynced on submission, and generation may have stopped before
     // it.

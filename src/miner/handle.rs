@@ -78,7 +78,11 @@ impl MinerHandle {
         let payout = crate::primitives::PubkeyHash::ZERO;
         let now = chain.parent_context().latest_time.into();
         let template = super::build_template_blocking(chain, None, payout, now);
-        let template = Arc::new(template.expect("a template").broken());
+        let template = Arc::new(
+            template
+                .expect("an empty template can be built on the tip")
+                .broken(),
+        );
         self.set_enabled(true);
         // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {

@@ -77,7 +77,7 @@ fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64
             .collect();
         running
             .into_iter()
-            .map(|thread| thread.join().expect("a search does not panic"))
+            .map(|thread| thread.join().expect("nonce scanning does not panic"))
             .sum()
     })
 }

@@ -50,7 +50,7 @@ mod tests {
         assert!((rate.add(2000, second) - 2000.0).abs() < 1.0);
         assert!(
             (rate.add(5, Duration::ZERO) - 2000.0).abs() < 1.0,
-            "no time, no news"
+            "a zero-length sample leaves the average unchanged"
         );
         rate.reset();
         assert_eq!(rate.add(10, second), 10.0);

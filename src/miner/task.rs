@@ -37,7 +37,7 @@ pub enum MinerError {
     #[error("a mining thread panicked")]
     WorkerPanicked,
     /// The controller thread panicked, which indicates a bug.
-    #[error("the miner panicked")]
+    #[error("the mining controller thread panicked")]
     Panicked,
 }
 
@@ -285,7 +285,7 @@ impl Controller {
 
     /// Logs a template error and withdraws the outdated work. The next tick retries.
     fn fail(&mut self, error: &TemplateError) {
-        self.reasons.tell(error, "the miner");
+        self.reasons.tell(error, "the CPU miner");
         self.give_up();
     }
 
@@ -320,13 +320,13 @@ impl Controller {
             Ok(BlockAccepted::AlreadyKnown) => self.begin(),
             Err(_) if parent != self.chain.reader().tip().hash => self.on_late(template),
             Err(error) if error.blames_block() => {
-                tracing::error!(%error, %hash, "a mined block was refused; mining without transactions on this tip");
+                tracing::error!(%error, %hash, "mined block was rejected as invalid; mining empty blocks until the tip changes");
                 self.distrusted = Some(parent);
                 self.give_up();
             }
             Err(error) => {
                 // The chain writer thread reports its own failure to the node.
-                tracing::debug!(%error, "a mined block was not taken");
+                tracing::debug!(%error, "cannot submit mined block");
                 self.give_up();
             }
         }
@@ -335,10 +335,7 @@ impl Controller {
     /// Counts a mined block whose parent is no longer the tip.
     fn on_late(&mut self, template: &Template) {
         self.board.stale_blocks.fetch_add(1, Ordering::Relaxed);
-        tracing::info!(
-            height = template.height(),
-            "mined a block a moment too late"
-        );
+        tracing::info!(height = template.height(), "mined a stale block");
         self.follow();
     }
 

@@ -28,13 +28,15 @@ const TIP_TRIES: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// The timestamp does not fit in the header's 32-bit field.
-    #[error("the time {0} does not fit in a block header, which ends in 2106")]
+    #[error(
+        "timestamp {0} does not fit in a block header (the limit is the year 2106); check the system clock"
+    )]
     Time(u64),
     /// The median time past is so far ahead of the local clock that the next block would exceed the
     /// future time limit.
     #[error(
-        "the next block would have to be dated {ahead} s ahead of this computer's clock, and the network allows {allowed} s; \
-         each second of waiting makes room for six blocks"
+        "the next block's timestamp would be {ahead} s ahead of the system clock (limit {allowed} s); \
+         wait and retry: each second allows six more blocks"
     )]
     Early {
         /// Seconds by which the block's timestamp would be ahead of the local clock.
@@ -43,10 +45,10 @@ pub enum TemplateError {
         allowed: u32,
     },
     /// The subsidy plus fees exceeds the maximum money supply.
-    #[error("subsidy and fees together are more money than can exist")]
+    #[error("the block subsidy plus fees exceeds the maximum money supply")]
     Reward,
     /// The difficulty rules produced an invalid compact target.
-    #[error("the required target {0} is not valid")]
+    #[error("the required compact target {0} is invalid")]
     Target(CompactTarget),
     /// The mempool has stopped because the node is shutting down.
     #[error("the mempool has stopped")]

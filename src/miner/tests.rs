@@ -87,7 +87,7 @@ fn b26_templates_fill_a_block_and_stay_within_its_limits() {
                 || sigops + outputs > spec.max_block_sigops as usize;
             assert!(
                 full || taken == left,
-                "{taken} of {left} in {size} bytes with {sigops} signature operations"
+                "{taken} of {left} in {size} bytes with {sigops} sigops"
             );
             left -= taken;
         }
@@ -125,7 +125,11 @@ fn a_block_of_chosen_transactions_holds_them_alone() {
     };
     let before = node.chain.reader().tip();
     let block = make(&[&third, &second, &child]).unwrap();
-    assert_eq!(node.chain.reader().tip(), before, "it was handed to nobody");
+    assert_eq!(
+        node.chain.reader().tip(),
+        before,
+        "the block is not submitted"
+    );
     assert_eq!(
         block.transactions[1..],
         [third.clone(), second.clone(), child.clone()]

@@ -37,7 +37,9 @@ impl Before {
         };
         let parts = text.split_once('.');
         let place = parts.and_then(|(height, place)| height.parse().ok().zip(place.parse().ok()));
-        let wrong = || PageError::bad_request("A place in the chain is HEIGHT.NUMBER.".to_owned());
+        let wrong = || {
+            PageError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned())
+        };
         place.map(Some).ok_or_else(wrong)
     }
 }
@@ -67,7 +69,7 @@ pub(in crate::explorer) async fn address(
             (waiting(&delta.txids))
             h2 { "Transactions" }
             @if listed.is_empty() {
-                p.soft { @if before.is_some() { "No more in the chain." } @else { "None in the chain." } }
+                p.soft { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
             }
             @if !rows.is_empty() {
                 table {
@@ -168,14 +170,14 @@ fn facts(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta)
     html! {
         dl {
             dt { "Address" } dd { (address) }
-            dt { "Key hash" } dd { (address.pubkey_hash()) }
+            dt { "Public key hash" } dd { (address.pubkey_hash()) }
             dt { "Balance" }
             dd { (coins_text(units)) " in " (count(coins, "coin")) }
             @if delta.received > 0 {
-                dt { "On the way in" } dd { (coins_text(delta.received)) }
+                dt { "Unconfirmed received" } dd { (coins_text(delta.received)) }
             }
             @if delta.spent > 0 {
-                dt { "On the way out" } dd { (coins_text(delta.spent)) }
+                dt { "Unconfirmed spent" } dd { (coins_text(delta.spent)) }
             }
         }
     }
@@ -184,7 +186,7 @@ fn facts(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta)
 fn waiting(txids: &[Txid]) -> Markup {
     html! {
         @if !txids.is_empty() {
-            h2 { "Waiting" }
+            h2 { "Unconfirmed transactions" }
             table {
                 @for txid in txids.iter().take(WAITING) {
                     tr { td { (tx_link(txid)) } }

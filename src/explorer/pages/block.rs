@@ -31,7 +31,7 @@ impl Paging {
         match self.page.unwrap_or(1) {
             page if (1..=pages).contains(&page) => Ok((page, pages)),
             page => Err(PageError::not_found(format!(
-                "There is no page {page}; the last one is {pages}."
+                "Page {page} not found; the last page is {pages}."
             ))),
         }
     }
@@ -51,7 +51,7 @@ pub(in crate::explorer) async fn block(
             (facts(reader, &info, block.as_ref()))
             @match &block {
                 Some(block) => (transactions(&info, block, &paging, reader.spec().address_version)?),
-                None => p.soft { "Its transactions have not been received yet." },
+                None => p.soft { "Only the header is known; the block has not been downloaded yet." },
             }
         };
         let title = format!("Block {}", info.height);
@@ -68,20 +68,20 @@ fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, PageError> {
             .and_then(|hash| reader.header_info(&hash));
         return found.ok_or_else(|| {
             PageError::not_found(format!(
-                "There is no block at height {height}; the tip is at {}.",
+                "No block at height {height}; the tip is at height {}.",
                 reader.tip().height
             ))
         });
     }
     let hash = id.parse().map_err(|_| {
         PageError::bad_request(format!(
-            "'{}' is neither a height nor a block hash of 64 hexadecimal digits.",
+            "Invalid block '{}': expected a height or a hash of 64 hexadecimal digits.",
             shown(id)
         ))
     })?;
     reader
         .header_info(&hash)
-        .ok_or_else(|| PageError::not_found(format!("Block {hash} is not known here.")))
+        .ok_or_else(|| PageError::not_found(format!("Block {hash} not found.")))
 }
 
 fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
@@ -99,19 +99,19 @@ fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Mark
     html! {
         dl {
             dt { "Hash" } dd { (info.hash) }
-            dt { "State" } dd class=[info.is_invalid.then_some("bad")] { (place) }
+            dt { "Status" } dd class=[info.is_invalid.then_some("bad")] { (place) }
             @if info.in_active_chain {
                 dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
             }
             dt { "Time" } dd { (utc(header.time)) }
             @if *height > 0 {
-                dt { "Previous" } dd { (block_link(&header.prev_block)) }
+                dt { "Previous block" } dd { (block_link(&header.prev_block)) }
             }
             @if let Some(next) = next {
-                dt { "Next" } dd { (block_link(&next)) }
+                dt { "Next block" } dd { (block_link(&next)) }
             }
             dt { "Merkle root" } dd { (header.merkle_root) }
-            dt { "Target" } dd { (header.bits) }
+            dt { "Bits" } dd { (header.bits) }
             dt { "Nonce" } dd { (header.nonce) }
             dt { "Version" } dd { (format!("{:#010x}", header.version)) }
             dt { "Chain work" } dd { (info.chainwork) }
@@ -141,7 +141,7 @@ fn transactions(
     Ok(html! {
         h2 { "Transactions" }
         table {
-            tr { th { "Id" } th { "Pays" } }
+            tr { th { "Transaction ID" } th { "Outputs" } }
             @for tx in listed {
                 tr {
                     td { (link(info, &tx.txid())) }

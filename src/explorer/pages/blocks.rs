@@ -33,7 +33,7 @@ pub(in crate::explorer) async fn blocks(
         let tip = site.reader().tip().height;
         let highest = before.unwrap_or(u32::MAX).checked_sub(1);
         let highest = highest
-            .ok_or_else(|| PageError::not_found("There is no block before the first."))?
+            .ok_or_else(|| PageError::not_found("There are no blocks before the genesis block."))?
             .min(tip);
         let body = html! {
             h1 { "Blocks" }

@@ -42,10 +42,11 @@ impl PageError {
 
     /// 500: an internal error. The details are logged and not shown to the visitor.
     pub(in crate::explorer) fn internal(error: &impl Display) -> Self {
-        tracing::error!(%error, "an explorer page failed");
+        tracing::error!(%error, "cannot render explorer page");
         Self {
             status: StatusCode::INTERNAL_SERVER_ERROR,
-            sentence: "The node failed to read its data; its log has the details.".to_owned(),
+            sentence: "Internal error while reading node data; see the node's log for details."
+                .to_owned(),
         }
     }
 }
@@ -76,6 +77,6 @@ impl IntoResponse for PageError {
 /// Fallback handler for unknown paths.
 pub(in crate::explorer) async fn unknown() -> PageError {
     PageError::not_found(
-        "There is no page here; the search above takes a height, a hash or an address.",
+        "Page not found. Use the search box to look up a height, block hash, transaction ID or address.",
     )
 }

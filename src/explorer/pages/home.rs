@@ -55,7 +55,7 @@ fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
     html! {
         h1 { "Network " (spec.name) }
         dl {
-            dt { "Chain id" } dd { (spec.chain_id()) }
+            dt { "Chain ID" } dd { (spec.chain_id()) }
             dt { "Height" } dd { (tip.height) }
             dt { "Tip" } dd { (block_link(&tip.hash)) }
             dt { "Tip time" } dd { (utc(tip.header.time)) " (" (age(tip.header.time)) ")" }
@@ -98,8 +98,8 @@ fn reorganisations(reorgs: &[Reorg]) -> Markup {
         } @else {
             table {
                 tr {
-                    th { "When" } th { "Old tip" } th { "New tip" } th { "After block" }
-                    th.number { "Blocks out" } th.number { "Blocks in" }
+                    th { "Time" } th { "Old tip" } th { "New tip" } th { "Fork point" }
+                    th.number { "Disconnected" } th.number { "Connected" }
                 }
                 @for reorg in reorgs {
                     tr {
@@ -127,9 +127,9 @@ fn recent(site: &Site) -> Result<Markup, PageError> {
 
 fn mempool_list(waiting: &[Txid]) -> Markup {
     html! {
-        h2 { "Next to be mined" }
+        h2 { "Mempool: next to be mined" }
         @if waiting.is_empty() {
-            p.soft { "No transactions wait." }
+            p.soft { "The mempool is empty." }
         }
         table {
             @for txid in waiting {

@@ -85,7 +85,7 @@ pub(super) fn address_link(hash: PubkeyHash, version: u8) -> Markup {
 /// are shown in satoshis.
 pub(super) fn value(value: UncheckedAmount) -> String {
     value.check().map_or_else(
-        |_| format!("{} base units", value.0),
+        |_| format!("{} satoshis", value.0),
         |amount: Amount| amount.to_string(),
     )
 }

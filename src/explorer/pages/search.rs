@@ -40,7 +40,7 @@ pub(in crate::explorer) async fn search(
     match Address::parse(text, site.reader().spec().address_version) {
         Ok(address) => Ok(Redirect::to(&format!("/address/{address}"))),
         Err(_) => Err(PageError::bad_request(format!(
-            "'{}' is no height, block hash, transaction id or address of this network.",
+            "Invalid search '{}': expected a height, block hash, transaction ID or address of this network.",
             shown(text)
         ))),
     }

@@ -66,7 +66,7 @@ pub(in crate::explorer) async fn transaction(
 ) -> Result<Html<String>, PageError> {
     let txid: Txid = txid.parse().map_err(|_| {
         PageError::bad_request(format!(
-            "'{}' is no transaction id: expected 64 hexadecimal digits.",
+            "Invalid transaction ID '{}': expected 64 hexadecimal digits.",
             shown(&txid)
         ))
     })?;
@@ -85,9 +85,8 @@ pub(in crate::explorer) async fn transaction(
             (None, Some(block)) => on_side_branch(site, &txid, &block)?,
             (found, _) => found,
         };
-        let found = found.ok_or_else(|| {
-            PageError::not_found(format!("Transaction {txid} is not known here."))
-        })?;
+        let found =
+            found.ok_or_else(|| PageError::not_found(format!("Transaction {txid} not found.")))?;
         let fates = fates(site, &txid, &found)?;
         let body = describe(reader, &txid, &found, &fates);
         Ok(layout::page(
@@ -196,7 +195,7 @@ fn describe(reader: &ChainReader, txid: &Txid, found: &Found, fates: &[Fate]) ->
     html! {
         h1 { "Transaction" }
         dl {
-            dt { "Id" } dd { (txid) }
+            dt { "Transaction ID" } dd { (txid) }
             @match &found.place {
                 Place::Chain(block, height) => {
                     dt { "Block" } dd { (block_link(block)) }
@@ -207,7 +206,7 @@ fn describe(reader: &ChainReader, txid: &Txid, found: &Found, fates: &[Fate]) ->
                     dt { "Block" } dd { (block_link(block)) }
                     dt { "Height" } dd { (height) " (not in the active chain)" }
                 },
-                Place::Mempool => { dt { "State" } dd { "waits in the mempool" } },
+                Place::Mempool => { dt { "Status" } dd { "unconfirmed (in the mempool)" } },
             }
             @if let Some(fee) = fee(found) {
                 dt { "Fee" } dd { (fee) }
@@ -226,11 +225,11 @@ fn inputs(found: &Found, version: u8) -> Markup {
     html! {
         h2 { "Inputs" }
         table {
-            tr { th { "Spends" } th { "From" } th.number { "Value" } }
+            tr { th { "Previous output" } th { "From" } th.number { "Value" } }
             @for (input, coin) in tx.inputs.iter().zip(&found.spent).take(LISTED) {
                 tr {
                     @if tx.is_coinbase() {
-                        td { "new coins: " (readable(input.script_sig.as_bytes())) } td {} td {}
+                        td { "coinbase: " (readable(input.script_sig.as_bytes())) } td {} td {}
                     } @else {
                         td { (tx_link(&input.previous_output.txid)) ":" (input.previous_output.vout) }
                         @match coin {
@@ -238,7 +237,7 @@ fn inputs(found: &Found, version: u8) -> Markup {
                                 td { (address_link(coin.pubkey_hash, version)) }
                                 td.number { (coin.value) }
                             },
-                            None => { td.soft { "not known" } td {} },
+                            None => { td.soft { "unknown" } td {} },
                         }
                     }
                 }
@@ -252,21 +251,21 @@ fn outputs(tx: &Transaction, fates: &[Fate], version: u8) -> Markup {
     html! {
         h2 { "Outputs" }
         table {
-            tr { th { "Number" } th { "To" } th { "State" } th.number { "Value" } }
+            tr { th { "Index" } th { "To" } th { "Status" } th.number { "Value" } }
             @for (index, (output, fate)) in tx.outputs.iter().zip(fates).enumerate() {
                 tr {
                     td { (index) }
                     td {
                         @match output.script_pubkey.as_p2pkh() {
                             Some(hash) => (address_link(hash, version)),
-                            None => span.soft { "a script that nobody can use here" },
+                            None => span.soft { "non-P2PKH script" },
                         }
                     }
                     td {
                         @match fate {
                             Fate::Unspent => "unspent",
                             Fate::Undone => span.soft { "not in the active chain" },
-                            Fate::Lost => span.soft { "cannot be spent" },
+                            Fate::Lost => span.soft { "unspendable" },
                             Fate::Spent => span.soft { "spent" },
                             Fate::Claimed(spender) => { "being spent by " (tx_link(spender)) },
                         }

@@ -26,7 +26,7 @@ fn a_reorganisation_is_on_the_first_page() {
     let page = loop {
         // The counting task records the reorg asynchronously.
         let page = site.page("/");
-        if page.contains("Blocks out") {
+        if page.contains("Disconnected") {
             break page;
         }
         assert!(begin.elapsed() < PATIENCE, "{page}");
@@ -119,7 +119,7 @@ fn outputs_and_histories_say_where_the_money_is() {
     let row = |txid: &Txid| {
         let rest = page.split(&format!(">{txid}</a></td>")).nth(1);
         let cell = rest.and_then(|rest| rest.split("</td>").next());
-        cell.expect("it is listed").to_owned()
+        cell.expect("the transaction is listed").to_owned()
     };
     assert_eq!(row(&txid), "<td class=\"number\">+20");
     assert_eq!(row(&spender), "<td class=\"number\">−8");
@@ -142,7 +142,7 @@ fn a_payment_from_one_that_waits_is_told_whole() {
     let page = site.page(&path);
     let payer = Address::new(key_hash(2), 0x6f).to_string();
     let is_whole = page.contains("<dt>Fee</dt><dd>1</dd>") && page.contains(&payer);
-    assert!(is_whole && !page.contains("not known"), "{page}");
+    assert!(is_whole && !page.contains("unknown"), "{page}");
 }
 
 /// The genesis output is P2PK, as in Bitcoin, so it never enters the UTXO set. The page must not
@@ -153,7 +153,7 @@ fn the_first_block_pays_what_nobody_can_spend() {
     let genesis = site.chain.reader().spec().genesis_block();
     let page = site.page(&format!("/tx/{}", genesis.transactions[0].txid()));
     assert!(
-        page.contains("cannot be spent") && !page.contains(">spent<"),
+        page.contains("unspendable") && !page.contains(">spent<"),
         "{page}"
     );
 }
@@ -171,7 +171,7 @@ fn each_block_of_a_branch_is_drawn_as_what_it_is() {
     let bad = site.chain.block_on(good.hash(), Vec::new(), 9);
     site.chain.submit(&bad).expect("a valid block");
     let marked = site.chain.handle().invalidate_block_blocking(bad.hash());
-    marked.expect("it is known");
+    marked.expect("the block is known");
     let page = site.page("/");
     for part in [
         format!("2 {} (side branch)", good.hash()),

@@ -55,7 +55,7 @@ impl Site {
         let listener = runtime
             .block_on(TcpListener::bind("127.0.0.1:0"))
             .expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
+        let address = listener.local_addr().expect("the listener is bound");
         let server = {
             let _inside = runtime.enter();
             serve(listener, context, ExplorerConfig::default(), stop.clone())
@@ -151,11 +151,11 @@ fn every_page_shows_what_it_should() {
     let address = Address::new(key_hash(2), 0x6f);
     assert!(shown.contains(&address.to_string()));
     let fee = site.page(&format!("/tx/{}", waiting.txid()));
-    assert!(fee.contains("waits in the mempool") && fee.contains("<dt>Fee</dt><dd>1</dd>"));
+    assert!(fee.contains("unconfirmed (in the mempool)") && fee.contains("<dt>Fee</dt><dd>1</dd>"));
     let owner = site.page(&format!("/address/{address}"));
     assert!(
         owner.contains("20 in 1 coin")
-            && owner.contains("On the way out")
+            && owner.contains("Unconfirmed spent")
             && owner.contains(&tx.txid().to_string())
     );
     site.page("/style.css");
@@ -348,7 +348,10 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
     for line in BufReader::new(stream).lines() {
         let line = line.expect("the event comes in time");
         // Keep-alive comments reset the read timeout, so check the total time too.
-        assert!(begin.elapsed() < PATIENCE, "not in time: {until}");
+        assert!(
+            begin.elapsed() < PATIENCE,
+            "timed out waiting for event {until}"
+        );
         let is_last = line == format!("event: {until}");
         lines.push(line);
         if is_last {
@@ -407,7 +410,7 @@ fn followers_and_idle_connections_leave_room_for_health_checks() {
             .write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")
             .expect("the server reads");
         let mut first = [0; 1];
-        let _ = stream.peek(&mut first).expect("it answers");
+        let _ = stream.peek(&mut first).expect("the server responds");
         stream
     };
     let streams: Vec<_> = (0..300).map(open).collect();

@@ -77,9 +77,9 @@ pub(super) fn is_available() -> bool {
 ///
 /// # Panics
 /// Panics if [`is_available`] returns false.
-#[expect(unsafe_code, reason = "calls a function of a processor's features")]
+#[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
-    assert!(is_available(), "the processor has NEON and SHA-2");
+    assert!(is_available(), "the CPU must support NEON and SHA-2");
     // SAFETY: `scan_batches` requires only the NEON and SHA-2 target features, which the assertion
     // above has checked.
     unsafe { scan_batches(prepared, range, judge) }

@@ -89,9 +89,9 @@ pub(super) fn is_available() -> bool {
 ///
 /// # Panics
 /// Panics if [`is_available`] returns false.
-#[expect(unsafe_code, reason = "calls a function of a processor's feature")]
+#[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
-    assert!(is_available(), "the processor has AVX2");
+    assert!(is_available(), "the CPU must support AVX2");
     // SAFETY: `scan_batches` requires only the AVX2 target feature, which the assertion above has
     // checked.
     unsafe { scan_batches(prepared, range, judge) }

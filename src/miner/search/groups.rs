@@ -150,7 +150,7 @@ macro_rules! define_scan_batches {
         #[inline(never)]
         fn scan_batches(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
             let (groups, []) = prepared.versions.as_chunks() else {
-                unreachable!("the versions are a multiple of those side by side");
+                unreachable!("VERSIONS is a multiple of INTERLEAVE");
             };
             let starts: Vec<_> = groups.iter().map(|versions| Start::new(versions)).collect();
             for nonce in (0..range.count).map(|done| range.first + done) {

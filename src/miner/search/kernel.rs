@@ -78,7 +78,9 @@ impl Kernel {
                 }
             }
             let fastest = times.into_iter().min_by_key(|(_, time)| *time);
-            fastest.expect("two kernels work on all machines").0
+            fastest
+                .expect("the portable kernels are always available")
+                .0
         })
     }
 
@@ -129,13 +131,13 @@ impl fmt::Display for Kernel {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KernelError {
     /// No kernel has this name.
-    #[error("there is no such kernel: expected one of {available}")]
+    #[error("unknown mining kernel: expected one of {available}")]
     Unknown {
         /// Comma-separated names of the kernels that the local CPU supports.
         available: String,
     },
     /// The local CPU lacks instructions that the kernel needs.
-    #[error("this processor lacks the instructions of that kernel: expected one of {available}")]
+    #[error("this CPU does not support that mining kernel: expected one of {available}")]
     Lacking {
         /// Comma-separated names of the kernels that the local CPU supports.
         available: String,

@@ -128,7 +128,7 @@ macro_rules! define_scan_batches {
             // Inner hash, starting at round 4, where `a` is at index 4.
             let [a, b, c, d, e, f, g, h] = splat_each(version.after_round_3);
             let mut s = [add(e, nonce), f, g, h, add(a, nonce), b, c, d];
-            let (first, others) = inner.split_first().expect("there are eight");
+            let (first, others) = inner.split_first().expect("the array has eight groups");
             round::<4>(&mut s, first[4]);
             round::<5>(&mut s, first[5]);
             round::<6>(&mut s, first[6]);

@@ -73,10 +73,7 @@ fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
 /// Emits no code, but forces the states of all interleaved versions into registers at this point.
 /// Without it the compiler processes the versions in pairs to save registers, and the SHA
 /// instructions stall on each other's results.
-#[expect(
-    unsafe_code,
-    reason = "an empty instruction that takes and gives registers"
-)]
+#[expect(unsafe_code, reason = "empty inline assembly as a scheduling barrier")]
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn keep_in_step([a, b, c, d]: &mut PerVersion, [e, f, g, h]: &mut PerVersion) {
@@ -118,9 +115,9 @@ pub(super) fn is_available() -> bool {
 ///
 /// # Panics
 /// Panics if [`is_available`] returns false.
-#[expect(unsafe_code, reason = "calls a function of a processor's features")]
+#[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
 pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
-    assert!(is_available(), "the processor has SHA, SSE4.1 and SSSE3");
+    assert!(is_available(), "the CPU must support SHA, SSE4.1 and SSSE3");
     // SAFETY: `scan_batches` requires only the SHA, SSE4.1 and SSSE3 target features, which the
     // assertion above has checked.
     unsafe { scan_batches(prepared, range, judge) }

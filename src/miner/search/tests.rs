@@ -86,8 +86,9 @@ fn passing(kernel: Kernel, prepared: &Prepared, range: SearchRange) -> Vec<(u32,
 // Uses random headers, targets and ranges. Between 1 in 2 and 1 in 4096 hashes are candidates.
 #[test]
 fn kernels_find_what_sha2_finds() {
-    let hashes = std::env::var("QUARRY_KERNEL_HASHES")
-        .map_or(HASHES, |text| text.parse().expect("a number of hashes"));
+    let hashes = std::env::var("QUARRY_KERNEL_HASHES").map_or(HASHES, |text| {
+        text.parse().expect("QUARRY_KERNEL_HASHES is a number")
+    });
     let seed = getrandom::u64().unwrap();
     let mut random = Random(seed);
     let kernels = Kernel::available();

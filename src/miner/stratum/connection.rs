@@ -68,10 +68,10 @@ pub(super) async fn run(
     let latest = work.borrow_and_update().clone();
     let mut counted = Counted::new(Arc::clone(&shared.workers), shared.session(latest));
     let reason = tokio::select! {
-        () = seat.close.cancelled() => "the node stops, or another miner needs its place",
+        () = seat.close.cancelled() => "evicted, or the node is shutting down",
         reason = talk(stream, &shared, &mut counted.session, &mut work, &seat) => reason,
     };
-    tracing::debug!(reason, "a miner's connection ended");
+    tracing::debug!(reason, "Stratum connection closed");
 }
 
 /// A session that is counted in the statistics until it is dropped, including by a panic.
@@ -115,7 +115,7 @@ async fn talk(
             changed = work.changed() => {
                 let latest = work.borrow_and_update().clone();
                 match changed {
-                    Err(_) => return "the node stops",
+                    Err(_) => return "the node is shutting down",
                     Ok(()) => session.on_work(latest, shared.now()),
                 }
             }
@@ -129,9 +129,9 @@ async fn talk(
                     }
                     reaction
                 }
-                Ok(None) => return "the miner hung up",
-                Err(error) if error.kind() == io::ErrorKind::InvalidData => return "a line is too long",
-                Err(_) => return "the connection broke",
+                Ok(None) => return "the miner disconnected",
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => return "line too long",
+                Err(_) => return "I/O error",
             },
         };
         if reaction.took_share() {
@@ -153,8 +153,8 @@ async fn talk(
             let text = answers.join("\n") + "\n";
             match timeout(WRITE_PATIENCE, writer.write_all(text.as_bytes())).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return "the connection broke",
-                Err(_) => return "the miner reads nothing",
+                Ok(Err(_)) => return "I/O error",
+                Err(_) => return "write timeout",
             }
         }
         if let Some(reason) = close {
@@ -204,11 +204,15 @@ mod tests {
             let session = Session::new(spec, payouts, [0; 4], None, now);
             let mut counted = Counted::new(held, session);
             let line = br#"{"id":1,"method":"mining.authorize","params":["rig","x"]}"#;
-            let (name, joined) = counted.session.on_line(line, now).event.expect("it joined");
+            let (name, joined) = counted
+                .session
+                .on_line(line, now)
+                .event
+                .expect("the worker is authorized");
             assert!(matches!(joined, Event::Joined { .. }));
             counted.workers.note(&name, joined, now);
             assert_eq!(counts(), (1, 1));
-            panic!("as a bug would");
+            panic!("simulated bug");
         }));
         assert!(ended.is_err());
         assert_eq!(counts(), (0, 0));

@@ -164,7 +164,7 @@ impl Round {
         // A share that solves a block is accepted even beyond the limit.
         if self.taken.len() >= MAX_SHARES && share.block.is_none() {
             // Report it as stale, because hitting the limit is not the miner's error.
-            let message = "too many shares on one tip; wait for the next";
+            let message = "too many shares for the current block; wait for the next block";
             return Err(Refusal::new(Code::Stale, message));
         }
         self.taken.insert(hash);
@@ -205,7 +205,7 @@ impl Job {
         let bits = submission.version_bits.unwrap_or(0);
         if bits & !rules.version_mask != 0 {
             let message = format!(
-                "version bits {bits:08x} are outside of the mask {:08x}",
+                "version bits {bits:08x} are outside the negotiated mask {:08x}",
                 rules.version_mask
             );
             return Err(Refusal::new(Code::Other, message));
@@ -306,7 +306,10 @@ mod tests {
                 }
             }
         }
-        assert!((1..100).contains(&refused), "half of them are blocks");
+        assert!(
+            (1..100).contains(&refused),
+            "half of the shares solve a block"
+        );
         let mut next = parent(&rules.spec);
         next.hash = BlockHash::from_bytes([9; 32]);
         let work = work_on(&rules.spec, next, true);

@@ -23,15 +23,15 @@ pub struct Payouts {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NameError {
     /// The name is empty, too long, or not printable ASCII.
-    #[error("a worker's name has 1 to {MAX_NAME} printable ASCII characters")]
+    #[error(
+        "invalid worker name: expected 1 to {MAX_NAME} printable ASCII characters without spaces"
+    )]
     Form,
     /// The name looks like an address, but is not a valid P2PKH address on this network.
     #[error("{0}")]
     Address(AddressError),
     /// The name is not an address, and the node has no mining address to fall back on.
-    #[error(
-        "the worker's name must be an address, as this node has no address of its own to mine to"
-    )]
+    #[error("this node has no mining address; use your payout address as the worker name")]
     NobodyToPay,
 }
 

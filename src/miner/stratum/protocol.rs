@@ -121,22 +121,23 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         id: Value::Null,
         refusal: Refusal::other(message),
     };
-    let value: Value =
-        serde_json::from_slice(line).map_err(|_| nameless("the line is not JSON"))?;
+    let value: Value = serde_json::from_slice(line).map_err(|_| nameless("invalid JSON"))?;
     let Value::Object(mut fields) = value else {
-        return Err(nameless("the line is not a JSON object"));
+        return Err(nameless("invalid request: expected a JSON object"));
     };
     let id = match fields.remove("id").unwrap_or_default() {
         id @ (Value::Null | Value::Number(_) | Value::String(_)) => id,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(nameless("the id is neither a number nor a string"));
+            return Err(nameless(
+                "invalid request: id must be a number, a string or null",
+            ));
         }
     };
     let method = match fields.remove("method") {
         Some(Value::String(method)) => method,
         None if fields.contains_key("result") || fields.contains_key("error") => return Ok(None),
         _ => {
-            let refusal = Refusal::other("the request names no method");
+            let refusal = Refusal::other("invalid request: no method");
             return Err(Malformed { id, refusal });
         }
     };
@@ -168,7 +169,7 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
             password: text(params, 1).unwrap_or_default().to_owned(),
         },
         "mining.submit" => Call::Submit(submission(params).ok_or_else(|| {
-            let form = "[worker, job, extranonce2 (8 hex digits), ntime (8), nonce (8)] and, if the version is rolled, its bits (8)";
+            let form = "[worker, job, extranonce2, ntime, nonce, optional version bits], the last four as 8 hex digits";
             expects(method, form)
         })?),
         "mining.configure" => {
@@ -191,14 +192,14 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
         "mining.ping" => Call::Ping,
         "mining.get_version" => Call::GetVersion,
         other => {
-            let message = format!("there is no method '{}'", plain(other));
+            let message = format!("unknown method '{}'", plain(other));
             return Err(Refusal::other(message));
         }
     })
 }
 
 fn expects(method: &str, form: &str) -> Refusal {
-    Refusal::other(format!("{method} takes {form}"))
+    Refusal::other(format!("invalid parameters for {method}: expected {form}"))
 }
 
 fn text(params: &[Value], index: usize) -> Option<&str> {
@@ -299,13 +300,13 @@ mod tests {
 
     fn call_of(line: &str) -> Call {
         parse_text(line)
-            .expect("it is well formed")
-            .expect("it needs an answer")
+            .expect("the line is well formed")
+            .expect("the line is a request")
             .call
     }
 
     fn refusal_of(line: &str) -> String {
-        let refusal = parse_text(line).expect_err("it is malformed").refusal;
+        let refusal = parse_text(line).expect_err("the line is malformed").refusal;
         assert_eq!(refusal.code, Code::Other);
         refusal.message
     }
@@ -376,8 +377,8 @@ mod tests {
 
     #[test]
     fn what_is_malformed_is_told_with_the_id_it_had() {
-        assert_eq!(refusal_of("GET / HTTP/1.1"), "the line is not JSON");
-        assert_eq!(refusal_of("[1]"), "the line is not a JSON object");
+        assert_eq!(refusal_of("GET / HTTP/1.1"), "invalid JSON");
+        assert_eq!(refusal_of("[1]"), "invalid request: expected a JSON object");
         assert!(refusal_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
         assert!(refusal_of(r#"{"id":1}"#).contains("no method"));
         assert!(refusal_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));

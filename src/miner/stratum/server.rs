@@ -144,7 +144,7 @@ async fn accept(
         let (stream, from) = match accepted {
             Ok((stream, from)) => (stream, from.ip()),
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a miner's connection");
+                tracing::warn!(%error, "cannot accept a Stratum connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -253,7 +253,7 @@ impl Connections {
             None => return,
             Some(Ok((id, ()))) => id,
             Some(Err(error)) => {
-                tracing::error!(%error, "a miner's connection failed");
+                tracing::error!(%error, "Stratum connection task failed");
                 JoinError::id(&error)
             }
         };
@@ -338,12 +338,15 @@ mod tests {
         // Connections without any share are evicted first, oldest first, then those whose last
         // share is oldest.
         let make_way = |now: Duration| connections.make_way([127, 0, 0, 1].into(), now);
-        assert!(!make_way(12 * second), "the third may still bring one");
+        assert!(
+            !make_way(12 * second),
+            "the third is still in its grace period"
+        );
         assert!(make_way(14 * second));
         assert_eq!(closed(), [false, false, true, false]);
         assert!(make_way(14 * second));
         assert_eq!(closed(), [false, false, true, true]);
-        assert!(!make_way(14 * second), "two miners");
+        assert!(!make_way(14 * second), "the remaining two submit shares");
         assert!(make_way(SHARE_PATIENCE + 6 * second));
         assert_eq!(closed(), [false, true, true, true]);
         while connections.tasks.len() > 1 {
@@ -373,18 +376,23 @@ mod tests {
             assert!(connections.make_way(one, now));
             connections.ended().await;
         }
-        assert!(!connections.make_way(one, now), "a fair part");
+        assert!(
+            !connections.make_way(one, now),
+            "the group is down to its fair share"
+        );
         assert!(!mining(Ipv4Addr::LOCALHOST.into()).make_way(one, now));
     }
 
     /// Connects and returns everything that the server sends before it closes the connection.
     fn last_word(address: SocketAddr) -> String {
         let mut text = String::new();
-        let mut stream = std::net::TcpStream::connect(address).expect("it listens");
+        let mut stream = std::net::TcpStream::connect(address).expect("the server is listening");
         stream
             .set_read_timeout(Some(PATIENCE))
             .expect("a timeout above 0");
-        stream.read_to_string(&mut text).expect("it closes");
+        stream
+            .read_to_string(&mut text)
+            .expect("the server closes the connection");
         text
     }
 
@@ -405,7 +413,8 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
             let clock = Arc::clone(&node.clock);
-            serve(listener, config, chain, mempool, clock, cancel.clone()).expect("it starts")
+            serve(listener, config, chain, mempool, clock, cancel.clone())
+                .expect("the server starts")
         });
         assert_eq!(last_word(handle.info().listening).as_bytes(), BUSY);
         cancel.cancel();

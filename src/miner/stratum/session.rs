@@ -182,7 +182,7 @@ impl Session {
                 self.refusals += u32::from(refusal.code != Code::Stale);
                 reaction.lines.insert(0, protocol::refuse(&id, &refusal));
                 if self.refusals >= MAX_REFUSALS {
-                    reaction.close = Some("too many refused requests in a row");
+                    reaction.close = Some("too many consecutive rejected requests");
                 }
             }
         }
@@ -208,12 +208,12 @@ impl Session {
         let since = |then: Duration| now.uptime.saturating_sub(then);
         match self.stage {
             Stage::Mining(_) if since(self.heard) > IDLE_TIME => {
-                reaction.close = Some("nothing came for too long");
+                reaction.close = Some("idle timeout");
             }
             Stage::Mining(_) => self.adjust(&mut reaction, now),
             Stage::New | Stage::Subscribed | Stage::Authorized(_) => {
                 if since(self.began) > UNAUTHORIZED_TIME {
-                    reaction.close = Some("it did not subscribe and authorize in time");
+                    reaction.close = Some("subscribe and authorize timeout");
                 }
             }
         }
@@ -412,14 +412,16 @@ impl Account {
     fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
         if payout != self.payout {
             return Err(
-                "this connection mines to another address; open one for each address".to_owned(),
+                "this connection already mines to another address; open a separate connection for each address".to_owned(),
             );
         }
         if self.names.contains(name) {
             return Ok(());
         }
         if self.names.len() >= MAX_NAMES {
-            return Err(format!("a connection has at most {MAX_NAMES} workers"));
+            return Err(format!(
+                "too many workers on this connection (limit {MAX_NAMES}); open another connection"
+            ));
         }
         self.names.push(Arc::clone(name));
         Ok(())

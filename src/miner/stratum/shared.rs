@@ -66,17 +66,17 @@ impl Shared {
             }
             Ok(BlockAccepted::SideBranch { height }) => {
                 self.workers.missed_block(&worker);
-                tracing::info!(height, %hash, worker = &*worker, "an external miner found a block a moment too late");
+                tracing::info!(height, %hash, worker = &*worker, "an external miner found a stale block");
             }
             Ok(BlockAccepted::AlreadyKnown) => {}
             Err(error) if error.blames_block() => {
-                tracing::error!(%error, %hash, "an external miner's block was refused; its miners work without transactions on this tip");
+                tracing::error!(%error, %hash, "external miner's block was rejected as invalid; sending empty templates until the tip changes");
                 // If the channel is full, the job source already has reports to act on.
                 let _ = self.refused.try_send(parent);
             }
             Err(error) => {
                 // The chain writer thread reports its own failure to the node.
-                tracing::debug!(%error, "an external miner's block was not taken");
+                tracing::debug!(%error, "cannot submit external miner's block");
             }
         }
     }
@@ -128,7 +128,7 @@ mod tests {
             }
             assert_eq!(chain.reader().tip().height, height);
             let headers = chain.reader().header_count();
-            assert_eq!(headers, 1 + 2 * height as usize, "one beside each");
+            assert_eq!(headers, 1 + 2 * height as usize, "one stale block per tip");
         }
     }
 

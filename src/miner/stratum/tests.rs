@@ -39,7 +39,7 @@ fn a_share_that_meets_the_target_is_the_block_that_its_miner_meant() {
         block.transactions[0].outputs[0].script_pubkey,
         Script::p2pkh(&MINER)
     );
-    check_block_in_isolation(&spec, Arc::new(block)).expect("it obeys the rules");
+    check_block_in_isolation(&spec, Arc::new(block)).expect("the block is valid");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_share_counts_once_although_its_work_is_sent_again() {
     rig.ok("mining.configure", floor);
     let again = rig.job();
     assert_ne!(again.id, first.id);
-    assert!(!again.clean, "what the miner has is as good");
+    assert!(!again.clean, "the previous job stays valid");
     assert_eq!(again.time, first.time + 5, "another header");
     // The miner can roll `ntime` back to the earlier job's value.
     for job in [&again, &first] {
@@ -189,7 +189,7 @@ fn only_the_agreed_bits_of_the_version_are_rolled() {
         version_bits: 0x0000_2000,
         ..rig.good()
     };
-    assert_eq!(rig.code(rolled), 20, "it was not agreed on");
+    assert_eq!(rig.code(rolled), 20, "version rolling was not negotiated");
     let asked = json!([["version-rolling"], { "version-rolling.mask": "1fffffff" }]);
     let agreed = rig.ok("mining.configure", asked);
     assert_eq!(agreed["version-rolling"], true);
@@ -203,7 +203,7 @@ fn only_the_agreed_bits_of_the_version_are_rolled() {
     let good = (0..1000)
         .map(|nonce| Share { nonce, ..rolled })
         .find(|share| job.hash(&rig.extra_nonce, share)[31] < 0x7f)
-        .expect("half of them are good");
+        .expect("half of all hashes solve a block");
     assert_eq!(rig.code(good), 0);
     assert_eq!(block_of(&mut rig.last).header.version, 0x2000_2000);
 }
@@ -232,8 +232,16 @@ fn the_time_is_rolled_within_what_the_target_holds_for() {
     };
     // Error 23 (low difficulty) means that the timestamp was accepted.
     assert_eq!(at(genesis + 1, genesis + 10), 23);
-    assert_eq!(at(genesis, genesis + 10), 20, "the median");
-    assert_eq!(at(genesis + 70, genesis + 10), 23, "the drift");
+    assert_eq!(
+        at(genesis, genesis + 10),
+        20,
+        "not after the median time past"
+    );
+    assert_eq!(
+        at(genesis + 70, genesis + 10),
+        23,
+        "at the future time limit"
+    );
     assert_eq!(at(genesis + 71, genesis + 10), 20);
     assert_eq!(at(genesis + 129, genesis + 130), 23);
     assert_eq!(at(genesis + 130, genesis + 130), 20, "an easier target");
@@ -280,14 +288,18 @@ fn difficulty_comes_before_the_job_it_holds_for_and_never_exceeds_the_block() {
     assert_eq!(
         rig.difficulty,
         Some(70000.0),
-        "hardware that can do no less"
+        "the miner's minimum overrides the block difficulty"
     );
     let mut other = Rig::new(&work_on(&spec, hard, true), &spec);
     other.ok("mining.subscribe", json!([]));
     other.ok("mining.authorize", json!(["worker", "x,d=2.5"]));
     assert_eq!(other.difficulty, Some(2.0));
     other.ok("mining.suggest_difficulty", json!([1]));
-    assert_eq!(other.difficulty, Some(2.0), "the password decides");
+    assert_eq!(
+        other.difficulty,
+        Some(2.0),
+        "the password overrides suggestions"
+    );
     // After a minute without shares, vardiff lowers the difficulty unless the password fixed it.
     let mut eased = Rig::new(&work_on(&spec, hard, true), &spec);
     eased.join("worker");
@@ -350,9 +362,9 @@ fn connections_that_do_nothing_or_nothing_right_are_closed() {
     for round in 1..2 * MAX_REFUSALS - 1 {
         assert_eq!(wrong.code(low), 23);
         wrong.send_to("worker", "ff", low);
-        assert_eq!(wrong.last.close, None, "late ones do not count");
+        assert_eq!(wrong.last.close, None, "stale shares do not count");
         if round == MAX_REFUSALS - 1 {
-            assert_eq!(wrong.code(good), 0, "one good share forgives");
+            assert_eq!(wrong.code(good), 0, "a valid share resets the count");
         }
     }
     wrong.code(low);
@@ -365,7 +377,7 @@ fn small_questions_are_answered() {
     assert_eq!(rig.ok("mining.extranonce.subscribe", json!([])), true);
     assert_eq!(rig.ok("mining.ping", json!([])), "pong");
     let version = rig.ok("mining.get_version", json!([]));
-    assert!(version.as_str().expect("a text").starts_with("Quarry/"));
+    assert!(version.as_str().expect("a string").starts_with("Quarry/"));
     let unknown = rig.ask("mining.get_transactions", json!([]));
     assert_eq!(unknown["error"][0], 20);
 }

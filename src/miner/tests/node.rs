@@ -161,7 +161,7 @@ pub(in crate::miner) fn payable() -> (Node, Transaction) {
 pub(in crate::miner) fn wait_until(what: &str, done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !done() {
-        assert!(begin.elapsed() < PATIENCE, "not in time: {what}");
+        assert!(begin.elapsed() < PATIENCE, "timed out waiting for {what}");
         thread::sleep(Duration::from_millis(5));
     }
 }
@@ -177,7 +177,8 @@ pub(in crate::miner) fn join(task: MinerTask) -> Result<(), MinerError> {
     let (tell, told) = channel();
     // The send fails if the receiver has already timed out.
     thread::spawn(move || drop(tell.send(task.join())));
-    told.recv_timeout(PATIENCE).expect("the miner ends")
+    told.recv_timeout(PATIENCE)
+        .expect("the miner exits before the timeout")
 }
 
 /// Starts a CPU miner on `node`.

@@ -61,7 +61,7 @@ fn work_follows_the_clock_and_tells_how_long_a_block_takes() {
     assert_eq!(status.expected_time, Some(expected));
     assert_eq!((status.blocks_found, status.stale_blocks), (0, 0));
     miner.set_enabled(false);
-    wait_until("rest", || miner.status().hash_rate == 0.0);
+    wait_until("the threads to go idle", || miner.status().hash_rate == 0.0);
     assert_eq!(miner.status().expected_time, None);
     miner.stop();
     join(task).unwrap();
@@ -138,7 +138,7 @@ fn a_stale_block_leaves_the_present_work_alone() {
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     // Once the second stale block is counted, the controller has finished handling the first.
     miner.board.post(easy);
-    wait_until("another", || miner.status().stale_blocks == 2);
+    wait_until("a second stale block", || miner.status().stale_blocks == 2);
     assert_eq!(generation(), first + 1);
     miner.stop();
     join(task).unwrap();
@@ -152,10 +152,10 @@ fn the_work_of_a_tip_does_not_wait_for_the_mempool() {
     let held = node.mempool().hold_blocking();
     let (miner, task) = mine(&node, paid(1));
     let count = || Some(miner.template()?.transactions().len());
-    wait_until("work without fees", || count() == Some(0));
-    wait_until("the search", || miner.status().running);
+    wait_until("an empty template", || count() == Some(0));
+    wait_until("mining to start", || miner.status().running);
     drop(held);
-    wait_until("work with fees", || count() == Some(1));
+    wait_until("a template with transactions", || count() == Some(1));
     miner.stop();
     join(task).unwrap();
 }
@@ -183,17 +183,17 @@ fn where_blocks_are_fast_the_first_work_has_the_fees() {
 fn where_there_is_no_work_the_threads_rest() {
     let node = hopeless();
     let (miner, task) = mine(&node, paid(1));
-    wait_until("the search", || miner.status().running);
+    wait_until("mining to start", || miner.status().running);
     // Header timestamps overflow in 2106.
     let now = node
         .chain
         .clock
         .swap(u64::from(u32::MAX) + 1, Ordering::Relaxed);
-    wait_until("rest", || {
+    wait_until("the threads to go idle", || {
         !miner.status().running && miner.template().is_none()
     });
     node.chain.clock.store(now, Ordering::Relaxed);
-    wait_until("the search again", || miner.status().running);
+    wait_until("mining to resume", || miner.status().running);
     miner.stop();
     join(task).unwrap();
 }
@@ -208,10 +208,12 @@ fn where_the_chain_is_as_far_ahead_as_it_may_be_the_threads_wait() {
     });
     let (miner, task) = mine(&node, paid(1));
     let height = || node.chain.reader().tip().height;
-    wait_until("the limit", || miner.template().is_none() && height() >= 5);
+    wait_until("the future time limit", || {
+        miner.template().is_none() && height() >= 5
+    });
     let limit = height();
     node.chain.clock.fetch_add(5, Ordering::Relaxed);
-    wait_until("more", || height() >= limit + 10);
+    wait_until("more blocks", || height() >= limit + 10);
     miner.stop();
     join(task).unwrap();
     assert_eq!(miner.status().blocks_found, u64::from(height()));
@@ -262,7 +264,7 @@ fn only_the_searching_threads_are_nice() {
 #[test]
 fn the_threads_that_work_through_blocks_yield() {
     let _node = Node::new();
-    wait_until("they have started", || {
+    wait_until("the validation threads to start", || {
         let mut threads = niceness_of_threads();
         threads.retain(|(name, _)| name == "chain" || name.starts_with("scripts-"));
         let yields = |(_, niceness): &(String, i32)| *niceness >= i32::from(BUSY);
@@ -275,7 +277,7 @@ fn the_threads_that_work_through_blocks_yield() {
 fn a_block_of_another_miner_moves_the_search_on() {
     let node = Node::new();
     let miners = [mine(&node, paid(1)), mine(&node, paid(1))];
-    wait_until("two blocks of each", || {
+    wait_until("two blocks from each miner", || {
         let mut miners = miners.iter();
         miners.all(|(miner, _)| miner.status().blocks_found >= 2)
     });

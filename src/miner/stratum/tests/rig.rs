@@ -34,7 +34,7 @@ pub(in super::super) fn work_on(
     let now = u64::from(parent.latest_time) + 10;
     let template = Template::assemble(spec, parent, Vec::new(), PubkeyHash::ZERO, now);
     Arc::new(Work {
-        template: template.expect("the time fits"),
+        template: template.expect("the timestamp is valid"),
         urgent,
     })
 }
@@ -55,22 +55,22 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn of(params: &Value) -> Self {
-        let text = |index: usize| params[index].as_str().expect("a text").to_owned();
+        let text = |index: usize| params[index].as_str().expect("a string").to_owned();
         let bytes = |index| hex::decode(text(index)).expect("hex");
         let number = |index| u32::from_str_radix(&text(index), 16).expect("hex");
-        let branch = params[4].as_array().expect("a list").iter();
+        let branch = params[4].as_array().expect("an array").iter();
         Self {
             id: text(0),
             previous: bytes(1),
             head: bytes(2),
             tail: bytes(3),
             branch: branch
-                .map(|node| hex::decode(node.as_str().expect("a text")).expect("hex"))
+                .map(|node| hex::decode(node.as_str().expect("a string")).expect("hex"))
                 .collect(),
             version: number(5),
             bits: number(6),
             time: number(7),
-            clean: params[8].as_bool().expect("a flag"),
+            clean: params[8].as_bool().expect("a boolean"),
         }
     }
 
@@ -157,7 +157,7 @@ impl Rig {
                 Some("mining.notify") => self.jobs.push(Job::of(&message["params"])),
                 Some(other) => panic!("{other}"),
                 None => {
-                    assert!(answer.is_none(), "one answer");
+                    assert!(answer.is_none(), "at most one response");
                     answer = Some(message);
                 }
             }
@@ -175,7 +175,7 @@ impl Rig {
     pub(super) fn ask(&mut self, method: &str, params: Value) -> Value {
         let line = json!({ "id": 9, "method": method, "params": params }).to_string();
         let reaction = self.session.on_line(line.as_bytes(), self.now);
-        self.learn(reaction).expect("an answer")
+        self.learn(reaction).expect("a response")
     }
 
     #[track_caller]
@@ -206,7 +206,7 @@ impl Rig {
         (0..100_000)
             .map(share)
             .find(|share| fits(hash(*share)))
-            .expect("one of many fits")
+            .expect("a matching share exists")
     }
 
     /// Finds a share that solves a block on regtest.

@@ -86,7 +86,7 @@ fn a_new_tip_has_work_before_the_mempool_has_chosen() {
     let full = running.next().unwrap();
     assert_eq!(full.template.parent(), stopgap.template.parent());
     assert_eq!(full.template.transactions()[0].txid, payment.txid());
-    assert!(full.urgent, "an empty block is not worth going on with");
+    assert!(full.urgent, "miners must abandon the empty template");
 }
 
 // Starting with an empty template would leave most blocks empty on a network such as regtest.
@@ -114,7 +114,10 @@ fn work_is_taken_back_while_the_node_catches_up() {
     assert!(running.next().is_none());
     node.generate(1);
     a_while();
-    assert!(!running.work.has_changed().unwrap(), "no news while paused");
+    assert!(
+        !running.work.has_changed().unwrap(),
+        "no work is published while paused"
+    );
     running.enabled.send_replace(true);
     let work = running.next().unwrap();
     assert_eq!(work.template.parent(), node.chain.reader().tip().hash);
@@ -125,15 +128,15 @@ fn work_is_taken_back_while_the_node_catches_up() {
 fn a_mempool_that_has_stopped_is_asked_once_a_tick() {
     let mut node = hopeless();
     node.mempool().stop_blocking();
-    wait_until("the mempool's end", || {
+    wait_until("the mempool to stop", || {
         node.mempool().info_blocking().is_none()
     });
     let looks = node.count_looks_at_the_clock();
     let running = Running::start(&node);
     let looks = || looks.load(Ordering::Relaxed);
-    wait_until("a try", || looks() > 0);
+    wait_until("the first attempt", || looks() > 0);
     a_while();
     // There is one attempt per tick (each second) and per node event (none here).
-    assert!(looks() < 100, "{} tries", looks());
+    assert!(looks() < 100, "{} attempts", looks());
     drop(running);
 }
