@@ -7,8 +7,8 @@
 
 #[path = "shared/chain.rs"]
 mod chain;
-#[path = "shared/folder.rs"]
-mod folder;
+#[path = "shared/datadir.rs"]
+mod datadir;
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "shared/http.rs"]
 mod http;
@@ -34,7 +34,7 @@ use tempfile::TempDir;
 const CHAIN: &str = "bench-mempool";
 const EASY: CompactTarget = CompactTarget(0x207f_ffff);
 /// Transactions per measurement (each combination of transport and sender count).
-const PAYMENTS: usize = 20_000;
+const TX_COUNT: usize = 20_000;
 /// Transactions per HTTP request.
 const BATCH: usize = 500;
 /// Transactions per gossip message.
@@ -47,7 +47,7 @@ const MANY: usize = 120_000;
 /// Number of samples per operation on the large mempool.
 const ROUNDS: usize = 200;
 /// Transactions in each of the `BLOCKS` blocks that are connected and then disconnected.
-const IN_BLOCK: usize = 2_000;
+const TXS_PER_BLOCK: usize = 2_000;
 const BLOCKS: usize = 15;
 
 fn main() {
@@ -75,7 +75,7 @@ fn to_us(_: usize) -> [quarry::primitives::PubkeyHash; 2] {
 fn rate<T: Send>(
     senders: usize,
     work: Vec<T>,
-    payments: usize,
+    tx_count: usize,
     send: impl Fn(usize, T) + Sync,
 ) -> f64 {
     let work = Mutex::new(work.into_iter());
@@ -91,34 +91,34 @@ fn rate<T: Send>(
             });
         }
     });
-    payments as f64 / start.elapsed().as_secs_f64()
+    tx_count as f64 / start.elapsed().as_secs_f64()
 }
 
 fn by_rpc() {
     let spec = chain::spec(CHAIN, EASY);
     let mut chain = Chain::new(spec.clone());
-    let coins = chain.coins(2 * PAYMENTS, &[owner()]);
-    let folder = TempDir::new().expect("a temporary directory");
-    folder::fill(folder.path(), &spec, &chain.blocks);
-    let path = folder.path().join("spec.toml");
+    let coins = chain.coins(2 * TX_COUNT, &[owner()]);
+    let dir = TempDir::new().expect("a temporary directory");
+    datadir::fill(dir.path(), &spec, &chain.blocks);
+    let path = dir.path().join("spec.toml");
     let _node = node::start(
-        folder.path(),
+        dir.path(),
         path.to_str().expect("a UTF-8 path"),
         &["--no-mine"],
     );
-    node::wait(|| node::height(folder.path(), CHAIN));
-    let payments = pay_all(&coins, &to_us, FEE);
-    for (senders, payments) in [1, 2].into_iter().zip(payments.chunks(PAYMENTS)) {
-        let bodies: Vec<String> = payments.chunks(BATCH).map(body).collect();
-        let clients = (0..senders).map(|_| Mutex::new(Client::connect(folder.path(), CHAIN)));
+    node::wait(|| node::height(dir.path(), CHAIN));
+    let txs = pay_all(&coins, &to_us, FEE);
+    for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
+        let bodies: Vec<String> = txs.chunks(BATCH).map(body).collect();
+        let clients = (0..senders).map(|_| Mutex::new(Client::connect(dir.path(), CHAIN)));
         let clients: Vec<_> = clients.collect();
-        let rate = rate(senders, bodies, payments.len(), |sender, body| {
-            let answer = clients[sender]
+        let rate = rate(senders, bodies, txs.len(), |sender, body| {
+            let response = clients[sender]
                 .lock()
                 .expect("no thread panicked")
                 .post(&body);
-            let answer = String::from_utf8(answer).expect("a UTF-8 response");
-            assert!(!answer.contains(r#""error":{"#), "{answer}");
+            let response = String::from_utf8(response).expect("a UTF-8 response");
+            assert!(!response.contains(r#""error":{"#), "{response}");
         });
         println!(
             "sendrawtransaction, {BATCH} per request, {senders} connection(s): {rate:.0} tx/s"
@@ -126,8 +126,8 @@ fn by_rpc() {
     }
 }
 
-fn body(payments: &[Transaction]) -> String {
-    let calls = payments.iter().map(|tx| {
+fn body(txs: &[Transaction]) -> String {
+    let calls = txs.iter().map(|tx| {
         http::request(
             "sendrawtransaction",
             &format!(r#"["{}"]"#, hex::encode(tx.to_bytes())),
@@ -164,19 +164,19 @@ impl Drop for Pool {
 
 fn by_gossip() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    let coins = chain.coins(2 * PAYMENTS, &[owner()]);
+    let coins = chain.coins(2 * TX_COUNT, &[owner()]);
     let pool = Pool::new(&chain, Policy::default());
-    let payments = pay_all(&coins, &to_us, FEE);
-    for (senders, payments) in [1, 2].into_iter().zip(payments.chunks(PAYMENTS)) {
-        let messages = payments.chunks(MESSAGE);
+    let txs = pay_all(&coins, &to_us, FEE);
+    for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
+        let messages = txs.chunks(MESSAGE);
         let messages: Vec<Vec<u8>> = messages
-            .map(|payments| encode_transaction_batch(payments, 0))
+            .map(|txs| encode_transaction_batch(txs, 0))
             .collect();
-        let rate = rate(senders, messages, payments.len(), |sender, message| {
+        let rate = rate(senders, messages, txs.len(), |sender, message| {
             let batch = decode_transaction_batch(&message).expect("the message round-trips");
             let from = TxSource::Peer(format!("peer {sender}").into());
-            let answers = pool.handle.submit_many_blocking(batch, from);
-            assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+            let results = pool.handle.submit_many_blocking(batch, from);
+            assert!(results.iter().all(Result::is_ok), "{results:?}");
         });
         println!("gossip, {MESSAGE} per message, {senders} peer(s): {rate:.0} tx/s");
     }
@@ -192,7 +192,7 @@ fn large() {
         ..Policy::default()
     };
     let pool = Pool::new(&chain, policy);
-    let payments = pay_all(many, &to_us, FEE);
+    let txs = pay_all(many, &to_us, FEE);
     let mut rest = rest.iter().copied();
     let mut next = |fee| {
         pay(
@@ -204,9 +204,9 @@ fn large() {
     // Stay just below the limit, so that the first measurements involve no eviction.
     let filled = MANY - 5_000;
     let start = Instant::now();
-    fill(&pool, &payments[..filled]);
+    fill(&pool, &txs[..filled]);
     let took = start.elapsed().as_secs_f64();
-    tell(
+    print_usage(
         &pool,
         &format!("filled at {:.0} tx/s", filled as f64 / took),
     );
@@ -216,8 +216,8 @@ fn large() {
         |tx| submit(&pool, tx),
     );
     templates(&pool, &chain);
-    fill(&pool, &payments[filled..]);
-    tell(&pool, "full");
+    fill(&pool, &txs[filled..]);
+    print_usage(&pool, "full");
     report(
         "accept one, evicting one",
         (0..ROUNDS).map(|_| next(2 * FEE)),
@@ -244,19 +244,19 @@ fn reorg() {
         ..Policy::default()
     };
     let pool = Pool::new(&chain, policy);
-    let payments = pay_all(&coins, &to_us, FEE);
+    let txs = pay_all(&coins, &to_us, FEE);
     let before = resident();
-    fill(&pool, &payments[..MANY - 5_000]);
+    fill(&pool, &txs[..MANY - 5_000]);
     let taken = (resident() - before) / 1e6;
-    tell(&pool, &format!("resident memory grew by {taken:.0} MB"));
+    print_usage(&pool, &format!("resident memory grew by {taken:.0} MB"));
     let (mut coming, mut going) = (Vec::new(), Vec::new());
     let until_it_answers = || {
         let begin = Instant::now();
         pool.handle.info_blocking().expect("the mempool is running");
         begin.elapsed()
     };
-    for payments in payments.chunks(IN_BLOCK).take(BLOCKS) {
-        chain.block(payments.to_vec());
+    for txs in txs.chunks(TXS_PER_BLOCK).take(BLOCKS) {
+        chain.block(txs.to_vec());
         coming.push(until_it_answers());
         let hash = chain.blocks.last().expect("a block was mined").hash();
         let gone = chain.handle.invalidate_block_blocking(hash);
@@ -277,8 +277,8 @@ fn reorg() {
 }
 
 fn submit(pool: &Pool, tx: Transaction) {
-    let answer = pool.handle.submit_blocking(tx, TxSource::Local);
-    answer.expect("the fee is sufficient");
+    let response = pool.handle.submit_blocking(tx, TxSource::Local);
+    response.expect("the fee is sufficient");
 }
 
 /// Returns this process's resident memory in bytes, or 0 if it is unavailable.
@@ -291,14 +291,14 @@ fn resident() -> f64 {
 
 /// Submits transactions and ignores the results, because a full mempool may reject or evict those
 /// with the lowest fee rate.
-fn fill(pool: &Pool, payments: &[Transaction]) {
-    for batch in payments.chunks(BATCH) {
+fn fill(pool: &Pool, txs: &[Transaction]) {
+    for batch in txs.chunks(BATCH) {
         pool.handle
             .submit_many_blocking(batch.to_vec(), TxSource::Local);
     }
 }
 
-fn tell(pool: &Pool, what: &str) {
+fn print_usage(pool: &Pool, what: &str) {
     let info = pool.handle.info_blocking().expect("the mempool is running");
     println!(
         "a mempool of {:.0} MB, {} transactions: {what}",

@@ -29,24 +29,24 @@ const SIZES: [usize; 3] = [100_000, 1_000_000, 10_000_000];
 /// Number of spending blocks; the first half warms the caches. With `TXS_PER_BLOCK` transactions
 /// each, they spend as many coins as the smallest set has.
 const BLOCKS: usize = 40;
-const IN_BLOCK: usize = 2_000;
+const TXS_PER_BLOCK: usize = 2_000;
 /// Interval at which a process's CPU time is polled. The process counts as idle after `IDLE_POLLS`
 /// consecutive polls with almost no CPU use.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-const QUIET_LOOKS: usize = 3;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const IDLE_POLLS: usize = 3;
 /// Consecutive idle polls required after compaction, which also uses little CPU while it waits for
 /// disk writes.
-const MERGED_LOOKS: usize = 20;
+const COMPACTION_IDLE_POLLS: usize = 20;
 /// Maximum bytes that an importer may read from disk during the timed half. A run that reads more
 /// is repeated, up to `TRIES` attempts.
-const MOST_READ: u64 = 1 << 20;
+const MAX_DISK_READ: u64 = 1 << 20;
 const TRIES: usize = 10;
 
 /// A data directory with a UTXO set of one size, and its measurements.
 struct Set {
     size: usize,
     importer: Importer,
-    folder: TempDir,
+    dir: TempDir,
     /// File with the blocks that spend from the set.
     tail: PathBuf,
     /// Cost per block in each run.
@@ -62,23 +62,24 @@ struct BlockCost {
     /// The part of `all` spent in Quarry's script verification threads.
     signatures: f64,
     /// RocksDB compaction, which runs occasionally and covers many blocks at once.
-    merging: f64,
+    compaction: f64,
 }
 
 impl BlockCost {
     /// Returns this cost scaled to the machine speed of run `other`, using signature verification
     /// time as the reference.
     fn at_speed_of(&self, other: &Self) -> f64 {
-        match self.signatures > 0.0 {
-            true => self.all * other.signatures / self.signatures,
-            false => self.all,
-        }
+        if self.signatures > 0.0 {
+self.all * other.signatures / self.signatures
+} else {
+self.all
+}
     }
 }
 
-pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
-    println!("\nblocks of {IN_BLOCK} transactions that spend random coins, by UTXO set size");
-    for (name, importer) in sides {
+pub fn measure(files: &Files, importers: &[(&'static str, Importer)], runs: usize) {
+    println!("\nblocks of {TXS_PER_BLOCK} transactions that spend random coins, by UTXO set size");
+    for (name, importer) in importers {
         let mut sets = SIZES.map(|size| Set::make(name, importer, files, size));
         for _ in 0..runs {
             for set in &mut sets {
@@ -91,10 +92,10 @@ pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
             let ratios = turns.map(|(one, other)| one.at_speed_of(other) / other.all);
             let (ratio, ratios) = median(ratios.collect());
             let (cpu, _) = median(set.each.iter().map(|cost| cost.all).collect());
-            let merging: f64 = set.each.iter().map(|cost| cost.merging).sum();
-            let merging = merging / runs as f64;
+            let compaction: f64 = set.each.iter().map(|cost| cost.compaction).sum();
+            let compaction = compaction / runs as f64;
             println!(
-                "  {name:<8} {:>8} coins: {cpu:5.0} ms CPU per block, {ratio:.2} {ratios} relative to the smallest set, plus {merging:.0} ms compaction; peak {:4.0} MiB",
+                "  {name:<8} {:>8} coins: {cpu:5.0} ms CPU per block, {ratio:.2} {ratios} relative to the smallest set, plus {compaction:.0} ms compaction; peak {:4.0} MiB",
                 set.size, set.peak
             );
         }
@@ -105,20 +106,20 @@ impl Set {
     /// Creates the UTXO set and waits for pending compactions, which RocksDB would otherwise resume
     /// during the measurement.
     fn make(name: &str, importer: &Importer, files: &Files, size: usize) -> Self {
-        let (base, tail) = files.large_set(size, BLOCKS, IN_BLOCK);
-        let folder = TempDir::new().expect("a temporary directory");
-        let Cost { wall, peak, .. } = importer.run(folder.path(), &base);
+        let (base, tail) = files.large_set(size, BLOCKS, TXS_PER_BLOCK);
+        let dir = TempDir::new().expect("a temporary directory");
+        let Cost { wall, peak, .. } = importer.run(dir.path(), &base);
         println!("  {name:<8} creates {size:>8} coins in {wall:6.2} s, peak {peak:4.0} MiB");
         if let Importer::Quarry(_) = importer {
             const CHAIN: &str = "regtest";
-            let node = node::start(folder.path(), CHAIN, &["--no-mine"]);
-            node::wait(|| node::height(folder.path(), CHAIN));
-            rest(node.0.id(), MERGED_LOOKS);
+            let node = node::start(dir.path(), CHAIN, &["--no-mine"]);
+            node::wait(|| node::height(dir.path(), CHAIN));
+            wait_until_idle(node.0.id(), COMPACTION_IDLE_POLLS);
         }
         Self {
             size,
             importer: importer.clone(),
-            folder,
+            dir,
             tail,
             each: Vec::new(),
             peak: 0.0,
@@ -129,7 +130,7 @@ impl Set {
     fn spend(&mut self) {
         for _ in 0..TRIES {
             let (cost, read) = self.spend_once();
-            if read <= MOST_READ {
+            if read <= MAX_DISK_READ {
                 return self.each.push(cost);
             }
             println!("  repeating run: {} MiB were read from disk", read >> 20);
@@ -147,7 +148,7 @@ impl Set {
         system(
             "cp",
             &["--archive", "--no-target-directory"],
-            &[self.folder.path(), copy.path()],
+            &[self.dir.path(), copy.path()],
         );
         read_all(copy.path());
         let pipe = copy.path().join("pipe");
@@ -157,7 +158,7 @@ impl Set {
         let mut input = File::create(&pipe).expect("the importer opens the pipe");
         let mut half = |blocks: &[u8]| {
             input.write_all(blocks).expect("the importer keeps reading");
-            rest(importer.id(), QUIET_LOOKS);
+            wait_until_idle(importer.id(), IDLE_POLLS);
             [
                 process_cpu(importer.id()),
                 thread_cpu(importer.id(), "scripts"),
@@ -172,25 +173,26 @@ impl Set {
         self.peak = self.peak.max(peak_mib(&importer).unwrap_or_default());
         drop(input);
         assert!(importer.wait().expect("the importer exits").success());
-        let [all, signatures, merging] =
+        let [all, signatures, compaction] =
             [0, 1, 2].map(|part| 1e3 * (after[part] - before[part]) / (BLOCKS / 2) as f64);
         let cost = BlockCost {
-            all: all - merging,
+            all: all - compaction,
             signatures,
-            merging,
+            compaction,
         };
         (cost, read_after - read_before)
     }
 }
 
 /// Reads every file under `dir`, to load it into the page cache.
-fn read_all(folder: &Path) {
-    for entry in fs::read_dir(folder).expect("the directory is readable") {
+fn read_all(dir: &Path) {
+    for entry in fs::read_dir(dir).expect("the directory is readable") {
         let path = entry.expect("the directory is readable").path();
-        match path.is_dir() {
-            true => read_all(&path),
-            false => drop(fs::read(&path).expect("the file is readable")),
-        }
+        if path.is_dir() {
+read_all(&path)
+} else {
+drop(fs::read(&path).expect("the file is readable"))
+}
     }
 }
 
@@ -200,12 +202,12 @@ fn system(program: &str, flags: &[&str], paths: &[&Path]) {
 }
 
 /// Waits until a process has been idle for `polls` consecutive polls.
-fn rest(pid: u32, looks: usize) {
+fn wait_until_idle(pid: u32, polls: usize) {
     let (mut quiet, mut now) = (0, process_cpu(pid));
-    while quiet < looks {
-        sleep(LOOK_EVERY);
+    while quiet < polls {
+        sleep(POLL_INTERVAL);
         let before = std::mem::replace(&mut now, process_cpu(pid));
-        let is_quiet = now - before < LOOK_EVERY.as_secs_f64() / 10.0;
+        let is_quiet = now - before < POLL_INTERVAL.as_secs_f64() / 10.0;
         quiet = if is_quiet { quiet + 1 } else { 0 };
     }
 }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 const BLOCKS: u32 = 2_000;
 const LENGTH: usize = 1_000_000;
 /// Blocks per write batch, as in an import.
-const AT_ONCE: u32 = 8;
+const BLOCKS_PER_BATCH: u32 = 8;
 
 pub fn measure() {
     println!(
@@ -22,15 +22,15 @@ pub fn measure() {
         let [a, b, c, d, ..] = *hash.as_bytes();
         u32::from_be_bytes([a, b, c, d])
     };
-    for (name, place) in [("by height", by_height), ("by hash", by_hash)] {
-        let folder = TempDir::new().expect("a temporary directory");
-        let store = Store::open(folder.path(), &ChainId::ZERO, "").expect("a new database");
+    for (name, key_prefix) in [("by height", by_height), ("by hash", by_hash)] {
+        let dir = TempDir::new().expect("a temporary directory");
+        let store = Store::open(dir.path(), &ChainId::ZERO, "").expect("a new database");
         let before = written();
-        for first in (0..BLOCKS).step_by(AT_ONCE as usize) {
+        for first in (0..BLOCKS).step_by(BLOCKS_PER_BATCH as usize) {
             let mut batch = store.batch();
-            for number in first..first + AT_ONCE {
+            for number in first..first + BLOCKS_PER_BATCH {
                 let hash = BlockHash::from_bytes(sha256(&number.to_le_bytes()));
-                batch.put_body(&hash, place(number, &hash), &noise(number));
+                batch.put_body(&hash, key_prefix(number, &hash), &noise(number));
             }
             store
                 .commit(batch, Durability::Buffered)

@@ -96,7 +96,7 @@ impl Chain {
         }
     }
 
-    fn block(&mut self, keys: &Keys, payments: Vec<Transaction>) -> Block {
+    fn block(&mut self, keys: &Keys, txs: Vec<Transaction>) -> Block {
         self.height += 1;
         let height = self.height;
         let key = height as usize % KEYS;
@@ -112,7 +112,7 @@ impl Chain {
             units: subsidy,
             key,
         });
-        let transactions = [vec![coinbase], payments].concat();
+        let transactions = [vec![coinbase], txs].concat();
         let time = self.spec.genesis.time + 600 * height;
         let block = block::mine(&self.spec, self.tip, time, transactions);
         self.tip = block.hash();
@@ -161,7 +161,7 @@ fn output(units: u64, script_pubkey: Script) -> TxOut {
 
 /// Builds a signed transaction that spends `coins` to two random keys. Returns it with its new
 /// coins.
-fn payment(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
+fn signed_tx(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
     let units: u64 = coins.iter().map(|coin| coin.units).sum::<u64>() - FEE;
     let first = units / 4 + random.next() % (units / 2);
     let parts = [
@@ -227,15 +227,15 @@ impl Writer {
 
 /// The block file cache, with signing keys that are generated on first use.
 pub struct Files {
-    folder: PathBuf,
+    dir: PathBuf,
     keys: std::cell::OnceCell<Keys>,
 }
 
 impl Files {
-    pub fn new(folder: &Path) -> Self {
-        fs::create_dir_all(folder).expect("the directory can be created");
+    pub fn new(dir: &Path) -> Self {
+        fs::create_dir_all(dir).expect("the directory can be created");
         Self {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             keys: std::cell::OnceCell::new(),
         }
     }
@@ -245,8 +245,8 @@ impl Files {
     }
 
     /// Returns a cached file's path, and whether the file must still be generated.
-    fn place(&self, name: &str) -> (PathBuf, bool) {
-        let path = self.folder.join(format!("v{VERSION}-{name}.dat"));
+    fn cached_path(&self, name: &str) -> (PathBuf, bool) {
+        let path = self.dir.join(format!("v{VERSION}-{name}.dat"));
         let missing = !path.exists();
         if missing {
             eprintln!("generating {}", path.display());
@@ -256,24 +256,24 @@ impl Files {
 
     /// Returns a file with funding blocks followed by `tx_count` transactions of one or two inputs,
     /// `txs_per_block` per block.
-    pub fn payments(&self, payments: usize, in_block: usize) -> PathBuf {
-        let (path, missing) = self.place(&format!("payments-{payments}-{in_block}"));
+    pub fn transactions(&self, tx_count: usize, txs_per_block: usize) -> PathBuf {
+        let (path, missing) = self.cached_path(&format!("payments-{tx_count}-{txs_per_block}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
             let mut random = Random(1);
             let mut coins =
-                self.make_coins(&mut chain, payments * 3 / 2, &mut |block| file.put(block));
-            for first in (0..payments).step_by(in_block) {
+                self.make_coins(&mut chain, tx_count * 3 / 2, &mut |block| file.put(block));
+            for first in (0..tx_count).step_by(txs_per_block) {
                 let mut txs = Vec::new();
-                for number in first..(first + in_block).min(payments) {
+                for number in first..(first + txs_per_block).min(tx_count) {
                     let spent: Vec<Owned> = (0..inputs_of(number))
                         .map(|_| {
                             let at = random.below(coins.len());
                             coins.swap_remove(at)
                         })
                         .collect();
-                    let (tx, made) = payment(self.keys(), &mut random, &spent);
+                    let (tx, made) = signed_tx(self.keys(), &mut random, &spent);
                     txs.push(tx);
                     coins.extend(made.iter().filter(|coin| coin.units > 10 * FEE));
                 }
@@ -286,7 +286,7 @@ impl Files {
 
     /// Returns a file of coinbase-only blocks.
     pub fn empty(&self, blocks: u32) -> PathBuf {
-        let (path, missing) = self.place(&format!("empty-{blocks}"));
+        let (path, missing) = self.cached_path(&format!("empty-{blocks}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
@@ -307,24 +307,24 @@ impl Files {
     ///
     /// Each block has `txs_per_block` transactions. Both branches contain the same ones, as after a
     /// real split in which both sides saw the same transactions.
-    pub fn reorg(&self, depth: u32, in_block: usize) -> PathBuf {
-        let (path, missing) = self.place(&format!("reorg-{depth}-{in_block}"));
+    pub fn reorg(&self, depth: u32, txs_per_block: usize) -> PathBuf {
+        let (path, missing) = self.cached_path(&format!("reorg-{depth}-{txs_per_block}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
             let mut random = Random(2);
-            let wanted = depth as usize * in_block * 2;
+            let wanted = depth as usize * txs_per_block * 2;
             let mut coins = self.make_coins(&mut chain, wanted, &mut |block| file.put(block));
             let mut other = chain.clone();
             other.salt = 1;
             let mut branch = Vec::new();
             for _ in 0..depth {
-                let txs: Vec<Transaction> = (0..in_block)
+                let txs: Vec<Transaction> = (0..txs_per_block)
                     .map(|number| {
                         let spent: Vec<Owned> = (0..inputs_of(number))
                             .map(|_| coins.pop().expect("enough coins were created"))
                             .collect();
-                        payment(self.keys(), &mut random, &spent).0
+                        signed_tx(self.keys(), &mut random, &spent).0
                     })
                     .collect();
                 file.put(&chain.block(self.keys(), txs.clone()));
@@ -341,9 +341,9 @@ impl Files {
 
     /// Returns two files. The first creates `coins` coins; the second has `blocks` blocks of
     /// `txs_per_block` transactions that spend random coins from that set.
-    pub fn large_set(&self, coins: usize, blocks: usize, in_block: usize) -> (PathBuf, PathBuf) {
-        let (base, base_missing) = self.place(&format!("coins-{coins}"));
-        let (tail, tail_missing) = self.place(&format!("coins-{coins}-then-{blocks}x{in_block}"));
+    pub fn large_set(&self, coins: usize, blocks: usize, txs_per_block: usize) -> (PathBuf, PathBuf) {
+        let (base, base_missing) = self.cached_path(&format!("coins-{coins}"));
+        let (tail, tail_missing) = self.cached_path(&format!("coins-{coins}-then-{blocks}x{txs_per_block}"));
         if !base_missing && !tail_missing {
             return (base, tail);
         }
@@ -357,7 +357,7 @@ impl Files {
         let mut spent = HashSet::new();
         for _ in 0..blocks {
             let mut txs = Vec::new();
-            for number in 0..in_block {
+            for number in 0..txs_per_block {
                 let mut inputs = Vec::new();
                 while inputs.len() < inputs_of(number) {
                     let at = random.below(coins);
@@ -365,7 +365,7 @@ impl Files {
                         inputs.push(made.coin(at));
                     }
                 }
-                txs.push(payment(keys, &mut random, &inputs).0);
+                txs.push(signed_tx(keys, &mut random, &inputs).0);
             }
             file.put(&chain.block(keys, txs));
         }

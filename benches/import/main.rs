@@ -33,7 +33,7 @@ use tempfile::TempDir;
 /// Default number of runs per importer and file.
 const RUNS: usize = 5;
 /// Total transactions and transactions per block in the `payments` and `sync` parts.
-const PAYMENTS: (usize, usize) = (100_000, 2_000);
+const TX_COUNT: (usize, usize) = (100_000, 2_000);
 /// Number of blocks in the `empty` part.
 const EMPTY: u32 = 300;
 /// Number of empty blocks in the `long-sync` part: one month of the `dev` network.
@@ -44,24 +44,24 @@ const REORG: (u32, usize) = (100, 20);
 const DEEP: (u32, usize) = (100, 2_000);
 
 fn main() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("block-files");
-    let files = Files::new(&folder);
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("block-files");
+    let files = Files::new(&dir);
     let runs = env::var("QUARRY_BENCH_RUNS").map_or(RUNS, |text| {
         text.parse().expect("QUARRY_BENCH_RUNS is a number")
     });
     let chosen = env::var("QUARRY_BENCH").unwrap_or_default();
     let wants =
         |part: &str| chosen.is_empty() || chosen.split_whitespace().any(|name| name == part);
-    let sides = sides();
+    let importers = importers();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     println!("{cores} cores, {runs} alternating runs each; median (min to max)");
     if wants("payments") {
-        let (count, in_block) = PAYMENTS;
-        let file = files.payments(count, in_block);
+        let (count, txs_per_block) = TX_COUNT;
+        let file = files.transactions(count, txs_per_block);
         compare(
-            &format!("{count} transactions, {in_block} per block"),
+            &format!("{count} transactions, {txs_per_block} per block"),
             &file,
-            &sides,
+            &importers,
             runs,
         );
     }
@@ -69,24 +69,24 @@ fn main() {
         compare(
             &format!("{EMPTY} empty blocks"),
             &files.empty(EMPTY),
-            &sides,
+            &importers,
             runs,
         );
     }
-    for (part, (depth, in_block)) in [("reorg", REORG), ("deep", DEEP)] {
+    for (part, (depth, txs_per_block)) in [("reorg", REORG), ("deep", DEEP)] {
         if !wants(part) {
             continue;
         }
-        let file = files.reorg(depth, in_block);
+        let file = files.reorg(depth, txs_per_block);
         compare(
-            &format!("reorg of {depth} blocks, {in_block} transactions each"),
+            &format!("reorg of {depth} blocks, {txs_per_block} transactions each"),
             &file,
-            &sides,
+            &importers,
             runs,
         );
     }
     if wants("coins") {
-        coins::measure(&files, &sides, runs);
+        coins::measure(&files, &importers, runs);
     }
     if wants("height") {
         height::measure();
@@ -95,21 +95,21 @@ fn main() {
         disk::measure();
     }
     if wants("sync") {
-        let (count, in_block) = PAYMENTS;
-        let file = files.payments(count, in_block);
-        let what = format!("{count} transactions, {in_block} per block");
-        compare_syncs(&what, &file, &sides, runs);
+        let (count, txs_per_block) = TX_COUNT;
+        let file = files.transactions(count, txs_per_block);
+        let what = format!("{count} transactions, {txs_per_block} per block");
+        compare_syncs(&what, &file, &importers, runs);
     }
     if wants("long-sync") {
         let what = format!("{LONG} empty blocks");
-        compare_syncs(&what, &files.empty(LONG), &sides, runs);
+        compare_syncs(&what, &files.empty(LONG), &importers, runs);
     }
 }
 
 /// Compares initial block download with importing the same file, for each Quarry binary.
-fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
+fn compare_syncs(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
     println!("\nsync of {what}, from two local peers");
-    let (names, programs): (Vec<&str>, Vec<&Path>) = sides
+    let (names, programs): (Vec<&str>, Vec<&Path>) = importers
         .iter()
         .filter_map(|(name, importer)| match importer {
             Importer::Quarry(program) => Some((*name, program.as_path())),
@@ -129,30 +129,30 @@ fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], ru
 
 /// Returns the importers to compare. The first, the current Quarry, is the numerator of the printed
 /// ratios.
-fn sides() -> Vec<(&'static str, Importer)> {
+fn importers() -> Vec<(&'static str, Importer)> {
     let quarry = PathBuf::from(env!("CARGO_BIN_EXE_quarry"));
-    let mut sides = vec![("quarry", Importer::Quarry(quarry))];
+    let mut importers = vec![("quarry", Importer::Quarry(quarry))];
     match env::var_os("QUARRY_KERNEL_IMPORT") {
-        Some(program) => sides.push(("kernel", Importer::Kernel(program.into()))),
+        Some(program) => importers.push(("kernel", Importer::Kernel(program.into()))),
         None => println!("skipping bitcoinkernel: QUARRY_KERNEL_IMPORT is not set"),
     }
     if let Some(program) = env::var_os("QUARRY_BEFORE") {
-        sides.push(("before", Importer::Quarry(program.into())));
+        importers.push(("before", Importer::Quarry(program.into())));
     }
-    sides
+    importers
 }
 
-fn compare(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
+fn compare(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
     println!("\n{what}");
-    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); sides.len()];
+    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); importers.len()];
     for _ in 0..runs {
-        for ((_, importer), costs) in sides.iter().zip(&mut costs) {
+        for ((_, importer), costs) in importers.iter().zip(&mut costs) {
             let datadir = TempDir::new().expect("a temporary directory");
             costs.push(importer.run(datadir.path(), file));
         }
     }
     let (ours, _) = summary(&costs[0], |cost| cost.wall);
-    for ((name, _), costs) in sides.iter().zip(&costs) {
+    for ((name, _), costs) in importers.iter().zip(&costs) {
         let theirs = summary(costs, |cost| cost.wall).0;
         print_cost(name, costs, &format!("quarry/{name} {:.2}", ours / theirs));
     }

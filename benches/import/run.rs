@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval at which the child process is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Clock ticks per second in `/proc` (`USER_HZ`), the same on every Linux target that Rust
 /// supports.
 const TICKS: f64 = 100.0;
@@ -68,7 +68,7 @@ impl Importer {
                 Some(status) => break status,
                 None => peak = peak.max(peak_mib(&child).unwrap_or_default()),
             }
-            sleep(LOOK_EVERY);
+            sleep(POLL_INTERVAL);
         };
         let wall = start.elapsed().as_secs_f64();
         let what = file.display();

@@ -39,8 +39,8 @@ impl Source {
         let node = node::start_program(program, dir.path(), CHAIN, &["--no-mine"]);
         let height = node::wait(|| node::height(dir.path(), CHAIN));
         let address = node::wait(|| {
-            let facts = node::file(dir.path(), CHAIN)?;
-            facts["p2p"][0].as_str().map(str::to_owned)
+            let info = node::file(dir.path(), CHAIN)?;
+            info["p2p"][0].as_str().map(str::to_owned)
         });
         Self {
             node,

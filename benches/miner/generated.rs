@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use quarry::consensus::ChainSpec;
-use quarry::miner::Spread;
+use quarry::miner::LatencyStats;
 use quarry::primitives::{CompactTarget, PubkeyHash};
 use tempfile::TempDir;
 
@@ -22,22 +22,22 @@ const RUNS: usize = 5;
 
 /// Prints the cancellation latency and the block rates.
 pub fn measure() {
-    let ended = generation_ends();
+    let ended = cancel_latency();
     println!(
         "\ncancelling generation, median / 99 % / worst: {}",
         milliseconds(&ended)
     );
-    blocks_a_second();
+    block_rate();
 }
 
 /// Measures how long it takes to cancel generation against an unreachable target.
-fn generation_ends() -> Spread {
+fn cancel_latency() -> LatencyStats {
     let spec = ChainSpec {
         pow_limit: CompactTarget(0x1000_ffff),
         ..ChainSpec::regtest()
     };
-    let folder = TempDir::new().expect("a temporary directory");
-    let node = Node::new(folder.path(), spec);
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), spec);
     let cancel = AtomicBool::new(false);
     let mut times = Vec::new();
     for round in 0..CANCELS {
@@ -54,12 +54,12 @@ fn generation_ends() -> Spread {
             times.push(ended.saturating_duration_since(begin));
         });
     }
-    Spread::of(times)
+    LatencyStats::of(times)
 }
 
-fn blocks_a_second() {
-    let folder = TempDir::new().expect("a temporary directory");
-    let node = Node::new(folder.path(), ChainSpec::regtest());
+fn block_rate() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), ChainSpec::regtest());
     let never = AtomicBool::new(false);
     let (mut at_once, mut singly) = (Vec::new(), Vec::new());
     for _ in 0..RUNS {
@@ -72,7 +72,7 @@ fn blocks_a_second() {
         }
         singly.push(begin.elapsed());
     }
-    let rate = |times: Vec<Duration>| f64::from(BLOCKS) / Spread::of(times).median.as_secs_f64();
+    let rate = |times: Vec<Duration>| f64::from(BLOCKS) / LatencyStats::of(times).median.as_secs_f64();
     let (at_once, singly) = (rate(at_once), rate(singly));
     println!(
         "empty blocks per second: {at_once:.0} in one call, {singly:.0} with one call per block, ratio {:.1}",

@@ -12,7 +12,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use quarry::miner::{
-    CpuShare, Kernel, MinerConfig, Niceness, Spread, ThreadCount, measure_latency,
+    CpuShare, Kernel, MinerConfig, Niceness, LatencyStats, ThreadCount, measure_latency,
 };
 
 /// Number of latency rounds per configuration.
@@ -55,7 +55,7 @@ fn latency(threads: ThreadCount, kernel: Kernel, share: f64, niceness: u8) {
     );
 }
 
-pub(crate) fn milliseconds(spread: &Spread) -> String {
+pub(crate) fn milliseconds(spread: &LatencyStats) -> String {
     let milliseconds = |time: Duration| time.as_secs_f64() * 1000.0;
     format!(
         "{:.3} / {:.3} / {:.3} ms",

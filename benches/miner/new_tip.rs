@@ -19,7 +19,7 @@ use quarry::consensus::{ChainSpec, GenesisPayout};
 use quarry::keys::{SecretKey, sign_input};
 use quarry::mempool::TxSource;
 use quarry::miner::{
-    CpuShare, MinerConfig, MinerHandle, Niceness, Payouts, Spread, StratumConfig, StratumHandle,
+    CpuShare, MinerConfig, MinerHandle, Niceness, Payouts, LatencyStats, StratumConfig, StratumHandle,
     ThreadCount, generate_block_blocking, serve_stratum, spawn,
 };
 use quarry::primitives::{
@@ -46,9 +46,9 @@ const TIPS: usize = 9;
 /// Fee per transaction, in satoshis.
 const FEE: u64 = 1000;
 /// Interval at which the CPU miner's template is polled.
-const LOOK: Duration = Duration::from_micros(50);
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
 /// Time allowed for work to arrive after a tip change.
-const PATIENCE: Duration = Duration::from_secs(2);
+const WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An observed tip change or template.
 enum Seen {
@@ -65,8 +65,8 @@ type Sightings = Sender<(Instant, BlockHash, Seen)>;
 /// Runs the benchmark and prints the template latencies.
 pub fn measure() {
     let key = SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key");
-    let folder = TempDir::new().expect("a temporary directory");
-    let node = Node::new(folder.path(), spec(&key));
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), spec(&key));
     fill_mempool(&node, &key);
     let info = node
         .mempool
@@ -90,12 +90,12 @@ pub fn measure() {
     let mut tips = Vec::new();
     for _ in 0..TIPS {
         tips.extend(node.generate(1, PubkeyHash::ZERO, &never));
-        thread::sleep(PATIENCE);
+        thread::sleep(WORK_TIMEOUT);
     }
     miner.stop();
     task.join().expect("the miner shuts down cleanly");
     cancel.cancel();
-    runtime.shutdown_timeout(PATIENCE);
+    runtime.shutdown_timeout(WORK_TIMEOUT);
     print(&tips, seen.try_iter());
 }
 
@@ -123,7 +123,7 @@ fn print(tips: &[BlockHash], seen: impl Iterator<Item = (Instant, BlockHash, See
             });
             let times: Vec<Duration> = times.collect();
             assert_eq!(times.len(), tips.len(), "a template arrived for every tip");
-            milliseconds(&Spread::of(times))
+            milliseconds(&LatencyStats::of(times))
         };
         println!("{name:<12} {:<41} {}", spread(false), spread(true));
     }
@@ -150,7 +150,7 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
     let mut coinbase = node.chain.reader().spec().genesis_block().transactions[0].clone();
     for _ in 0..FAN_OUTS {
         let units = (coinbase.outputs[0].value.0 - FEE) / u64::from(COINS);
-        let fan_out = payment(key, &coinbase, 0, &vec![units; COINS as usize]);
+        let fan_out = signed_tx(key, &coinbase, 0, &vec![units; COINS as usize]);
         let chosen = vec![Arc::new(fan_out.clone())];
         let block = generate_block_blocking(&node.chain, chosen, hash, &clock, &never)
             .expect("the block is valid");
@@ -158,19 +158,19 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
         node.chain
             .submit_block_blocking(block)
             .expect("the block is valid");
-        let payments: Vec<_> = (0..COINS)
-            .map(|vout| payment(key, &fan_out, vout, &[units - FEE]))
+        let txs: Vec<_> = (0..COINS)
+            .map(|vout| signed_tx(key, &fan_out, vout, &[units - FEE]))
             .collect();
-        let answers = node.mempool.submit_many_blocking(payments, TxSource::Local);
+        let results = node.mempool.submit_many_blocking(txs, TxSource::Local);
         assert!(
-            answers.iter().all(Result::is_ok),
+            results.iter().all(Result::is_ok),
             "all transactions are accepted"
         );
     }
 }
 
 /// Builds a transaction that spends output `vout` of `from` back to the same key.
-fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
+fn signed_tx(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
     let script = Script::p2pkh(&key.public_key().pubkey_hash());
     let output = |units: &u64| TxOut {
         value: Amount::from_units(*units)
@@ -227,7 +227,7 @@ fn watch_threads(miner: MinerHandle, sightings: Sightings) {
                     before = Some(work);
                 }
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
     });
 }

@@ -27,7 +27,7 @@ const NODES: usize = 5;
 const STEP: Duration = Duration::from_millis(20);
 const BLOCK_EVERY: Duration = Duration::from_secs(10);
 /// Time allowed for propagation after the last transaction is submitted.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// A rate counts as not sustained if a batch is submitted this much behind schedule.
 const LATE: Duration = Duration::from_secs(2);
 /// Seconds per trial when searching for the highest rate.
@@ -39,8 +39,8 @@ fn main() {
         let seconds = number("QUARRY_BENCH_SECONDS").unwrap_or(60);
         if env::var("QUARRY_BENCH_RATE").as_deref() != Ok("most") {
             let rate = number("QUARRY_BENCH_RATE").unwrap_or(2_000);
-            let faults = run(rate, seconds).await;
-            assert!(faults.is_empty(), "{}", faults.join("; "));
+            let failures = run(rate, seconds).await;
+            assert!(failures.is_empty(), "{}", failures.join("; "));
             return;
         }
         let mut rate = 1_000;
@@ -64,26 +64,26 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         ..spec()
     };
     let mut nodes: Vec<Node> = Vec::new();
-    for place in 0..NODES {
-        let peers: Vec<&Node> = match place {
+    for index in 0..NODES {
+        let peers: Vec<&Node> = match index {
             0 => Vec::new(),
             4 => vec![&nodes[3], &nodes[0]],
-            place => vec![&nodes[place - 1]],
+            index => vec![&nodes[index - 1]],
         };
         let node = Node::start(spec.clone(), None, &peers).await;
         nodes.push(node);
     }
     let all: Vec<&Node> = nodes.iter().collect();
     let total = usize::try_from(rate * seconds).expect("the count fits in a usize");
-    let payments = make_payments(&nodes[0], total).await;
+    let txs = make_transactions(&nodes[0], total).await;
     agree("the coins arrive", &all).await;
     let (links_before, links_from) = (links(&all).await, Instant::now());
 
     let cpu = CpuTimes::read();
     let start = Instant::now();
-    let (late, mut blocks) = send(&all, &payments, rate).await;
+    let (late, mut blocks) = send(&all, &txs, rate).await;
     let sent = start.elapsed();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
     let mut counts = counts(&all).await;
     while counts.iter().any(|count| *count < total) && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -112,47 +112,47 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
     for node in nodes {
         node.stop().await;
     }
-    let faults = [
+    let failures = [
         (!alive).then(|| "connections were dropped".to_owned()),
         lost.iter()
             .any(|lost| *lost > 0)
             .then(|| format!("transactions lost per node: {lost:?}")),
         (late >= LATE).then(|| format!("a batch was {} ms behind schedule", late.as_millis())),
     ];
-    faults.into_iter().flatten().collect()
+    failures.into_iter().flatten().collect()
 }
 
 /// Mines `total` coins on `node` and returns one signed transaction that spends each.
-async fn make_payments(node: &Node, total: usize) -> Vec<Transaction> {
-    let mut payments = Vec::new();
+async fn make_transactions(node: &Node, total: usize) -> Vec<Transaction> {
+    let mut txs = Vec::new();
     let mut salt = 1;
-    while payments.len() < total {
-        let count = (total - payments.len()).min(40_000);
+    while txs.len() < total {
+        let count = (total - txs.len()).min(40_000);
         let coins = node.mine_coins(salt, count).await;
-        payments.extend(coins.iter().map(|coin| pay(*coin, 1_000)));
+        txs.extend(coins.iter().map(|coin| pay(*coin, 1_000)));
         salt += 1;
     }
-    payments
+    txs
 }
 
 /// Submits the transactions at `rate` and mines periodically. Returns the worst delay behind
 /// schedule and the number of blocks mined.
-async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration, u32) {
+async fn send(nodes: &[&Node], txs: &[Transaction], rate: u64) -> (Duration, u32) {
     let start = Instant::now();
     let each_step = rate as f64 * STEP.as_secs_f64();
     let (mut late, mut blocks, mut entered) = (Duration::ZERO, 0, 0);
     for step in 1_u32.. {
-        let due = ((f64::from(step) * each_step) as usize).min(payments.len());
+        let due = ((f64::from(step) * each_step) as usize).min(txs.len());
         let node = nodes[step as usize % NODES];
-        let batch = payments[entered..due].to_vec();
+        let batch = txs[entered..due].to_vec();
         let results = node.mempool.submit_many(batch, TxSource::Local).await;
-        let refused = results.iter().find_map(|result| result.as_ref().err());
+        let rejected = results.iter().find_map(|result| result.as_ref().err());
         assert!(
-            refused.is_none(),
-            "rejected by the originating node: {refused:?}"
+            rejected.is_none(),
+            "rejected by the originating node: {rejected:?}"
         );
         entered = due;
-        if entered == payments.len() {
+        if entered == txs.len() {
             break;
         }
         if start.elapsed() > BLOCK_EVERY * (blocks + 1) && mine(node, blocks + 1).await {
@@ -197,8 +197,8 @@ async fn counts(nodes: &[&Node]) -> Vec<usize> {
             info.tx_count.map(|count| count as usize - 1)
         });
         let in_blocks: usize = in_blocks.sum();
-        let waiting = node.mempool.info().await.map_or(0, |info| info.count);
-        counts.push(in_blocks + waiting);
+        let in_mempool = node.mempool.info().await.map_or(0, |info| info.count);
+        counts.push(in_blocks + in_mempool);
     }
     counts
 }

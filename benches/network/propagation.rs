@@ -25,13 +25,13 @@ mod namespace;
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/network/node.rs"]
 mod node;
-mod whole;
+mod full_block_gossip;
 
 use node::{Node, OwnCoin, agree, all_hold, pay, spec};
 
 const NODES: usize = 10;
 /// Transactions per block. At about 192 bytes each, they fill it.
-const PAYMENTS: usize = 5_200;
+const TX_COUNT: usize = 5_200;
 /// Environment variable that marks the child process, which runs the measurement.
 const INSIDE: &str = "QUARRY_BENCH_INSIDE";
 /// Idle period before and after each block.
@@ -63,44 +63,44 @@ fn main() {
 async fn measure() {
     let blocks = env::var("QUARRY_BENCH_BLOCKS").ok();
     let blocks = blocks.and_then(|text| text.parse().ok()).unwrap_or(20);
-    println!("{NODES} nodes, {blocks} blocks of {PAYMENTS} transactions already in every mempool");
+    println!("{NODES} nodes, {blocks} blocks of {TX_COUNT} transactions already in every mempool");
     println!(
         "relay mode   | KiB per block and node: median, max | ms to the last node: median, 95th percentile, max"
     );
     let mut made = Vec::new();
     for (name, compact) in [("short ids", true), ("header", false)] {
-        let mut figures = Figures::default();
-        made = round_trips(compact, blocks, &mut figures).await;
-        println!("{name:12} | {} | {}", figures.bytes(), figures.times());
+        let mut samples = Samples::default();
+        made = round_trips(compact, blocks, &mut samples).await;
+        println!("{name:12} | {} | {}", samples.bytes(), samples.times());
     }
-    let mut figures = Figures::default();
-    spread_whole(made, &mut figures).await;
-    println!("full block   | {} | {}", figures.bytes(), figures.times());
+    let mut samples = Samples::default();
+    propagate_full_blocks(made, &mut samples).await;
+    println!("full block   | {} | {}", samples.bytes(), samples.times());
 }
 
-async fn spread_whole(blocks: Vec<Vec<u8>>, figures: &mut Figures) {
-    let mut relays = whole::Relays::start(NODES).await;
+async fn propagate_full_blocks(blocks: Vec<Vec<u8>>, samples: &mut Samples) {
+    let mut relays = full_block_gossip::Relays::start(NODES).await;
     tokio::time::sleep(2 * QUIET).await;
     for (round, block) in blocks.into_iter().enumerate() {
-        figures
+        samples
             .measure(relays.spread((round * 3 + 1) % NODES, block))
             .await;
     }
 }
 
 #[derive(Default)]
-struct Figures {
+struct Samples {
     bytes: Vec<f64>,
     times: Vec<f64>,
 }
 
-impl Figures {
+impl Samples {
     /// Records how long `propagation` takes, and the bytes sent per node from its start, net of
     /// idle traffic.
-    async fn measure(&mut self, spreading: impl Future<Output = ()>) {
+    async fn measure(&mut self, propagation: impl Future<Output = ()>) {
         let idle = sent_while_idle().await;
         let (before, start) = (sent(), Instant::now());
-        spreading.await;
+        propagation.await;
         self.times.push(start.elapsed().as_secs_f64() * 1_000.0);
         tokio::time::sleep_until((start + QUIET).into()).await;
         if let (Some(before), Some(after), Some(idle)) = (before, sent(), idle) {
@@ -126,25 +126,25 @@ impl Figures {
 
 /// Returns the `part` quantile (0 to 1) of sorted values, by the nearest-rank method.
 fn at(sorted: &[f64], part: f64) -> f64 {
-    let place = (sorted.len() as f64 * part).ceil() as usize;
-    sorted[place.saturating_sub(1)]
+    let index = (sorted.len() as f64 * part).ceil() as usize;
+    sorted[index.saturating_sub(1)]
 }
 
 /// Measures the propagation of `blocks` blocks through real nodes and returns the serialized
 /// blocks.
-async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec<Vec<u8>> {
+async fn round_trips(compact: bool, blocks: usize, samples: &mut Samples) -> Vec<Vec<u8>> {
     let mut made = Vec::new();
     let spec = ChainSpec {
         target_spacing: 10,
         ..spec()
     };
     let mut nodes: Vec<Node> = Vec::new();
-    for place in 0..NODES {
+    for index in 0..NODES {
         // Node i dials nodes i − 1 and i / 2, which gives redundant paths with few hops.
         let mut peers: Vec<String> = Vec::new();
-        if let Some(before) = place.checked_sub(1) {
+        if let Some(before) = index.checked_sub(1) {
             peers.push(nodes[before].address());
-            peers.extend((place / 2 != before).then(|| nodes[place / 2].address()));
+            peers.extend((index / 2 != before).then(|| nodes[index / 2].address()));
         }
         let node = Node::start_with(spec.clone(), None, |config| {
             config.peers = peers;
@@ -153,34 +153,34 @@ async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec
         nodes.push(node.await);
     }
     let all: Vec<&Node> = nodes.iter().collect();
-    let mut coins = nodes[0].mine_coins(0, PAYMENTS).await;
+    let mut coins = nodes[0].mine_coins(0, TX_COUNT).await;
     agree("the coins arrive", &all).await;
     tokio::time::sleep(2 * QUIET).await;
 
     for round in 0..blocks {
-        let payments: Vec<Transaction> = coins.iter().map(|coin| pay(*coin, 500)).collect();
+        let txs: Vec<Transaction> = coins.iter().map(|coin| pay(*coin, 500)).collect();
         let origin = &nodes[round % NODES];
-        for batch in payments.chunks(256) {
+        for batch in txs.chunks(256) {
             let results = origin
                 .mempool
                 .submit_many(batch.to_vec(), TxSource::Local)
                 .await;
             assert!(results.iter().all(Result::is_ok), "{results:?}");
         }
-        all_hold("the transactions arrive", PAYMENTS, &all).await;
-        coins = payments.iter().map(OwnCoin::first_of).collect();
+        all_hold("the transactions arrive", TX_COUNT, &all).await;
+        coins = txs.iter().map(OwnCoin::first_of).collect();
 
         tokio::time::sleep(QUIET).await;
         let miner = &nodes[(round * 3 + 1) % NODES];
         let salt = u32::try_from(round).expect("the round fits in a u32");
         let outputs = vec![node::to_us(miner.subsidy())];
-        let block = miner.next_block(salt, outputs, payments);
+        let block = miner.next_block(salt, outputs, txs);
         assert!(block.encoded_len() > 990_000, "{}", block.encoded_len());
-        let spreading = async {
+        let propagation = async {
             miner.submit(&block).await;
             agree("the block arrives", &all).await;
         };
-        figures.measure(spreading).await;
+        samples.measure(propagation).await;
         made.push(block.to_bytes());
     }
     for node in nodes {

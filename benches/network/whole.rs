@@ -33,7 +33,7 @@ pub struct Relays {
 
 impl Relays {
     pub async fn start(count: usize) -> Self {
-        let (tell, arrived) = mpsc::channel(count);
+        let (notify, arrived) = mpsc::channel(count);
         let mut orders = Vec::new();
         let mut addresses: Vec<Multiaddr> = Vec::new();
         for _ in 0..count {
@@ -50,7 +50,7 @@ impl Relays {
             }
             let (order, ordered) = mpsc::channel(1);
             orders.push(order);
-            tokio::spawn(relay(swarm, ordered, tell.clone()));
+            tokio::spawn(relay(swarm, ordered, notify.clone()));
         }
         Self { orders, arrived }
     }
@@ -107,7 +107,7 @@ fn swarm() -> Swarm<Behaviour> {
 async fn relay(
     mut swarm: Swarm<Behaviour>,
     mut ordered: mpsc::Receiver<Vec<u8>>,
-    tell: mpsc::Sender<()>,
+    notify: mpsc::Sender<()>,
 ) {
     loop {
         tokio::select! {
@@ -124,7 +124,7 @@ async fn relay(
                 assert_eq!(block.compute_merkle_root(), (block.header.merkle_root, false));
                 let gossip = swarm.behaviour_mut();
                 gossip.report_message_validation_result(&message_id, &propagation_source, MessageAcceptance::Accept);
-                tell.send(()).await.expect("the benchmark is receiving");
+                notify.send(()).await.expect("the benchmark is receiving");
             }
         }
     }

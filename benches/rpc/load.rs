@@ -49,9 +49,9 @@ pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec
                         let bodies = &kinds[kind].bodies;
                         let due = start + Duration::from_secs(number as u64) / RATE;
                         thread::sleep(due.saturating_duration_since(Instant::now()));
-                        let answer = client.post(&bodies[turn % bodies.len()]);
+                        let response = client.post(&bodies[turn % bodies.len()]);
                         let took = due.elapsed().as_secs_f64() * 1e3;
-                        let head = String::from_utf8_lossy(&answer[..answer.len().min(200)]);
+                        let head = String::from_utf8_lossy(&response[..response.len().min(200)]);
                         assert!(!head.contains(r#""error":{"#), "{head}");
                         times.push((kind, took));
                     }

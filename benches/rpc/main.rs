@@ -9,8 +9,8 @@
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "../shared/chain.rs"]
 mod chain;
-#[path = "../shared/folder.rs"]
-mod folder;
+#[path = "../shared/datadir.rs"]
+mod datadir;
 #[path = "../shared/http.rs"]
 mod http;
 mod load;
@@ -36,7 +36,7 @@ const FIRST_BLOCKS: usize = 5;
 /// Duration of each scenario, in seconds.
 const SECONDS: u64 = 20;
 /// Number of unfiltered `listunspent` calls timed without other RPC load.
-const WHOLE_LISTS: usize = 5;
+const FULL_LIST_CALLS: usize = 5;
 
 fn main() {
     let prepared = Prepared::new();
@@ -49,23 +49,23 @@ fn main() {
 }
 
 /// Sets a stop flag when dropped, including during a panic.
-struct Over<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 fn measure(prepared: &Prepared, program: &Path) {
-    let folder = TempDir::new().expect("a temporary directory");
-    prepared.copy_to(folder.path());
-    let spec = folder.path().join("spec.toml");
+    let dir = TempDir::new().expect("a temporary directory");
+    prepared.copy_to(dir.path());
+    let spec = dir.path().join("spec.toml");
     let flags = ["--threads", "1", "--mining-address", &prepared.miner];
     let spec = spec.to_str().expect("a UTF-8 path");
-    let _node = node::start_program(program, folder.path(), spec, &flags);
-    node::wait(|| node::height(folder.path(), CHAIN));
-    let mut client = Client::connect(folder.path(), CHAIN);
+    let _node = node::start_program(program, dir.path(), spec, &flags);
+    node::wait(|| node::height(dir.path(), CHAIN));
+    let mut client = Client::connect(dir.path(), CHAIN);
     for block in &prepared.blocks[..FIRST_BLOCKS] {
         client.call("submitblock", &format!(r#"["{block}"]"#));
     }
@@ -79,30 +79,30 @@ fn measure(prepared: &Prepared, program: &Path) {
     let kinds = prepared.kinds(FIRST_BLOCKS);
     let state = |name: &str, beside: &dyn Fn(&AtomicBool) -> String| {
         let stop = AtomicBool::new(false);
-        let (times, told) = thread::scope(|scope| {
+        let (times, summary) = thread::scope(|scope| {
             let running = scope.spawn(|| {
-                let _over = Over(&stop);
-                load::run(folder.path(), CHAIN, &kinds, SECONDS)
+                let _stop = StopOnDrop(&stop);
+                load::run(dir.path(), CHAIN, &kinds, SECONDS)
             });
-            let told = beside(&stop);
-            (running.join().expect("every request succeeded"), told)
+            let summary = beside(&stop);
+            (running.join().expect("every request succeeded"), summary)
         });
-        println!("  {name}{told}");
+        println!("  {name}{summary}");
         for (kind, times) in kinds.iter().zip(times) {
             println!("    {}", kind.line(times));
         }
     };
     let blocks = &prepared.blocks[FIRST_BLOCKS..];
     state("mining and importing", &|stop| {
-        import(folder.path(), blocks, stop)
+        import(dir.path(), blocks, stop)
     });
     state("mining", &|_| String::new());
     state(
         "mining, with one unfiltered listunspent per second",
-        &|stop| whole_lists(folder.path(), usize::MAX, Duration::from_secs(1), stop),
+        &|stop| list_all_coins(dir.path(), usize::MAX, Duration::from_secs(1), stop),
     );
     let never = AtomicBool::new(false);
-    let lists = whole_lists(folder.path(), WHOLE_LISTS, Duration::ZERO, &never);
+    let lists = list_all_coins(dir.path(), FULL_LIST_CALLS, Duration::ZERO, &never);
     println!("  unfiltered listunspent, no other load{lists}");
 }
 
@@ -117,11 +117,11 @@ fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
             break;
         }
         let begin = Instant::now();
-        let answer = client.post(&request("submitblock", &format!(r#"["{block}"]"#)));
+        let response = client.post(&request("submitblock", &format!(r#"["{block}"]"#)));
         times.push(begin.elapsed().as_secs_f64() * 1e3);
-        let answer = String::from_utf8_lossy(&answer).into_owned();
-        let is_fine = answer.contains("null") || answer.contains("inconclusive");
-        assert!(is_fine, "{answer}");
+        let response = String::from_utf8_lossy(&response).into_owned();
+        let is_fine = response.contains("null") || response.contains("inconclusive");
+        assert!(is_fine, "{response}");
     }
     times.sort_by(f64::total_cmp);
     let median = times[times.len() / 2];
@@ -129,7 +129,7 @@ fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
 }
 
 /// Repeats an unfiltered `listunspent` call up to `most` times, and returns a timing summary.
-fn whole_lists(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) -> String {
+fn list_all_coins(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) -> String {
     let mut client = Client::connect(datadir, CHAIN);
     let mut times = Vec::new();
     while times.len() < most && !stop.load(Ordering::Relaxed) {

@@ -10,7 +10,7 @@ use quarry::wallet::Wallet;
 use tempfile::TempDir;
 
 use super::chain::{self, Chain, owner};
-use super::folder;
+use super::datadir;
 use super::http::request;
 use super::load::Kind;
 
@@ -24,13 +24,13 @@ const ADDRESSES: usize = 1_000;
 const COINS: usize = 100_000;
 /// Number of blocks to import, each with `TX_COUNT` transactions.
 const BLOCKS: usize = 45;
-const PAYMENTS: usize = 2_000;
+const TX_COUNT: usize = 2_000;
 /// One in this many transactions pays the wallet.
 const TO_WALLET: usize = 100;
 const FEE: u64 = 1_000;
 
 pub struct Prepared {
-    folder: TempDir,
+    dir: TempDir,
     /// Hex-encoded blocks to import.
     pub blocks: Vec<String>,
     /// The node's mining address.
@@ -44,9 +44,9 @@ impl Prepared {
     /// Builds the fixture, which takes a minute or two.
     pub fn new() -> Self {
         eprintln!("generating {COINS} coins and {BLOCKS} blocks");
-        let folder = TempDir::new().expect("a temporary directory");
+        let dir = TempDir::new().expect("a temporary directory");
         let spec = chain::spec(CHAIN, TARGET);
-        let mut wallet = Wallet::create(folder.path().join("wallet.json"), None)
+        let mut wallet = Wallet::create(dir.path().join("wallet.json"), None)
             .expect("the directory is empty and writable");
         let hashes: Vec<PubkeyHash> = (0..ADDRESSES)
             .map(|_| {
@@ -57,20 +57,21 @@ impl Prepared {
             .collect();
         let mut chain = Chain::new(spec.clone());
         chain.coins(COINS, &hashes);
-        let coins = chain.coins(BLOCKS * PAYMENTS, &[owner()]);
+        let coins = chain.coins(BLOCKS * TX_COUNT, &[owner()]);
         let old = chain.blocks.len();
-        let to = |number: usize| match number.is_multiple_of(TO_WALLET) {
-            true => [hashes[number / TO_WALLET % hashes.len()], owner()],
-            false => [owner(), owner()],
-        };
-        let mut payments = chain::pay_all(&coins, &to, FEE);
+        let to = |number: usize| if number.is_multiple_of(TO_WALLET) {
+[hashes[number / TO_WALLET % hashes.len()], owner()]
+} else {
+[owner(), owner()]
+};
+        let mut txs = chain::pay_all(&coins, &to, FEE);
         let mut txids = Vec::new();
-        while !payments.is_empty() {
-            let rest = payments.split_off(PAYMENTS.min(payments.len()));
-            txids.push(payments.iter().map(|tx| tx.txid().to_string()).collect());
-            chain.block(std::mem::replace(&mut payments, rest));
+        while !txs.is_empty() {
+            let rest = txs.split_off(TX_COUNT.min(txs.len()));
+            txids.push(txs.iter().map(|tx| tx.txid().to_string()).collect());
+            chain.block(std::mem::replace(&mut txs, rest));
         }
-        folder::fill(folder.path(), &spec, &chain.blocks[..old]);
+        datadir::fill(dir.path(), &spec, &chain.blocks[..old]);
         let address = |hash: &PubkeyHash| Address::new(*hash, spec.address_version).to_string();
         let blocks = chain.blocks[old..].iter();
         Self {
@@ -78,13 +79,13 @@ impl Prepared {
             miner: address(&owner()),
             addresses: hashes.iter().map(address).collect(),
             txids,
-            folder,
+            dir,
         }
     }
 
     /// Copies the data directory to `destination`.
-    pub fn copy_to(&self, place: &Path) {
-        copy(self.folder.path(), place);
+    pub fn copy_to(&self, destination: &Path) {
+        copy(self.dir.path(), destination);
     }
 
     /// Returns the requests to send, assuming that the node already has the first `blocks` blocks.
@@ -138,15 +139,15 @@ fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("the directory is writable");
     for entry in fs::read_dir(from).expect("the directory is readable") {
         let entry = entry.expect("the directory is readable");
-        let place = to.join(entry.file_name());
+        let destination = to.join(entry.file_name());
         match entry
             .file_type()
             .expect("the directory is readable")
             .is_dir()
         {
-            true => copy(&entry.path(), &place),
+            true => copy(&entry.path(), &destination),
             false => {
-                fs::copy(entry.path(), place).expect("the directory is writable");
+                fs::copy(entry.path(), destination).expect("the directory is writable");
             }
         }
     }

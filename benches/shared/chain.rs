@@ -60,23 +60,23 @@ pub struct Chain {
     pub handle: ChainHandle,
     writer: Option<ChainWriter>,
     pub blocks: Vec<Block>,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Chain {
     pub fn new(spec: ChainSpec) -> Self {
-        let folder = TempDir::new().expect("a temporary directory");
+        let dir = TempDir::new().expect("a temporary directory");
         let options = ChainOptions {
             sync_writes: false,
             ..ChainOptions::default()
         };
-        let (handle, writer) = chain::open(&folder.path().join("db"), spec, options)
+        let (handle, writer) = chain::open(&dir.path().join("db"), spec, options)
             .expect("the directory is empty and writable");
         Self {
             handle,
             writer: Some(writer),
             blocks: Vec::new(),
-            _folder: folder,
+            _dir: dir,
         }
     }
 

@@ -12,10 +12,10 @@ use quarry::primitives::{Block, Encode};
 use super::node;
 
 /// Writes `spec` to `spec.toml` in `dir`, and imports `blocks` with `quarry import-blocks`.
-pub fn fill(folder: &Path, spec: &ChainSpec, blocks: &[Block]) {
-    let at = folder.join("spec.toml");
+pub fn fill(dir: &Path, spec: &ChainSpec, blocks: &[Block]) {
+    let at = dir.join("spec.toml");
     fs::write(&at, spec.to_toml()).expect("the directory is writable");
-    let file = folder.join("blocks.dat");
+    let file = dir.join("blocks.dat");
     let mut out = BufWriter::new(File::create(&file).expect("the directory is writable"));
     for block in blocks {
         write_record(&mut out, spec.magic(), &block.to_bytes()).expect("the write succeeds");
@@ -24,7 +24,7 @@ pub fn fill(folder: &Path, spec: &ChainSpec, blocks: &[Block]) {
     drop(out);
     let import = Command::new(node::PROGRAM)
         .arg("--datadir")
-        .arg(folder)
+        .arg(dir)
         .arg("--chain")
         .arg(at)
         .arg("import-blocks")

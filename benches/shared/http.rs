@@ -48,11 +48,11 @@ impl Client {
                 length = value.trim().parse().expect("a number");
             }
         }
-        let mut answer = vec![0; length];
+        let mut response = vec![0; length];
         self.stream
-            .read_exact(&mut answer)
+            .read_exact(&mut response)
             .expect("the node responds");
-        answer
+        response
     }
 
     /// Calls `method` with JSON-encoded `params` and returns the response body.

@@ -11,7 +11,7 @@ use serde_json::Value;
 /// Timeout for [`wait`].
 const LIMIT: Duration = Duration::from_secs(600);
 /// Polling interval of [`wait`].
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A node process that is killed on drop, including when a benchmark panics.
 pub struct Running(pub Child);
@@ -56,7 +56,7 @@ pub fn wait<T>(mut found: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(start.elapsed() < LIMIT, "timed out after {LIMIT:?}");
-        sleep(LOOK_EVERY);
+        sleep(POLL_INTERVAL);
     }
 }
 
@@ -70,7 +70,7 @@ pub fn file(datadir: &Path, chain: &str) -> Option<Value> {
 pub fn height(datadir: &Path, chain: &str) -> Option<u64> {
     let node = file(datadir, chain)?;
     let cookie = fs::read_to_string(datadir.join(chain).join(".cookie")).ok()?;
-    let answer = ureq::post(format!("http://{}/", node["rpc"].as_str()?))
+    let response = ureq::post(format!("http://{}/", node["rpc"].as_str()?))
         .header(
             "Authorization",
             format!("Basic {}", base64(cookie.trim().as_bytes())),
@@ -81,7 +81,7 @@ pub fn height(datadir: &Path, chain: &str) -> Option<u64> {
         .body_mut()
         .read_to_string()
         .ok()?;
-    serde_json::from_str::<Value>(&answer).ok()?["result"].as_u64()
+    serde_json::from_str::<Value>(&response).ok()?["result"].as_u64()
 }
 
 pub fn base64(bytes: &[u8]) -> String {

@@ -25,13 +25,13 @@ use crate::chain::{
     ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
 };
 
-use super::site::Site;
+use super::server::Site;
 
 /// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize)]
-pub(super) struct From {
+pub(super) struct ResumeQuery {
     /// ID of the first event to send.
     from: Option<String>,
 }
@@ -57,55 +57,55 @@ impl FromStr for EventId {
 }
 
 /// One client's subscription to the event stream.
-struct Follower {
+struct Subscriber {
     site: Arc<Site>,
     events: EventReader,
     /// Whether to send a `gap` event first, because the requested ID is not from this run.
     gap: bool,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
-    Query(query): Query<From>,
+    Query(query): Query<ResumeQuery>,
     headers: HeaderMap,
 ) -> Response {
-    let Ok(place) = Arc::clone(&site.followers).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
         return (
             StatusCode::SERVICE_UNAVAILABLE,
             "too many event stream subscribers; try again later\n",
         )
             .into_response();
     };
-    let wanted = match wanted(&query, &headers) {
-        Ok(wanted) => wanted,
+    let resume_at = match resume_at(&query, &headers) {
+        Ok(resume_at) => resume_at,
         Err(_) => {
-            let sentence = "Last-Event-ID and from must be <run>-<number>\n";
-            return (StatusCode::BAD_REQUEST, sentence).into_response();
+            let message = "Last-Event-ID and from must be <run>-<number>\n";
+            return (StatusCode::BAD_REQUEST, message).into_response();
         }
     };
     let log = site.context.chain.events();
     let is_here =
         |id: &EventId| id.run.is_none_or(|run| run == site.run) && id.number <= log.next_number();
-    let gap = wanted.as_ref().is_some_and(|id| !is_here(id));
-    let events = match wanted {
+    let gap = resume_at.as_ref().is_some_and(|id| !is_here(id));
+    let events = match resume_at {
         Some(id) if !gap => log.subscribe_from(id.number),
         Some(_) | None => log.subscribe(),
     };
-    let follower = Follower {
+    let subscriber = Subscriber {
         site,
         events,
         gap,
-        _place: place,
+        _permit: permit,
     };
-    Sse::new(stream::unfold(follower, next))
+    Sse::new(stream::unfold(subscriber, next))
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
         .into_response()
 }
 
 /// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
 /// new events only.
-fn wanted(query: &From, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
+fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
     if let Some(last) = headers.get("last-event-id") {
         let last: EventId = last.to_str().unwrap_or_default().parse()?;
         return Ok(Some(EventId {
@@ -116,26 +116,26 @@ fn wanted(query: &From, headers: &HeaderMap) -> Result<Option<EventId>, ParseInt
     query.from.as_deref().map(str::parse).transpose()
 }
 
-async fn next(mut follower: Follower) -> Option<(Result<Message, Infallible>, Follower)> {
-    let message = if std::mem::take(&mut follower.gap) {
+async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
+    let message = if std::mem::take(&mut subscriber.gap) {
         gap(None)
     } else {
         let event = tokio::select! {
-            () = follower.site.cancel.cancelled() => return None,
-            event = follower.events.next() => event,
+            () = subscriber.site.cancel.cancelled() => return None,
+            event = subscriber.events.next() => event,
         };
         match event {
             Ok((number, event)) => {
                 let (name, data) = describe(&event);
                 Message::default()
-                    .id(format!("{:016x}-{number}", follower.site.run))
+                    .id(format!("{:016x}-{number}", subscriber.site.run))
                     .event(name)
                     .data(data.to_string())
             }
             Err(Lagged { missed }) => gap(Some(missed)),
         }
     };
-    Some((Ok(message), follower))
+    Some((Ok(message), subscriber))
 }
 
 fn gap(missed: Option<u64>) -> Message {

@@ -58,10 +58,11 @@ pub(super) fn hash_rate(rate: f64) -> String {
 /// Formats a difficulty as `12.345678`, or as `4.657e-10` if it is too small for six decimals, as
 /// on `regtest`.
 pub(super) fn difficulty(difficulty: f64) -> String {
-    match difficulty < 1e-4 {
-        true => format!("{difficulty:.3e}"),
-        false => format!("{difficulty:.6}"),
-    }
+    if difficulty < 1e-4 {
+format!("{difficulty:.3e}")
+} else {
+format!("{difficulty:.6}")
+}
 }
 
 /// Renders miner-chosen bytes as printable ASCII, with a dot for every other byte. This removes
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_right_at_the_edges() {
+    fn utc_formats_boundary_dates() {
         assert_eq!(utc(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(utc(951_782_399), "2000-02-28 23:59:59 UTC");
         assert_eq!(utc(951_782_400), "2000-02-29 00:00:00 UTC");
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn no_difficulty_is_nothing() {
+    fn small_difficulty_uses_scientific_notation() {
         assert_eq!(difficulty(12.345_678_9), "12.345679");
         assert_eq!(difficulty(4.656_542_373_906_925e-10), "4.657e-10");
     }

@@ -7,10 +7,10 @@ use axum::http::StatusCode;
 
 use crate::network::sync::SyncState;
 
-use super::site::Site;
+use super::server::Site;
 
 /// Number of blocks by which the node may trail its sync target and still be ready.
-const BEHIND: u32 = 2;
+const MAX_BLOCKS_BEHIND: u32 = 2;
 
 pub(super) async fn healthy() -> &'static str {
     "healthy\n"
@@ -34,10 +34,10 @@ pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     }
     let status = site.network()?;
     match status.sync {
-        SyncState::Headers { height, target } if target > height.saturating_add(BEHIND) => {
+        SyncState::Headers { height, target } if target > height.saturating_add(MAX_BLOCKS_BEHIND) => {
             return Some(format!("syncing headers, {height} of {target}"));
         }
-        SyncState::Blocks { height, target } if target > height.saturating_add(BEHIND) => {
+        SyncState::Blocks { height, target } if target > height.saturating_add(MAX_BLOCKS_BEHIND) => {
             return Some(format!("syncing blocks, {height} of {target}"));
         }
         SyncState::Headers { .. }

@@ -21,7 +21,7 @@ use crate::http::{self, HostPolicy, Limits, Places};
 use crate::primitives::unix_now;
 
 use super::counters::{self, Counters};
-use super::site::{ExplorerContext, Site};
+use super::server::{ExplorerContext, Site};
 use super::{events, health, metrics, pages};
 
 /// Maximum concurrent connections, including event stream subscribers.
@@ -32,7 +32,7 @@ const MAX_RUNNING: u16 = 8;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum concurrent event stream subscribers. Each holds a connection indefinitely, so this limit
 /// reserves the other connections for pages and health checks.
-const MAX_FOLLOWERS: usize = 64;
+const MAX_SUBSCRIBERS: usize = 64;
 
 /// Content Security Policy. Even if block data injected markup, a page could load only this
 /// server's script and stylesheet, and could contact no other origin.
@@ -76,14 +76,14 @@ pub fn serve(
     let site = Arc::new(Site {
         context,
         counters,
-        followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
+        subscribers: Arc::new(Semaphore::new(MAX_SUBSCRIBERS)),
         expects_peers: config.expects_peers,
         cancel: cancel.clone(),
         // The time is an adequate fallback, assuming that two runs do not start within the same
         // second.
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts),
-        places: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
+        permits: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
     let limits = Limits {
         connections: config
@@ -136,7 +136,7 @@ async fn asset(kind: &'static str, text: &'static str) -> Response {
 async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
     let mut response = match site.hosts.check(request.headers()) {
         Ok(()) => next.run(request).await,
-        Err(refusal) => (StatusCode::FORBIDDEN, format!("{refusal}\n")).into_response(),
+        Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),
     };
     for (name, value) in HEADERS {
         response

@@ -36,14 +36,14 @@ pub struct ExplorerContext {
 pub(super) struct Site {
     pub(super) context: ExplorerContext,
     pub(super) counters: Arc<Counters>,
-    pub(super) followers: Arc<Semaphore>,
+    pub(super) subscribers: Arc<Semaphore>,
     pub(super) expects_peers: bool,
     pub(super) cancel: CancellationToken,
     /// Random ID of this run of the node, used in event IDs.
     pub(super) run: u64,
     pub(super) hosts: HostPolicy,
     /// Concurrency limit for pages that read from disk.
-    pub(super) places: Places,
+    pub(super) permits: Places,
 }
 
 impl Site {
@@ -65,9 +65,9 @@ impl Site {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,
     ) -> Result<T, PageError> {
-        let place = self.places.take().await.ok_or_else(PageError::busy)?;
+        let permit = self.permits.take().await.ok_or_else(PageError::busy)?;
         let site = Arc::clone(self);
-        match place.run(move || work(&site)).await {
+        match permit.run(move || work(&site)).await {
             Ok(result) => result,
             Err(error) => Err(PageError::internal(&error)),
         }

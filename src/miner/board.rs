@@ -12,8 +12,8 @@ use super::template::Template;
 /// The current instruction to all mining threads.
 #[derive(Debug)]
 enum Assignment {
-    Nothing,
-    Search(Arc<Template>),
+    Idle,
+    Mine(Arc<Template>),
     /// Exit the thread. This state is final.
     Stop,
 }
@@ -26,9 +26,9 @@ struct State {
 
 /// Work and statistics shared by the miner's handle, controller and mining threads.
 #[derive(Debug)]
-pub(super) struct Board {
+pub(super) struct SharedWork {
     state: Mutex<State>,
-    news: Condvar,
+    changed: Condvar,
     generation: AtomicU64,
     /// Hashes computed since startup.
     pub(super) hashes: AtomicU64,
@@ -41,7 +41,7 @@ pub(super) struct Board {
     /// Expected hashes per block at the latest template's target, stored as `f64` bits.
     pub(super) work: AtomicU64,
     /// Number of threads that are currently mining.
-    pub(super) searching: AtomicUsize,
+    pub(super) active_threads: AtomicUsize,
     is_enabled: AtomicBool,
 }
 
@@ -51,21 +51,21 @@ pub(super) struct Work {
     pub(super) generation: u64,
 }
 
-impl Board {
+impl SharedWork {
     pub(super) fn new(enabled: bool) -> Self {
         Self {
             state: Mutex::new(State {
-                assignment: Assignment::Nothing,
+                assignment: Assignment::Idle,
                 enabled,
             }),
-            news: Condvar::new(),
+            changed: Condvar::new(),
             generation: AtomicU64::new(0),
             hashes: AtomicU64::new(0),
             blocks_found: AtomicU64::new(0),
             stale_blocks: AtomicU64::new(0),
             rate: AtomicU64::new(0),
             work: AtomicU64::new(0),
-            searching: AtomicUsize::new(0),
+            active_threads: AtomicUsize::new(0),
             is_enabled: AtomicBool::new(enabled),
         }
     }
@@ -78,20 +78,20 @@ impl Board {
 
     /// Invalidates the current work and wakes all threads. The caller passes the guard under which
     /// it changed the state.
-    fn raise(&self, state: MutexGuard<'_, State>) {
+    fn advance_generation(&self, state: MutexGuard<'_, State>) {
         self.generation.fetch_add(1, Ordering::Release);
         drop(state);
-        self.news.notify_all();
+        self.changed.notify_all();
     }
 
     /// Publishes a template to all threads. Does nothing if mining is disabled or stopped.
-    pub(super) fn post(&self, template: Arc<Template>) {
+    pub(super) fn publish(&self, template: Arc<Template>) {
         let mut state = self.state();
         if state.enabled && !matches!(state.assignment, Assignment::Stop) {
             let work = template.target().work().to_f64();
             self.work.store(work.to_bits(), Ordering::Relaxed);
-            state.assignment = Assignment::Search(template);
-            self.raise(state);
+            state.assignment = Assignment::Mine(template);
+            self.advance_generation(state);
         }
     }
 
@@ -102,27 +102,27 @@ impl Board {
         state.enabled = enabled;
         self.is_enabled.store(enabled, Ordering::Relaxed);
         if !enabled {
-            self.take_away(state);
+            self.withdraw(state);
         }
     }
 
     /// Withdraws the current template. The threads go idle within one chunk.
     pub(super) fn clear(&self) {
-        self.take_away(self.state());
+        self.withdraw(self.state());
     }
 
-    fn take_away(&self, mut state: MutexGuard<'_, State>) {
+    fn withdraw(&self, mut state: MutexGuard<'_, State>) {
         if !matches!(state.assignment, Assignment::Stop) {
-            state.assignment = Assignment::Nothing;
-            self.raise(state);
+            state.assignment = Assignment::Idle;
+            self.advance_generation(state);
         }
     }
 
     /// Returns the template being mined, if any.
     pub(super) fn template(&self) -> Option<Arc<Template>> {
         match &self.state().assignment {
-            Assignment::Search(template) => Some(Arc::clone(template)),
-            Assignment::Nothing | Assignment::Stop => None,
+            Assignment::Mine(template) => Some(Arc::clone(template)),
+            Assignment::Idle | Assignment::Stop => None,
         }
     }
 
@@ -134,7 +134,7 @@ impl Board {
     pub(super) fn stop(&self) {
         let mut state = self.state();
         state.assignment = Assignment::Stop;
-        self.raise(state);
+        self.advance_generation(state);
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -147,12 +147,12 @@ impl Board {
     }
 
     /// Sleeps for `duration`, waking early if the work of `generation` is superseded.
-    pub(super) fn rest(&self, generation: u64, rest: Duration) {
+    pub(super) fn sleep(&self, generation: u64, duration: Duration) {
         // The generation changes only under the lock, so no wakeup can be lost between the check
         // and the wait.
         let waited = self
-            .news
-            .wait_timeout_while(self.state(), rest, |_| self.is_current(generation));
+            .changed
+            .wait_timeout_while(self.state(), duration, |_| self.is_current(generation));
         // The caller detects an early wakeup at its next generation check.
         drop(waited);
     }
@@ -166,16 +166,16 @@ impl Board {
             let generation = self.generation.load(Ordering::Acquire);
             match &state.assignment {
                 Assignment::Stop => return None,
-                Assignment::Search(template) if seen != Some(generation) => {
+                Assignment::Mine(template) if seen != Some(generation) => {
                     return Some(Work {
                         template: Arc::clone(template),
                         generation,
                     });
                 }
-                Assignment::Search(_) | Assignment::Nothing => {}
+                Assignment::Mine(_) | Assignment::Idle => {}
             }
             state = self
-                .news
+                .changed
                 .wait(state)
                 .unwrap_or_else(PoisonError::into_inner);
         }

@@ -23,14 +23,14 @@ const SLOW_BLOCK: Duration = Duration::from_secs(1);
 const ASSUMED_RATE: f64 = 1e8;
 
 /// A template that is waiting for the mempool's transaction selection. Safe to drop at any time.
-pub(super) struct Building {
+pub(super) struct PendingTemplate {
     tip: BlockHash,
     template: Pin<Box<dyn Future<Output = Result<Template, TemplateError>> + Send>>,
 }
 
-impl Building {
+impl PendingTemplate {
     /// Requests the next block's transactions from the mempool. `now` is Unix time in seconds.
-    pub(super) fn begin(
+    pub(super) fn request(
         chain: &ChainReader,
         mempool: &MempoolHandle,
         payout: PubkeyHash,
@@ -53,31 +53,31 @@ impl Building {
     /// Awaits the template in `slot`, then empties the slot. Never resolves if the slot is empty.
     /// Cancel-safe.
     pub(super) async fn finish(slot: &mut Option<Self>) -> Result<Template, TemplateError> {
-        let Some(building) = slot else {
+        let Some(request) = slot else {
             return pending().await;
         };
-        let template = building.template.as_mut().await;
+        let template = request.template.as_mut().await;
         *slot = None;
         template
     }
 }
 
-impl fmt::Debug for Building {
+impl fmt::Debug for PendingTemplate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Building").field("tip", &self.tip).finish()
+        f.debug_struct("PendingTemplate").field("tip", &self.tip).finish()
     }
 }
 
 /// Logs template construction errors, once per error variant.
 #[derive(Debug, Default)]
-pub(super) struct Reasons {
-    told: HashSet<Discriminant<TemplateError>>,
+pub(super) struct ErrorLog {
+    logged: HashSet<Discriminant<TemplateError>>,
 }
 
-impl Reasons {
+impl ErrorLog {
     /// Logs `error` unless its variant was logged before. Construction is retried continuously, and
     /// each failure may carry different values.
-    pub(super) fn tell(&mut self, error: &TemplateError, miners: &'static str) {
+    pub(super) fn log_once(&mut self, error: &TemplateError, miners: &'static str) {
         if !self.is_new(error) {
             return;
         }
@@ -92,7 +92,7 @@ impl Reasons {
     }
 
     fn is_new(&mut self, error: &TemplateError) -> bool {
-        self.told.insert(discriminant(error))
+        self.logged.insert(discriminant(error))
     }
 }
 
@@ -111,17 +111,17 @@ pub(super) fn empty_template(
 
 /// Returns whether the expected block time at `rate` hashes per second (0 if unknown) is long
 /// enough to start miners on an empty template.
-pub(super) fn is_slow(template: &Template, rate: f64) -> bool {
+pub(super) fn is_slow_block(template: &Template, rate: f64) -> bool {
     let rate = if rate > 0.0 { rate } else { ASSUMED_RATE };
     template.target().work().to_f64() / rate > SLOW_BLOCK.as_secs_f64()
 }
 
 /// Returns whether `full` and `current` are both empty templates on the same parent, so that
 /// switching would change only the timestamp.
-pub(super) fn adds_nothing(full: &Template, posted: Option<&Template>) -> bool {
+pub(super) fn is_redundant(full: &Template, current: Option<&Template>) -> bool {
     full.transactions().is_empty()
-        && posted.is_some_and(|posted| {
-            posted.transactions().is_empty() && posted.parent() == full.parent()
+        && current.is_some_and(|current| {
+            current.transactions().is_empty() && current.parent() == full.parent()
         })
 }
 
@@ -131,12 +131,12 @@ mod tests {
 
     // A clock past 2106 must not log the same error twice a second, each time with a new timestamp.
     #[test]
-    fn a_reason_is_told_once_whatever_its_numbers() {
-        let mut reasons = Reasons::default();
+    fn each_error_variant_is_logged_once() {
+        let mut error_log = ErrorLog::default();
         let early = |ahead| TemplateError::Early { ahead, allowed: 60 };
         let time = TemplateError::Time(1 << 32);
-        assert!(reasons.is_new(&time) && reasons.is_new(&early(61)));
+        assert!(error_log.is_new(&time) && error_log.is_new(&early(61)));
         let later = TemplateError::Time((1 << 32) + 1);
-        assert!(!reasons.is_new(&later) && !reasons.is_new(&early(62)));
+        assert!(!error_log.is_new(&later) && !error_log.is_new(&early(62)));
     }
 }

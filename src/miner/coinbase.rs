@@ -101,7 +101,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn its_pieces_are_the_transaction_and_its_script_obeys_the_rules(height in 1_u32.., extra_nonce: [u8; EXTRA_NONCE_LEN]) {
+        fn serialization_matches_transaction_and_script_is_valid(height in 1_u32.., extra_nonce: [u8; EXTRA_NONCE_LEN]) {
             let coinbase = Coinbase::new(height, Amount::ZERO, PubkeyHash::ZERO);
             let tx = coinbase.transaction(extra_nonce);
             prop_assert_eq!(&Transaction::from_bytes(&coinbase.encode(extra_nonce)).unwrap(), &tx);

@@ -7,7 +7,7 @@ use std::thread;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::search::Kernel;
+use super::sha256d::Kernel;
 use crate::primitives::PubkeyHash;
 
 /// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a
@@ -80,7 +80,7 @@ impl Default for ThreadCount {
 
 impl CpuShare {
     /// Hash continuously, without sleeping.
-    pub const WHOLE: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("SHARE_PARTS is non-zero"));
+    pub const FULL: Self = Self(NonZeroU16::new(SHARE_PARTS).expect("SHARE_PARTS is non-zero"));
 
     /// Validates a CPU share, rounding it to thousandths.
     ///
@@ -105,7 +105,7 @@ impl CpuShare {
 
 impl Default for CpuShare {
     fn default() -> Self {
-        Self::WHOLE
+        Self::FULL
     }
 }
 
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_are_counted_up_to_a_limit() {
+    fn thread_count_is_between_1_and_max() {
         for (text, good) in [
             ("1", true),
             ("1024", true),
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_above_nothing_and_at_most_all() {
+    fn cpu_share_is_positive_and_at_most_1() {
         for (text, share) in [
             ("0.25", Some(0.25)),
             ("1.0", Some(1.0)),
@@ -280,7 +280,7 @@ mod tests {
             let read = read(&format!("cpu-share = {text}"), |file| file.cpu_share);
             assert_eq!(read.ok(), parsed, "{text}");
         }
-        assert_eq!("1".parse(), Ok(CpuShare::WHOLE));
+        assert_eq!("1".parse(), Ok(CpuShare::FULL));
         assert_eq!("quarter".parse::<CpuShare>(), Err(MinerConfigError::Share));
     }
 

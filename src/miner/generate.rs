@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use super::pace::{Chunk, Cursor};
-use super::search::Search;
+use super::duty_cycle::{ChunkSize, NonceCursor};
+use super::sha256d::NonceScanner;
 use super::template::{Template, TemplateError, build_template_blocking};
 use crate::chain::{BlockAccepted, ChainHandle, ChainReader, Clock, ProposalError, SubmitError};
 use crate::consensus::Retarget;
@@ -19,7 +19,7 @@ const BLOCKS_PER_SECOND: u64 = 6;
 
 /// Parameters for generating a batch of blocks.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted {
+pub struct GenerateOptions {
     /// Recipient of the block rewards.
     pub payout: PubkeyHash,
     /// Number of blocks to generate.
@@ -78,13 +78,13 @@ pub fn generate_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
-    let wanted = Wanted {
+    let options = GenerateOptions {
         payout,
         count,
         more: 0,
         tries: u64::MAX,
     };
-    generate_within_blocking(chain, mempool, &wanted, clock, cancel)
+    generate_with_options_blocking(chain, mempool, &options, clock, cancel)
 }
 
 /// Like [`generate_blocking`], with all of [`GenerateOptions`]. If the nonce limit is reached,
@@ -95,20 +95,20 @@ pub fn generate_blocking(
 ///
 /// # Panics
 /// Panics if called on an async executor thread.
-pub fn generate_within_blocking(
+pub fn generate_with_options_blocking(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
-    wanted: &Wanted,
+    options: &GenerateOptions,
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
     let mut found = Vec::new();
-    let ended = add_blocks(chain, mempool, wanted, clock, cancel, &mut found);
+    let ended = add_blocks(chain, mempool, options, clock, cancel, &mut found);
     if found.is_empty() {
         return ended.map(|()| found);
     }
     if let Err(reason) = ended {
-        tracing::info!(%reason, found = found.len(), wanted = wanted.count, "block generation stopped early");
+        tracing::info!(%reason, found = found.len(), wanted = options.count, "block generation stopped early");
     }
     // Only the batch's final block is fsynced on submission, and generation may have stopped before
     // it.
@@ -120,24 +120,24 @@ pub fn generate_within_blocking(
 fn add_blocks(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
-    wanted: &Wanted,
+    options: &GenerateOptions,
     clock: &Clock,
     cancel: &AtomicBool,
     found: &mut Vec<BlockHash>,
 ) -> Result<(), GenerateError> {
     let reader = chain.reader();
-    let count = wanted.count as usize;
-    let mut finder = Finder::new(clock, cancel)?;
-    finder.tries = wanted.tries;
+    let count = options.count as usize;
+    let mut solver = Solver::new(clock, cancel)?;
+    solver.tries = options.tries;
     while found.len() < count {
         let is_last = found.len() + 1 == count;
-        finder.follow = (count - found.len() - 1) as u64 + u64::from(wanted.more);
-        let now = finder.date(reader);
-        let template = build_template_blocking(reader, mempool, wanted.payout, now)?;
-        let block = match finder.find(reader, template)? {
+        solver.remaining_blocks = (count - found.len() - 1) as u64 + u64::from(options.more);
+        let now = solver.timestamp(reader);
+        let template = build_template_blocking(reader, mempool, options.payout, now)?;
+        let block = match solver.solve(reader, template)? {
             Outcome::Found(block) => block,
             Outcome::TipChanged => continue,
-            Outcome::UsedUp => break,
+            Outcome::TriesExhausted => break,
             Outcome::Cancelled => return Err(GenerateError::Cancelled),
         };
         let hash = block.hash();
@@ -175,8 +175,8 @@ pub fn generate_block_blocking(
     cancel: &AtomicBool,
 ) -> Result<Block, GenerateError> {
     let reader = chain.reader();
-    let mut finder = Finder::new(clock, cancel)?;
-    let transactions: Vec<_> = transactions.into_iter().map(chosen).collect();
+    let mut solver = Solver::new(clock, cancel)?;
+    let transactions: Vec<_> = transactions.into_iter().map(zero_fee_entry).collect();
     // Check `cancel` on every retry, so that a constantly changing tip cannot block the caller
     // forever.
     while !cancel.load(Ordering::Relaxed) {
@@ -194,10 +194,10 @@ pub fn generate_block_blocking(
                 });
             }
         }
-        match finder.find(reader, template)? {
+        match solver.solve(reader, template)? {
             Outcome::Found(block) => return Ok(block),
             // No nonce limit is set here, so `TriesExhausted` cannot occur.
-            Outcome::TipChanged | Outcome::UsedUp | Outcome::Cancelled => {}
+            Outcome::TipChanged | Outcome::TriesExhausted | Outcome::Cancelled => {}
         }
     }
     Err(GenerateError::Cancelled)
@@ -205,7 +205,7 @@ pub fn generate_block_blocking(
 
 /// Wraps a caller-supplied transaction for a template. Its fee is recorded as zero, so the coinbase
 /// does not claim it.
-fn chosen(tx: Arc<Transaction>) -> TemplateTx {
+fn zero_fee_entry(tx: Arc<Transaction>) -> TemplateTx {
     TemplateTx {
         txid: tx.txid(),
         fee: Amount::ZERO,
@@ -219,30 +219,30 @@ enum Outcome {
     Found(Block),
     TipChanged,
     /// The nonce limit was reached.
-    UsedUp,
+    TriesExhausted,
     Cancelled,
 }
 
 /// Solves templates on the caller's thread.
-struct Finder<'a> {
-    cursor: Cursor,
-    chunk: Chunk,
+struct Solver<'a> {
+    cursor: NonceCursor,
+    chunk: ChunkSize,
     /// Remaining number of nonces that may be tried.
     tries: u64,
     /// Number of blocks to be generated immediately after the current one.
-    follow: u64,
+    remaining_blocks: u64,
     clock: &'a Clock,
     cancel: &'a AtomicBool,
 }
 
-impl<'a> Finder<'a> {
+impl<'a> Solver<'a> {
     fn new(clock: &'a Clock, cancel: &'a AtomicBool) -> Result<Self, GenerateError> {
         let salt = getrandom::u32().map_err(|error| GenerateError::Random(error.to_string()))?;
         Ok(Self {
-            cursor: Cursor::new(salt, 0),
-            chunk: Chunk::new(),
+            cursor: NonceCursor::new(salt, 0),
+            chunk: ChunkSize::new(),
             tries: u64::MAX,
-            follow: 0,
+            remaining_blocks: 0,
             clock,
             cancel,
         })
@@ -253,13 +253,13 @@ impl<'a> Finder<'a> {
     ///
     /// Without backdating, a batch of tens of thousands of blocks would exceed the future time
     /// limit. Chains that retarget never produce blocks that fast, so they use the current time.
-    fn date(&self, reader: &ChainReader) -> u64 {
+    fn timestamp(&self, reader: &ChainReader) -> u64 {
         let now = (self.clock)();
-        if self.follow < BLOCKS_PER_SECOND || reader.spec().retarget != Retarget::Fixed {
+        if self.remaining_blocks < BLOCKS_PER_SECOND || reader.spec().retarget != Retarget::Fixed {
             return now;
         }
         let earliest = u64::from(reader.parent_context().median_time_past) + 1;
-        let early = now.saturating_sub(self.follow / BLOCKS_PER_SECOND);
+        let early = now.saturating_sub(self.remaining_blocks / BLOCKS_PER_SECOND);
         early.max(earliest).min(now)
     }
 
@@ -269,34 +269,34 @@ impl<'a> Finder<'a> {
         self.chunk.count().min(allowed.max(1))
     }
 
-    fn find(
+    fn solve(
         &mut self,
         reader: &ChainReader,
         mut template: Template,
     ) -> Result<Outcome, TemplateError> {
         loop {
             let extra_nonce = self.cursor.next_header();
-            let search = Search::new(&template.header(extra_nonce), template.target());
+            let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
             while let Some(range) = self.cursor.take(self.next_count()) {
                 if self.cancel.load(Ordering::Relaxed) {
                     return Ok(Outcome::Cancelled);
                 }
                 if self.tries == 0 {
-                    return Ok(Outcome::UsedUp);
+                    return Ok(Outcome::TriesExhausted);
                 }
                 let begin = Instant::now();
-                let found = search.run(range);
+                let found = scanner.run(range);
                 let tried = range.tried(found.as_ref());
                 self.tries = self.tries.saturating_sub(tried.into());
                 if let Some(header) = found {
                     return Ok(Outcome::Found(template.block(extra_nonce, header)));
                 }
-                self.chunk.learn(begin.elapsed());
+                self.chunk.adapt(begin.elapsed());
                 if reader.tip().hash != template.parent() {
                     return Ok(Outcome::TipChanged);
                 }
-                let now = self.date(reader);
-                if template.is_out_of_time(reader.spec(), now) {
+                let now = self.timestamp(reader);
+                if template.needs_time_update(reader.spec(), now) {
                     template = template.at_time(reader.spec(), now)?;
                     break;
                 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::board::Board;
+use super::shared_work::SharedWork;
 use super::config::MinerConfig;
 use super::template::Template;
 use crate::primitives::PubkeyHash;
@@ -36,39 +36,39 @@ pub struct MinerStatus {
 #[derive(Debug, Clone)]
 pub struct MinerHandle {
     pub(super) config: MinerConfig,
-    pub(super) board: Arc<Board>,
+    pub(super) shared: Arc<SharedWork>,
     pub(super) wake: Arc<Notify>,
 }
 
 impl MinerHandle {
     /// Returns the miner's status without taking a lock.
     pub fn status(&self) -> MinerStatus {
-        let hash_rate = f64::from_bits(self.board.rate.load(Ordering::Relaxed));
-        let work = f64::from_bits(self.board.work.load(Ordering::Relaxed));
+        let hash_rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
+        let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
         MinerStatus {
             threads: self.config.threads.get().get(),
             hash_rate,
-            blocks_found: self.board.blocks_found.load(Ordering::Relaxed),
-            stale_blocks: self.board.stale_blocks.load(Ordering::Relaxed),
+            blocks_found: self.shared.blocks_found.load(Ordering::Relaxed),
+            stale_blocks: self.shared.stale_blocks.load(Ordering::Relaxed),
             // Too long for a duration is as good as never.
             expected_time: (hash_rate > 0.0)
                 .then(|| Duration::try_from_secs_f64(work / hash_rate).ok())
                 .flatten(),
-            running: self.board.searching.load(Ordering::Relaxed) > 0,
-            enabled: self.board.is_enabled(),
+            running: self.shared.active_threads.load(Ordering::Relaxed) > 0,
+            enabled: self.shared.is_enabled(),
             payout: self.config.payout,
         }
     }
 
     /// Returns the template being mined, if any.
     pub fn template(&self) -> Option<Arc<Template>> {
-        self.board.template()
+        self.shared.template()
     }
 
     /// Enables or disables mining, for example during initial block download. Disabling takes
     /// effect within milliseconds.
     pub fn set_enabled(&self, enabled: bool) {
-        self.board.set_enabled(enabled);
+        self.shared.set_enabled(enabled);
         self.wake.notify_one();
     }
 
@@ -86,14 +86,14 @@ impl MinerHandle {
         self.set_enabled(true);
         // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {
-            self.board.post(Arc::clone(&template));
+            self.shared.publish(Arc::clone(&template));
             std::thread::sleep(Duration::from_millis(10));
         }
     }
 
     /// Signals all miner threads to exit, which takes milliseconds. Does not wait for them.
     pub fn stop(&self) {
-        self.board.stop();
+        self.shared.stop();
         self.wake.notify_one();
     }
 }

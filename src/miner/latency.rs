@@ -6,12 +6,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::board::Board;
+use super::shared_work::SharedWork;
 use super::config::MinerConfig;
-use super::pace::{Cursor, Rest};
-use super::search::Kernel;
+use super::duty_cycle::{NonceCursor, DutyCycle};
+use super::sha256d::Kernel;
 use super::template::{Template, TemplateError};
-use super::workers::Searcher;
+use super::workers::Worker;
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::os::threads::yield_to_others;
 use crate::primitives::{BlockHash, CompactTarget, PubkeyHash};
@@ -21,7 +21,7 @@ const UNREACHABLE: CompactTarget = CompactTarget(0x1000_ffff);
 
 /// Summary statistics of latency samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spread {
+pub struct LatencyStats {
     /// The median.
     pub median: Duration,
     /// The 99th percentile.
@@ -30,7 +30,7 @@ pub struct Spread {
     pub worst: Duration,
 }
 
-impl Spread {
+impl LatencyStats {
     /// Summarizes `values`. All statistics are zero if there are no values.
     pub fn of(mut values: Vec<Duration>) -> Self {
         values.sort_unstable();
@@ -47,9 +47,9 @@ impl Spread {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
     /// Time from publishing a template until a busy thread starts mining it.
-    pub new_work: Spread,
+    pub new_work: LatencyStats,
     /// Time from disabling mining until a thread has stopped hashing.
-    pub cancel: Spread,
+    pub cancel: LatencyStats,
 }
 
 /// Starts mining threads with `config` and measures their reaction times `rounds` times. Blocks
@@ -62,70 +62,70 @@ pub fn measure_latency(
     rounds: NonZeroUsize,
 ) -> Result<Latency, TemplateError> {
     let template = Arc::new(unsolvable()?);
-    let board = Board::new(true);
+    let shared = SharedWork::new(true);
     let threads = config.threads.get().get();
     let kernel = config.kernel.unwrap_or_else(Kernel::fastest);
-    let (begins, begun) = channel();
-    let (leaves, left) = channel();
-    let post = || {
+    let (start_tx, start_rx) = channel();
+    let (stop_tx, stop_rx) = channel();
+    let publish = || {
         let begin = Instant::now();
-        board.post(Arc::clone(&template));
+        shared.publish(Arc::clone(&template));
         begin
     };
     let (mut new_work, mut cancel) = (Vec::new(), Vec::new());
     thread::scope(|scope| {
         for index in (0..=u16::MAX).take(threads) {
-            let (board, begins, leaves) = (&board, begins.clone(), leaves.clone());
-            let searcher = Searcher::new(kernel, Rest::new(config.share), Cursor::new(0, index));
+            let (shared, start_tx, stop_tx) = (&shared, start_tx.clone(), stop_tx.clone());
+            let worker = Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::new(0, index));
             scope.spawn(move || {
                 yield_to_others(config.niceness.get());
-                follow(board, searcher, &begins, &leaves);
+                run_worker(shared, worker, &start_tx, &stop_tx);
             });
         }
         for round in 0..rounds.get() {
             // Vary the pause, so that each round interrupts the threads at a different point of
             // their hash-and-sleep cycle.
             let pause = Duration::from_micros(1500 + 377 * (round as u64 % 10));
-            board.set_enabled(true);
-            since(post(), threads, &begun);
+            shared.set_enabled(true);
+            delays_since(publish(), threads, &start_rx);
             thread::sleep(pause);
-            let begin = post();
-            since(begin, threads, &left);
-            new_work.extend(since(begin, threads, &begun));
+            let begin = publish();
+            delays_since(begin, threads, &stop_rx);
+            new_work.extend(delays_since(begin, threads, &start_rx));
             thread::sleep(pause);
             let begin = Instant::now();
-            board.set_enabled(false);
-            cancel.extend(since(begin, threads, &left));
+            shared.set_enabled(false);
+            cancel.extend(delays_since(begin, threads, &stop_rx));
         }
-        board.stop();
+        shared.stop();
     });
     Ok(Latency {
-        new_work: Spread::of(new_work),
-        cancel: Spread::of(cancel),
+        new_work: LatencyStats::of(new_work),
+        cancel: LatencyStats::of(cancel),
     })
 }
 
 /// Mines every published template, and sends a timestamp on starting and on stopping.
-fn follow(
-    board: &Board,
-    mut searcher: Searcher,
-    begins: &Sender<Instant>,
-    leaves: &Sender<Instant>,
+fn run_worker(
+    shared: &SharedWork,
+    mut worker: Worker,
+    start_tx: &Sender<Instant>,
+    stop_tx: &Sender<Instant>,
 ) {
     let mut seen = None;
-    while let Some(work) = board.wait(seen) {
+    while let Some(work) = shared.wait(seen) {
         seen = Some(work.generation);
         // The sends cannot fail: both receivers outlive this thread.
-        let _ = begins.send(Instant::now());
-        searcher.search(board, &work);
-        let _ = leaves.send(Instant::now());
+        let _ = start_tx.send(Instant::now());
+        worker.mine(shared, &work);
+        let _ = stop_tx.send(Instant::now());
     }
 }
 
 /// Receives one timestamp per thread and returns each one's delay after `begin`.
-fn since(begin: Instant, threads: usize, told: &Receiver<Instant>) -> Vec<Duration> {
-    let told = told.iter().take(threads);
-    told.map(|at| at.saturating_duration_since(begin)).collect()
+fn delays_since(begin: Instant, threads: usize, timestamps: &Receiver<Instant>) -> Vec<Duration> {
+    let timestamps = timestamps.iter().take(threads);
+    timestamps.map(|at| at.saturating_duration_since(begin)).collect()
 }
 
 fn unsolvable() -> Result<Template, TemplateError> {
@@ -151,21 +151,21 @@ mod tests {
 
     // Checks only the arithmetic of the measurement; the result does not depend on real timing.
     #[test]
-    fn every_thread_is_counted_in_every_round() {
+    fn latency_stats_use_one_sample_per_thread() {
         assert_eq!(unsolvable().unwrap().bits(), UNREACHABLE);
-        let spread = Spread::of((1..=5).map(Duration::from_secs).collect());
+        let stats = LatencyStats::of((1..=5).map(Duration::from_secs).collect());
         let (median, worst) = (Duration::from_secs(3), Duration::from_secs(5));
         let p99 = worst;
-        assert_eq!(spread, Spread { median, p99, worst });
-        let spread = Spread::of((1..=200).map(Duration::from_secs).collect());
-        assert_eq!(spread.p99, Duration::from_secs(198));
-        assert_eq!(Spread::of(Vec::new()).worst, Duration::ZERO);
-        let (sender, told) = channel();
+        assert_eq!(stats, LatencyStats { median, p99, worst });
+        let stats = LatencyStats::of((1..=200).map(Duration::from_secs).collect());
+        assert_eq!(stats.p99, Duration::from_secs(198));
+        assert_eq!(LatencyStats::of(Vec::new()).worst, Duration::ZERO);
+        let (sender, timestamps) = channel();
         let begin = Instant::now();
         for late in [2, 1, 9] {
             sender.send(begin + Duration::from_secs(late)).unwrap();
         }
-        let found = since(begin, 2, &told);
+        let found = delays_since(begin, 2, &timestamps);
         assert_eq!(found, [Duration::from_secs(2), Duration::from_secs(1)]);
     }
 }

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::config::ThreadCount;
-use super::pace::{Chunk, Cursor};
-use super::search::{HASHES_PER_NONCE, Kernel, Search};
+use super::duty_cycle::{ChunkSize, NonceCursor};
+use super::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
 
 /// The clock by which a hash rate is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +71,7 @@ fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64
             .map(|_| {
                 scope.spawn(|| {
                     start.wait();
-                    search_for(kernel, sample, base)
+                    hash_for(kernel, sample, base)
                 })
             })
             .collect();
@@ -83,10 +83,10 @@ fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64
 }
 
 /// Returns the calling thread's hashes per second against an unreachable target.
-fn search_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
-    let search = Search::in_vain(kernel);
-    let (mut chunk, mut cursor) = (Chunk::new(), Cursor::new(0, 0));
-    let (begin, begin_processor) = (Instant::now(), processor_time());
+fn hash_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
+    let search = NonceScanner::unsolvable(kernel);
+    let (mut chunk, mut cursor) = (ChunkSize::new(), NonceCursor::new(0, 0));
+    let (begin, begin_processor) = (Instant::now(), thread_cpu_time());
     let mut hashes = 0_u64;
     loop {
         let Some(range) = cursor.take(chunk.count()) else {
@@ -95,13 +95,13 @@ fn search_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
         };
         let chunk_begin = Instant::now();
         std::hint::black_box(search.run(range));
-        chunk.learn(chunk_begin.elapsed());
+        chunk.adapt(chunk_begin.elapsed());
         hashes += u64::from(range.count) * HASHES_PER_NONCE;
         let elapsed = begin.elapsed();
         if elapsed >= sample {
             let time = match base {
                 TimeBase::Day => elapsed,
-                TimeBase::Processor => processor_time().saturating_sub(begin_processor),
+                TimeBase::Processor => thread_cpu_time().saturating_sub(begin_processor),
             };
             return hashes as f64 / time.as_secs_f64();
         }
@@ -110,7 +110,7 @@ fn search_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
 
 /// Returns the CPU time consumed by the calling thread.
 #[cfg(unix)]
-fn processor_time() -> Duration {
+fn thread_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     // The conversion fails only for negative values, which this clock never returns.
     Duration::try_from(time).unwrap_or_default()
@@ -118,7 +118,7 @@ fn processor_time() -> Duration {
 
 /// Falls back to wall-clock time without a per-thread CPU clock, assuming one core per thread.
 #[cfg(not(unix))]
-fn processor_time() -> Duration {
+fn thread_cpu_time() -> Duration {
     static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     START.elapsed()
 }

@@ -12,8 +12,8 @@
 //! | `cpu` | the mining threads and their controller |
 //! | `stratum` | the Stratum v1 server |
 
-mod board;
-mod building;
+mod shared_work;
+mod pending_template;
 mod coinbase;
 mod config;
 mod generate;
@@ -32,18 +32,18 @@ mod workers;
 
 pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
 pub use generate::{
-    GenerateError, Wanted, generate_block_blocking, generate_blocking, generate_within_blocking,
+    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking, generate_with_options_blocking,
 };
 pub use handle::{MinerHandle, MinerStatus};
-pub use latency::{Latency, Spread, measure_latency};
+pub use latency::{Latency, LatencyStats, measure_latency};
 pub use measure::{KernelSpeed, TimeBase, measure_kernels};
-pub use search::{Kernel, KernelError, Search, SearchRange};
+pub use search::{Kernel, KernelError, NonceScanner, NonceRange};
 pub use stratum::{
-    Payouts, Rehearsal, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
+    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,
 };
 pub use task::{MinerError, MinerTask, spawn};
 pub use template::{
-    CoinbaseRoom, Template, TemplateError, build_roomy_template_blocking, build_template,
+    CoinbaseReserve, Template, TemplateError, build_template_with_reserve_blocking, build_template,
     build_template_blocking,
 };

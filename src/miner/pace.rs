@@ -3,23 +3,23 @@
 use std::time::Duration;
 
 use super::config::CpuShare;
-use super::search::SearchRange;
+use super::sha256d::NonceRange;
 
 /// Target upper bound on the time between two checks for new work. It bounds the latency of
 /// switching work and of stopping; a check costs tens of nanoseconds.
 const CHUNK_TIME: Duration = Duration::from_micros(250);
 /// Range of chunk sizes, in nonces. Both bounds are multiples of every kernel's batch size.
-const CHUNKS: std::ops::RangeInclusive<u32> = 1 << 5..=1 << 16;
+const CHUNK_SIZES: std::ops::RangeInclusive<u32> = 1 << 5..=1 << 16;
 /// Shorter sleeps are deferred and accumulated, because timers fire about 50 µs late.
-const SHORTEST_REST: Duration = Duration::from_millis(1);
+const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// Cap on a thread's sleep debt, however long the thread was kept from sleeping.
-const LONGEST_REST: Duration = Duration::from_secs(1);
+const MAX_SLEEP_DEBT: Duration = Duration::from_secs(1);
 
 /// Number of nonces hashed between checks for new work, adapted to stay below [`CHUNK_TIME`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Chunk(u32);
+pub(super) struct ChunkSize(u32);
 
-impl Chunk {
+impl ChunkSize {
     /// Starts small, so that even a slow thread responds quickly.
     pub(super) const fn new() -> Self {
         Self(1 << 6)
@@ -31,43 +31,43 @@ impl Chunk {
     }
 
     /// Adjusts the size according to how long a full chunk took.
-    pub(super) fn learn(&mut self, took: Duration) {
+    pub(super) fn adapt(&mut self, took: Duration) {
         if took > CHUNK_TIME {
-            self.0 = (self.0 / 2).max(*CHUNKS.start());
+            self.0 = (self.0 / 2).max(*CHUNK_SIZES.start());
         } else if took < CHUNK_TIME / 4 {
-            self.0 = (self.0 * 2).min(*CHUNKS.end());
+            self.0 = (self.0 * 2).min(*CHUNK_SIZES.end());
         }
     }
 }
 
 /// Computes the sleeps that limit a thread to its configured [`CpuShare`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Rest {
+pub(super) struct DutyCycle {
     /// Seconds of sleep per second of hashing.
     ratio: f64,
     /// Sleep debt in seconds; negative after oversleeping.
-    owed: f64,
+    debt: f64,
 }
 
-impl Rest {
+impl DutyCycle {
     pub(super) fn new(share: CpuShare) -> Self {
         Self {
             ratio: 1.0 / share.get() - 1.0,
-            owed: 0.0,
+            debt: 0.0,
         }
     }
 
     /// Records time spent hashing and returns how long to sleep now, if at all.
-    pub(super) fn after(&mut self, search: Duration) -> Option<Duration> {
-        self.owed += search.as_secs_f64() * self.ratio;
-        self.owed = self.owed.min(LONGEST_REST.as_secs_f64());
-        (self.owed >= SHORTEST_REST.as_secs_f64()).then(|| Duration::from_secs_f64(self.owed))
+    pub(super) fn record_work(&mut self, work_time: Duration) -> Option<Duration> {
+        self.debt += work_time.as_secs_f64() * self.ratio;
+        self.debt = self.debt.min(MAX_SLEEP_DEBT.as_secs_f64());
+        (self.debt >= MIN_SLEEP.as_secs_f64()).then(|| Duration::from_secs_f64(self.debt))
     }
 
     /// Records the time actually slept, which may be shorter or longer than requested.
-    pub(super) fn rested(&mut self, rest: Duration) {
-        let owed = self.owed - rest.as_secs_f64();
-        self.owed = owed.max(-LONGEST_REST.as_secs_f64());
+    pub(super) fn record_sleep(&mut self, slept: Duration) {
+        let debt = self.debt - slept.as_secs_f64();
+        self.debt = debt.max(-MAX_SLEEP_DEBT.as_secs_f64());
     }
 }
 
@@ -82,7 +82,7 @@ const WORKER_BITS: u32 = 16;
 /// The extra nonce keeps counting across templates, so no header is hashed twice even if two
 /// templates are identical.
 #[derive(Debug, Clone)]
-pub(super) struct Cursor {
+pub(super) struct NonceCursor {
     /// First extra nonce of the thread's range.
     first: u64,
     /// Index of the next header within the range.
@@ -91,7 +91,7 @@ pub(super) struct Cursor {
     nonce: Option<u32>,
 }
 
-impl Cursor {
+impl NonceCursor {
     /// Creates the cursor for thread `worker`. The low 24 bits of `salt` must differ between nodes,
     /// so that two nodes mining to the same address do not hash the same headers.
     pub(super) const fn new(salt: u32, worker: u16) -> Self {
@@ -112,12 +112,12 @@ impl Cursor {
     }
 
     /// Returns up to `count` further nonces of the current header, or `None` if it is exhausted.
-    pub(super) fn take(&mut self, count: u32) -> Option<SearchRange> {
+    pub(super) fn take(&mut self, count: u32) -> Option<NonceRange> {
         let first = self.nonce?;
         // Use an inclusive end, because the exclusive end 2^32 does not fit in a `u32`.
         let last = first.saturating_add(count - 1);
         self.nonce = last.checked_add(1);
-        Some(SearchRange {
+        Some(NonceRange {
             first,
             count: last - first + 1,
         })
@@ -131,49 +131,49 @@ mod tests {
 
     /// Simulates hashing `rate` nonces per second until the chunk size converges. Returns that size
     /// and the durations of the last chunks.
-    fn steady(rate: f64) -> (Chunk, Vec<Duration>) {
-        let mut chunk = Chunk::new();
+    fn converge(rate: f64) -> (ChunkSize, Vec<Duration>) {
+        let mut chunk = ChunkSize::new();
         let mut times = Vec::new();
         for _ in 0..40 {
             let took = Duration::from_secs_f64(f64::from(chunk.count()) / rate);
             times.push(took);
-            chunk.learn(took);
+            chunk.adapt(took);
         }
         (chunk, times.split_off(30))
     }
 
     #[test]
-    fn a_chunk_takes_less_than_its_time_at_any_speed() {
+    fn chunk_size_converges_below_time_limit() {
         for rate in [0.2e6, 1e6, 4e6, 60e6] {
-            let (_, times) = steady(rate);
+            let (_, times) = converge(rate);
             let range = CHUNK_TIME / 4..=CHUNK_TIME;
             assert!(times.iter().all(|time| range.contains(time)), "{rate}");
         }
         // At extreme rates the chunk size stays at its bounds.
-        assert_eq!(steady(1e4).0.count(), *CHUNKS.start());
-        assert_eq!(steady(1e12).0.count(), *CHUNKS.end());
+        assert_eq!(converge(1e4).0.count(), *CHUNK_SIZES.start());
+        assert_eq!(converge(1e12).0.count(), *CHUNK_SIZES.end());
     }
 
     #[test]
-    fn one_interruption_is_soon_forgotten() {
-        let (mut chunk, _) = steady(64e6);
+    fn chunk_size_recovers_after_preemption() {
+        let (mut chunk, _) = converge(64e6);
         let before = chunk.count();
-        chunk.learn(Duration::from_millis(30));
+        chunk.adapt(Duration::from_millis(30));
         assert_eq!(chunk.count(), before / 2);
         let took = Duration::from_secs_f64(f64::from(chunk.count()) / 64e6);
-        chunk.learn(took.min(CHUNK_TIME / 5));
+        chunk.adapt(took.min(CHUNK_TIME / 5));
         assert_eq!(chunk.count(), before);
     }
 
     /// Returns the CPU share that a thread achieves if every sleep overruns by `late`.
-    fn reached(share: f64, search: Duration, late: Duration) -> f64 {
-        let mut rest = Rest::new(CpuShare::new(share).unwrap());
+    fn achieved_share(share: f64, work_time: Duration, late: Duration) -> f64 {
+        let mut duty_cycle = DutyCycle::new(CpuShare::new(share).unwrap());
         let (mut busy, mut idle) = (Duration::ZERO, Duration::ZERO);
         for _ in 0..10_000 {
-            busy += search;
-            if let Some(pause) = rest.after(search) {
-                assert!(pause >= SHORTEST_REST);
-                rest.rested(pause + late);
+            busy += work_time;
+            if let Some(pause) = duty_cycle.record_work(work_time) {
+                assert!(pause >= MIN_SLEEP);
+                duty_cycle.record_sleep(pause + late);
                 idle += pause + late;
             }
         }
@@ -181,26 +181,26 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_keeps_to_its_share_although_timers_are_late() {
-        let search = Duration::from_micros(200);
+    fn duty_cycle_compensates_for_late_timers() {
+        let work_time = Duration::from_micros(200);
         for share in [0.01, 0.1, 0.25, 0.5, 0.9, 1.0] {
             for late in [0, 60, 900] {
-                let found = reached(share, search, Duration::from_micros(late));
+                let found = achieved_share(share, work_time, Duration::from_micros(late));
                 assert!((found - share).abs() < 0.005, "{share}, {late}: {found}");
             }
         }
     }
 
     #[test]
-    fn rests_that_are_cut_short_are_made_up_for_within_limits() {
-        let mut rest = Rest::new(CpuShare::new(0.5).unwrap());
+    fn sleep_debt_carries_over_up_to_limit() {
+        let mut duty_cycle = DutyCycle::new(CpuShare::new(0.5).unwrap());
         let second = Duration::from_secs(1);
-        assert_eq!(rest.after(second), Some(second));
-        rest.rested(Duration::ZERO);
-        assert_eq!(rest.after(second * 100), Some(LONGEST_REST));
-        rest.rested(second * 100);
-        assert_eq!(rest.after(second), None);
-        assert!(rest.after(second).is_some());
+        assert_eq!(duty_cycle.record_work(second), Some(second));
+        duty_cycle.record_sleep(Duration::ZERO);
+        assert_eq!(duty_cycle.record_work(second * 100), Some(MAX_SLEEP_DEBT));
+        duty_cycle.record_sleep(second * 100);
+        assert_eq!(duty_cycle.record_work(second), None);
+        assert!(duty_cycle.record_work(second).is_some());
     }
 
     #[test]
@@ -213,7 +213,7 @@ mod tests {
             (1, 0),
             (0x00ff_ffff, u16::MAX),
         ] {
-            let mut cursor = Cursor::new(salt, worker);
+            let mut cursor = NonceCursor::new(salt, worker);
             let first = cursor.next_header();
             cursor.counter = (1 << COUNTER_BITS) - 1;
             let last = cursor.next_header();
@@ -225,8 +225,8 @@ mod tests {
     }
 
     #[test]
-    fn every_nonce_of_a_header_is_searched_once_and_then_the_next_header() {
-        let mut cursor = Cursor::new(7, 1);
+    fn cursor_covers_each_nonce_once_per_header() {
+        let mut cursor = NonceCursor::new(7, 1);
         assert_eq!(cursor.take(5), None, "no header yet");
         let header = cursor.next_header();
         let mut chunk = 1 << 8;
@@ -241,6 +241,6 @@ mod tests {
         assert_eq!(next, 1 << 32);
         assert_eq!(cursor.take(1), None);
         assert_eq!(cursor.next_header(), header + 1);
-        assert_eq!(cursor.take(1), Some(SearchRange { first: 0, count: 1 }));
+        assert_eq!(cursor.take(1), Some(NonceRange { first: 0, count: 1 }));
     }
 }

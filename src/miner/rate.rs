@@ -7,11 +7,11 @@ const TIME_CONSTANT: Duration = Duration::from_secs(10);
 
 /// An exponential moving average of a rate.
 #[derive(Debug, Default)]
-pub(super) struct MovingRate {
+pub(super) struct HashRateAverage {
     per_second: Option<f64>,
 }
 
-impl MovingRate {
+impl HashRateAverage {
     /// Adds a sample of `count` hashes over `elapsed` and returns the new average per second.
     pub(super) fn add(&mut self, count: u64, elapsed: Duration) -> f64 {
         let seconds = elapsed.as_secs_f64();
@@ -38,8 +38,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_sample_stands_and_later_ones_are_smoothed() {
-        let mut rate = MovingRate::default();
+    fn average_starts_at_first_sample_then_smooths() {
+        let mut rate = HashRateAverage::default();
         let second = Duration::from_secs(1);
         assert_eq!(rate.add(1000, second), 1000.0);
         let next = rate.add(2000, second);

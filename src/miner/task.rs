@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-use super::board::Board;
-use super::building::{Building, Reasons, adds_nothing, empty_template, is_slow};
+use super::shared_work::SharedWork;
+use super::pending_template::{PendingTemplate, ErrorLog, is_redundant, empty_template, is_slow_block};
 use super::config::MinerConfig;
 use super::handle::MinerHandle;
-use super::rate::MovingRate;
+use super::hash_rate::HashRateAverage;
 use super::template::{Template, TemplateError};
 use super::workers::{self, Report};
 use crate::chain::{BlockAccepted, ChainHandle, Clock, EventReader};
@@ -28,7 +28,7 @@ use crate::mempool::MempoolHandle;
 use crate::primitives::{BlockHash, BlockHeader, PubkeyHash};
 
 /// Interval at which the mempool and the clock are polled.
-const REFRESH: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A fatal miner failure. The node must shut down.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +66,7 @@ impl MinerTask {
 }
 
 /// Stops the mining threads when the controller thread exits, even by a panic.
-struct StopOnDrop(Arc<Board>);
+struct StopOnDrop(Arc<SharedWork>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {
@@ -88,19 +88,19 @@ pub fn spawn(
     clock: Clock,
 ) -> std::io::Result<(MinerHandle, MinerTask)> {
     let threads = config.threads.get().get();
-    let board = Arc::new(Board::new(config.enabled));
+    let shared = Arc::new(SharedWork::new(config.enabled));
     let wake = Arc::new(Notify::new());
     let (alive, ended) = oneshot::channel::<()>();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()?;
-    let stop = StopOnDrop(Arc::clone(&board));
+    let stop = StopOnDrop(Arc::clone(&shared));
     // Capacity for one solved block and one exit report per thread.
     let (sender, reports) = mpsc::channel(2 * threads);
     let salt = getrandom::u32().map_err(std::io::Error::other)?;
     let workers = (0..=u16::MAX)
         .take(threads)
-        .map(|index| workers::start(index, salt, &config, Arc::clone(&board), sender.clone()))
+        .map(|index| workers::start(index, salt, &config, Arc::clone(&shared), sender.clone()))
         .collect::<std::io::Result<Vec<_>>>()?;
     let controller = Controller {
         events: chain.events().subscribe(),
@@ -109,15 +109,15 @@ pub fn spawn(
         chain,
         clock,
         payout: config.payout,
-        board: Arc::clone(&board),
+        shared: Arc::clone(&shared),
         wake: Arc::clone(&wake),
         current: None,
-        building: None,
-        distrusted: None,
-        parent_of_own: None,
-        reasons: Reasons::default(),
-        rate: MovingRate::default(),
-        counted: (Instant::now(), 0),
+        pending: None,
+        rejected_tip: None,
+        last_mined_parent: None,
+        error_log: ErrorLog::default(),
+        rate: HashRateAverage::default(),
+        last_sample: (Instant::now(), 0),
     };
     let thread = thread::Builder::new().name("miner".into()).spawn(move || {
         let _alive = alive;
@@ -140,7 +140,7 @@ pub fn spawn(
     Ok((
         MinerHandle {
             config,
-            board,
+            shared,
             wake,
         },
         MinerTask { thread, ended },
@@ -153,26 +153,26 @@ struct Controller {
     mempool_changed: watch::Receiver<u64>,
     clock: Clock,
     payout: Option<PubkeyHash>,
-    board: Arc<Board>,
+    shared: Arc<SharedWork>,
     wake: Arc<Notify>,
     events: EventReader,
     current: Option<Arc<Template>>,
     /// The next template, while the mempool selects its transactions.
-    building: Option<Building>,
+    pending: Option<PendingTemplate>,
     /// Tip on which a mined block with mempool transactions was rejected. That indicates a bug;
     /// mining continues on this tip with empty blocks.
-    distrusted: Option<BlockHash>,
+    rejected_tip: Option<BlockHash>,
     /// Parent of this miner's most recent block that became the tip.
-    parent_of_own: Option<BlockHash>,
-    reasons: Reasons,
-    rate: MovingRate,
+    last_mined_parent: Option<BlockHash>,
+    error_log: ErrorLog,
+    rate: HashRateAverage,
     /// Time and total hash count of the last hash rate sample.
-    counted: (Instant, u64),
+    last_sample: (Instant, u64),
 }
 
 impl Controller {
     async fn run(mut self, mut reports: mpsc::Receiver<Report>) -> Result<(), MinerError> {
-        let mut ticks = tokio::time::interval(REFRESH);
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // `is_closed` would not do: it is already true while the last reports are still queued.
         let mut reporting = true;
@@ -182,7 +182,7 @@ impl Controller {
                     Some(Report::Solved { template, extra_nonce, header }) => {
                         self.on_solved(&template, extra_nonce, header).await;
                     }
-                    Some(Report::Ended) if !self.board.is_stopped() => return Err(MinerError::WorkerPanicked),
+                    Some(Report::Ended) if !self.shared.is_stopped() => return Err(MinerError::WorkerPanicked),
                     Some(Report::Ended) => {}
                     // All mining threads have exited.
                     None => reporting = false,
@@ -190,30 +190,30 @@ impl Controller {
                 // Any event, or a lag, is only a wakeup: the tip is read from the chain.
                 _ = self.events.next() => {
                     while self.events.try_next().is_some() {}
-                    self.follow();
+                    self.sync_to_tip();
                 }
-                template = Building::finish(&mut self.building) => self.fill(template),
+                template = PendingTemplate::finish(&mut self.pending) => self.on_template(template),
                 _ = ticks.tick() => {
-                    self.count();
+                    self.sample_hash_rate();
                     self.refresh();
                 }
                 () = self.wake.notified() => {
-                    if self.board.is_stopped() {
+                    if self.shared.is_stopped() {
                         return Ok(());
                     }
-                    self.count();
-                    self.begin();
+                    self.sample_hash_rate();
+                    self.request_template();
                 }
             }
         }
     }
 
     /// Starts a template for the tip, unless one is already published or pending.
-    fn follow(&mut self) {
+    fn sync_to_tip(&mut self) {
         let tip = self.chain.reader().tip().hash;
-        let building = self.building.as_ref();
-        if !self.has_work_for(&tip) && !building.is_some_and(|building| building.is_for(&tip)) {
-            self.begin();
+        let pending = self.pending.as_ref();
+        if !self.has_work_for(&tip) && !pending.is_some_and(|pending| pending.is_for(&tip)) {
+            self.request_template();
         }
     }
 
@@ -224,24 +224,24 @@ impl Controller {
 
     /// Requests a new template from the mempool. If blocks are slow and the tip has no template
     /// yet, publishes an empty one in the meantime.
-    fn begin(&mut self) {
-        let Some(payout) = self.payout.filter(|_| self.board.is_enabled()) else {
-            (self.current, self.building) = (None, None);
+    fn request_template(&mut self) {
+        let Some(payout) = self.payout.filter(|_| self.shared.is_enabled()) else {
+            (self.current, self.pending) = (None, None);
             return;
         };
         self.mempool_changed.mark_unchanged();
         let reader = self.chain.reader();
         let (tip, now) = (reader.tip().hash, (self.clock)());
-        self.building = (self.distrusted != Some(tip))
-            .then(|| Building::begin(reader, &self.mempool, payout, now));
-        if self.building.is_some() && self.has_work_for(&tip) {
+        self.pending = (self.rejected_tip != Some(tip))
+            .then(|| PendingTemplate::request(reader, &self.mempool, payout, now));
+        if self.pending.is_some() && self.has_work_for(&tip) {
             return;
         }
         match empty_template(reader, payout, now) {
             Ok(empty) => {
-                let rate = f64::from_bits(self.board.rate.load(Ordering::Relaxed));
-                if self.building.is_none() || is_slow(&empty, rate) {
-                    self.post(empty);
+                let rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
+                if self.pending.is_none() || is_slow_block(&empty, rate) {
+                    self.publish(empty);
                 }
             }
             Err(error) => self.fail(&error),
@@ -249,49 +249,49 @@ impl Controller {
     }
 
     /// Handles the result of the mempool's transaction selection.
-    fn fill(&mut self, template: Result<Template, TemplateError>) {
+    fn on_template(&mut self, template: Result<Template, TemplateError>) {
         match template {
-            Ok(full) if full.parent() != self.chain.reader().tip().hash => self.follow(),
-            Ok(full) if adds_nothing(&full, self.current.as_deref()) => {}
-            Ok(full) => self.post(full),
+            Ok(full) if full.parent() != self.chain.reader().tip().hash => self.sync_to_tip(),
+            Ok(full) if is_redundant(&full, self.current.as_deref()) => {}
+            Ok(full) => self.publish(full),
             Err(error) => self.fail(&error),
         }
     }
 
     /// Refreshes the template if the mempool or the time has changed.
     fn refresh(&mut self) {
-        self.follow();
+        self.sync_to_tip();
         let tip = self.chain.reader().tip().hash;
         let Some(current) = self.current.as_ref().filter(|_| self.has_work_for(&tip)) else {
             return;
         };
         let now = (self.clock)();
-        if current.is_out_of_time(self.chain.reader().spec(), now) {
+        if current.needs_time_update(self.chain.reader().spec(), now) {
             match current.at_time(self.chain.reader().spec(), now) {
-                Ok(template) => self.post(template),
+                Ok(template) => self.publish(template),
                 Err(error) => return self.fail(&error),
             }
         }
-        if self.building.is_none() && self.mempool_changed.has_changed().unwrap_or(false) {
-            self.begin();
+        if self.pending.is_none() && self.mempool_changed.has_changed().unwrap_or(false) {
+            self.request_template();
         }
     }
 
-    fn post(&mut self, template: Template) {
+    fn publish(&mut self, template: Template) {
         let template = Arc::new(template);
         self.current = Some(Arc::clone(&template));
-        self.board.post(template);
+        self.shared.publish(template);
     }
 
     /// Logs a template error and withdraws the outdated work. The next tick retries.
     fn fail(&mut self, error: &TemplateError) {
-        self.reasons.tell(error, "the CPU miner");
-        self.give_up();
+        self.error_log.log_once(error, "the CPU miner");
+        self.withdraw_work();
     }
 
-    fn give_up(&mut self) {
-        (self.current, self.building) = (None, None);
-        self.board.clear();
+    fn withdraw_work(&mut self) {
+        (self.current, self.pending) = (None, None);
+        self.shared.clear();
     }
 
     /// Submits a solved block to the chain.
@@ -304,52 +304,52 @@ impl Controller {
     /// a busy loop.
     async fn on_solved(&mut self, template: &Template, extra_nonce: u64, header: BlockHeader) {
         let parent = template.parent();
-        if self.parent_of_own == Some(parent) && parent != self.chain.reader().tip().hash {
-            return self.on_late(template);
+        if self.last_mined_parent == Some(parent) && parent != self.chain.reader().tip().hash {
+            return self.on_stale(template);
         }
         let block = template.block(extra_nonce, header);
         let hash = block.hash();
         match self.chain.submit_block(block).await {
             Ok(BlockAccepted::NewTip { height }) => {
-                self.parent_of_own = Some(parent);
-                self.board.blocks_found.fetch_add(1, Ordering::Relaxed);
+                self.last_mined_parent = Some(parent);
+                self.shared.blocks_found.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(height, %hash, reward = %template.reward(), "mined a block");
-                self.begin();
+                self.request_template();
             }
-            Ok(BlockAccepted::SideBranch { .. }) => self.on_late(template),
-            Ok(BlockAccepted::AlreadyKnown) => self.begin(),
-            Err(_) if parent != self.chain.reader().tip().hash => self.on_late(template),
+            Ok(BlockAccepted::SideBranch { .. }) => self.on_stale(template),
+            Ok(BlockAccepted::AlreadyKnown) => self.request_template(),
+            Err(_) if parent != self.chain.reader().tip().hash => self.on_stale(template),
             Err(error) if error.blames_block() => {
                 tracing::error!(%error, %hash, "mined block was rejected as invalid; mining empty blocks until the tip changes");
-                self.distrusted = Some(parent);
-                self.give_up();
+                self.rejected_tip = Some(parent);
+                self.withdraw_work();
             }
             Err(error) => {
                 // The chain writer thread reports its own failure to the node.
                 tracing::debug!(%error, "cannot submit mined block");
-                self.give_up();
+                self.withdraw_work();
             }
         }
     }
 
     /// Counts a mined block whose parent is no longer the tip.
-    fn on_late(&mut self, template: &Template) {
-        self.board.stale_blocks.fetch_add(1, Ordering::Relaxed);
+    fn on_stale(&mut self, template: &Template) {
+        self.shared.stale_blocks.fetch_add(1, Ordering::Relaxed);
         tracing::info!(height = template.height(), "mined a stale block");
-        self.follow();
+        self.sync_to_tip();
     }
 
     /// Adds the hashes computed since the last sample to the moving average.
-    fn count(&mut self) {
+    fn sample_hash_rate(&mut self) {
         let now = Instant::now();
-        let hashes = self.board.hashes.load(Ordering::Relaxed);
-        let (since, before) = std::mem::replace(&mut self.counted, (now, hashes));
+        let hashes = self.shared.hashes.load(Ordering::Relaxed);
+        let (since, before) = std::mem::replace(&mut self.last_sample, (now, hashes));
         let rate = if self.current.is_some() || hashes > before {
             self.rate.add(hashes - before, now.duration_since(since))
         } else {
             self.rate.reset();
             0.0
         };
-        self.board.rate.store(rate.to_bits(), Ordering::Relaxed);
+        self.shared.rate.store(rate.to_bits(), Ordering::Relaxed);
     }
 }

@@ -22,7 +22,7 @@ use crate::primitives::{
 const MAX_COUNT_LEN: u64 = 9;
 /// Maximum number of attempts to get a mempool selection that was validated against the current
 /// tip.
-const TIP_TRIES: u32 = 3;
+const MAX_SELECTION_ATTEMPTS: u32 = 3;
 
 /// A failure to build a block template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -111,7 +111,7 @@ impl Template {
     }
 
     /// Returns whether the timestamp is earlier than `now` or exceeds the future time limit.
-    pub fn is_out_of_time(&self, spec: &ChainSpec, now: u64) -> bool {
+    pub fn needs_time_update(&self, spec: &ChainSpec, now: u64) -> bool {
         now > self.time.into() || self.is_ahead(spec, now)
     }
 
@@ -269,16 +269,16 @@ fn hash_pair(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
 
 /// Block space reserved for the coinbase, in bytes and sigops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CoinbaseRoom {
+pub struct CoinbaseReserve {
     bytes: u64,
     sigops: u64,
 }
 
-impl CoinbaseRoom {
+impl CoinbaseReserve {
     /// Reserve for a coinbase built by external software such as a pool, which may have many
     /// outputs. Matches Bitcoin Core's `DEFAULT_BLOCK_RESERVED_WEIGHT` and its 400 sigop cost, both
     /// divided by the witness scale factor of 4.
-    pub const FOREIGN: Self = Self {
+    pub const EXTERNAL: Self = Self {
         bytes: 2000,
         sigops: 100,
     };
@@ -294,7 +294,7 @@ impl CoinbaseRoom {
     }
 
     /// Returns the bytes and sigops that remain in a block for other transactions.
-    fn left(self, spec: &ChainSpec) -> (u64, u64) {
+    fn remaining(self, spec: &ChainSpec) -> (u64, u64) {
         let frame = HEADER_LEN as u64 + MAX_COUNT_LEN + self.bytes;
         let bytes = u64::from(spec.max_block_size).saturating_sub(frame);
         let sigops = u64::from(spec.max_block_sigops).saturating_sub(self.sigops);
@@ -315,10 +315,10 @@ pub async fn build_template(
     let mut parent = chain.parent_context();
     let mut transactions = Vec::new();
     if let Some(mempool) = mempool {
-        for _ in 0..TIP_TRIES {
-            let (bytes, sigops) = CoinbaseRoom::own(parent.height + 1).left(chain.spec());
-            let answer = mempool.template(bytes, sigops).await;
-            if let Some(found) = matching(answer, &parent)? {
+        for _ in 0..MAX_SELECTION_ATTEMPTS {
+            let (bytes, sigops) = CoinbaseReserve::own(parent.height + 1).remaining(chain.spec());
+            let selection = mempool.template(bytes, sigops).await;
+            if let Some(found) = transactions_for_parent(selection, &parent)? {
                 transactions = found;
                 break;
             }
@@ -340,28 +340,28 @@ pub fn build_template_blocking(
 ) -> Result<Template, TemplateError> {
     // If the tip advances meanwhile, the height push may grow by one byte. The reserve for the
     // transaction count has spare bytes to cover that.
-    let room = CoinbaseRoom::own(chain.tip().height + 1);
-    build_roomy_template_blocking(chain, mempool, payout, now, room)
+    let reserve = CoinbaseReserve::own(chain.tip().height + 1);
+    build_template_with_reserve_blocking(chain, mempool, payout, now, reserve)
 }
 
 /// Like [`build_template_blocking`], with a custom coinbase reserve.
 ///
 /// # Errors
 /// See [`TemplateError`].
-pub fn build_roomy_template_blocking(
+pub fn build_template_with_reserve_blocking(
     chain: &ChainReader,
     mempool: Option<&MempoolHandle>,
     payout: PubkeyHash,
     now: u64,
-    room: CoinbaseRoom,
+    reserve: CoinbaseReserve,
 ) -> Result<Template, TemplateError> {
     let mut parent = chain.parent_context();
     let mut transactions = Vec::new();
     if let Some(mempool) = mempool {
-        let (bytes, sigops) = room.left(chain.spec());
-        for _ in 0..TIP_TRIES {
-            let answer = mempool.template_blocking(bytes, sigops);
-            if let Some(found) = matching(answer, &parent)? {
+        let (bytes, sigops) = reserve.remaining(chain.spec());
+        for _ in 0..MAX_SELECTION_ATTEMPTS {
+            let selection = mempool.template_blocking(bytes, sigops);
+            if let Some(found) = transactions_for_parent(selection, &parent)? {
                 transactions = found;
                 break;
             }
@@ -374,10 +374,10 @@ pub fn build_roomy_template_blocking(
 /// Returns the selected transactions if they were validated against `parent`. A selection for
 /// another tip could make the block invalid; if the tip keeps changing, callers fall back to an
 /// empty block.
-fn matching(
-    answer: Option<TemplateTransactions>,
+fn transactions_for_parent(
+    selection: Option<TemplateTransactions>,
     parent: &ParentContext,
 ) -> Result<Option<Vec<TemplateTx>>, TemplateError> {
-    let answer = answer.ok_or(TemplateError::MempoolStopped)?;
-    Ok((answer.tip == parent.hash).then_some(answer.transactions))
+    let selection = selection.ok_or(TemplateError::MempoolStopped)?;
+    Ok((selection.tip == parent.hash).then_some(selection.transactions))
 }

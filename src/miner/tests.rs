@@ -16,7 +16,7 @@ use crate::consensus::ChainSpec;
 use crate::primitives::{BlockHash, COIN, Encode, OutPoint, Transaction};
 
 #[test]
-fn generated_blocks_take_what_waits_and_its_fees() {
+fn generated_blocks_include_mempool_transactions_and_fees() {
     let node = Node::new();
     let blocks = node.generate(2);
     let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
@@ -28,8 +28,8 @@ fn generated_blocks_take_what_waits_and_its_fees() {
         }],
         &[(3, 47 * COIN)],
     );
-    node.take(&parent);
-    node.take(&child);
+    node.submit_tx(&parent);
+    node.submit_tx(&child);
     let found = node.generate(3);
     assert_eq!(found[0].transactions[1..], [parent, child]);
     assert_eq!(found[0].transactions[0].outputs[0].value.0, 53 * COIN);
@@ -66,7 +66,7 @@ fn b26_templates_fill_a_block_and_stay_within_its_limits() {
         let blocks = node.generate(21);
         for block in &blocks[..20] {
             let outputs = vec![(2, 40 * COIN / outputs as u64); outputs];
-            node.take(&pay(1, &[coinbase_coin(block)], &outputs));
+            node.submit_tx(&pay(1, &[coinbase_coin(block)], &outputs));
         }
         let mut left = 20;
         while left > 0 {
@@ -97,7 +97,7 @@ fn b26_templates_fill_a_block_and_stay_within_its_limits() {
 /// The block contains exactly the given transactions, in order, and the coinbase does not claim
 /// their fees.
 #[test]
-fn a_block_of_chosen_transactions_holds_them_alone() {
+fn generate_block_includes_only_given_transactions() {
     let node = Node::new();
     let blocks = node.generate(3);
     let [first, second, third] =
@@ -110,8 +110,8 @@ fn a_block_of_chosen_transactions_holds_them_alone() {
         }],
         &[(3, 49 * COIN)],
     );
-    node.take(&first);
-    node.take(&second);
+    node.submit_tx(&first);
+    node.submit_tx(&second);
     let never = AtomicBool::new(false);
     let make = |transactions: &[&Transaction]| {
         let transactions = transactions.iter().map(|tx| Arc::new((*tx).clone()));
@@ -138,9 +138,9 @@ fn a_block_of_chosen_transactions_holds_them_alone() {
     assert_eq!(coinbase.value.0, 50 * COIN);
     assert_eq!(coinbase.script_pubkey.as_p2pkh(), Some(key_hash(5)));
 
-    let refused = make(&[&child, &second]).unwrap_err();
-    let GenerateError::Proposal { reason, .. } = &refused else {
-        panic!("{refused}")
+    let error = make(&[&child, &second]).unwrap_err();
+    let GenerateError::Proposal { reason, .. } = &error else {
+        panic!("{error}")
     };
     assert_eq!(*reason, "bad-txns-inputs-missingorspent");
     assert_eq!(node.chain.reader().tip(), before);
@@ -154,7 +154,7 @@ fn a_block_of_chosen_transactions_holds_them_alone() {
 
 /// Returns a node with a future time limit of 20 s, which allows about 120 blocks in a row without
 /// backdating.
-fn impatient() -> Node {
+fn short_drift_node() -> Node {
     Node::with_spec(ChainSpec {
         name: "unit".into(),
         max_future_drift: 20,
@@ -163,26 +163,26 @@ fn impatient() -> Node {
 }
 
 /// Generates up to `count` blocks, announcing that `more` will follow.
-fn generate_within(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
-    let wanted = Wanted {
+fn generate_batch(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
+    let options = GenerateOptions {
         payout: key_hash(1),
         count,
         more,
         tries: u64::MAX,
     };
     let never = AtomicBool::new(false);
-    generate_within_blocking(node.chain.handle(), None, &wanted, &node.clock, &never)
+    generate_with_options_blocking(node.chain.handle(), None, &options, &node.clock, &never)
 }
 
 // Every six blocks advance the median time past by one second. Without backdating, `quarry mine
 // 50000` would hit the future time limit.
 #[test]
-fn many_blocks_at_once_end_in_the_present() {
-    let node = impatient();
+fn large_batch_is_backdated_to_end_at_current_time() {
+    let node = short_drift_node();
     let now = (node.clock)();
     // Generate in batches, as `quarry mine` does.
-    assert_eq!(generate_within(&node, 300, 700).unwrap().len(), 300);
-    assert_eq!(generate_within(&node, 700, 0).unwrap().len(), 700);
+    assert_eq!(generate_batch(&node, 300, 700).unwrap().len(), 300);
+    assert_eq!(generate_batch(&node, 700, 0).unwrap().len(), 700);
     let reader = node.chain.reader();
     let time = |height| {
         let hash = reader.hash_at(height).unwrap();
@@ -193,22 +193,22 @@ fn many_blocks_at_once_end_in_the_present() {
 
     // Backdating is no longer possible. The first call returns as many blocks as it can, and only
     // the next call fails.
-    let found = generate_within(&node, 1000, 0).unwrap().len();
+    let found = generate_batch(&node, 1000, 0).unwrap().len();
     assert!((95..=120).contains(&found), "{found}");
-    let refused = generate_within(&node, 1000, 0).unwrap_err();
+    let error = generate_batch(&node, 1000, 0).unwrap_err();
     assert!(matches!(
-        refused,
+        error,
         GenerateError::Template(TemplateError::Early { .. })
     ));
     node.chain.clock.fetch_add(10, Ordering::Relaxed);
-    assert_eq!(generate_within(&node, 1000, 0).unwrap().len(), 60);
+    assert_eq!(generate_batch(&node, 1000, 0).unwrap().len(), 60);
 }
 
 // Only a batch's final block triggers an fsync, so a batch that ends early needs an explicit one.
 #[test]
-fn what_was_found_before_the_nonces_were_used_up_is_on_the_disk() {
+fn blocks_are_synced_when_nonce_limit_ends_batch() {
     let chain = TestChain::new().syncing();
-    let wanted = Wanted {
+    let options = GenerateOptions {
         payout: key_hash(1),
         count: 1000,
         more: 0,
@@ -216,7 +216,7 @@ fn what_was_found_before_the_nonces_were_used_up_is_on_the_disk() {
     };
     let never = AtomicBool::new(false);
     let clock = chain.as_clock();
-    let found = generate_within_blocking(chain.handle(), None, &wanted, &clock, &never);
+    let found = generate_with_options_blocking(chain.handle(), None, &options, &clock, &never);
     assert!((1..=50).contains(&found.unwrap().len()));
     assert!(!chain.handle().has_unsynced_blocking());
 }

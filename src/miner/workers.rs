@@ -11,10 +11,10 @@ use std::time::Instant;
 
 use tokio::sync::mpsc;
 
-use super::board::{Board, Work};
+use super::shared_work::{SharedWork, Work};
 use super::config::MinerConfig;
-use super::pace::{Chunk, Cursor, Rest};
-use super::search::{HASHES_PER_NONCE, Kernel, Search};
+use super::duty_cycle::{ChunkSize, NonceCursor, DutyCycle};
+use super::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
 use super::template::Template;
 use crate::os::threads::yield_to_others;
 use crate::primitives::BlockHeader;
@@ -33,9 +33,9 @@ pub(super) enum Report {
 }
 
 /// Sends [`Report::Ended`] when dropped, including during a panic.
-struct EndReport(mpsc::Sender<Report>);
+struct ExitGuard(mpsc::Sender<Report>);
 
-impl Drop for EndReport {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         // A send error means that the controller has already exited.
         let _ = self.0.blocking_send(Report::Ended);
@@ -47,32 +47,32 @@ pub(super) fn start(
     index: u16,
     salt: u32,
     config: &MinerConfig,
-    board: Arc<Board>,
+    shared: Arc<SharedWork>,
     reports: mpsc::Sender<Report>,
 ) -> std::io::Result<JoinHandle<()>> {
     let (kernel, niceness) = (config.kernel, config.niceness);
-    let rest = Rest::new(config.share);
+    let duty_cycle = DutyCycle::new(config.share);
     thread::Builder::new()
         .name(format!("miner-{index}"))
         .spawn(move || {
-            let end = EndReport(reports);
+            let end = ExitGuard(reports);
             yield_to_others(niceness.get());
             let kernel = kernel.unwrap_or_else(Kernel::fastest);
             run(
-                &board,
-                Searcher::new(kernel, rest, Cursor::new(salt, index)),
+                &shared,
+                Worker::new(kernel, duty_cycle, NonceCursor::new(salt, index)),
                 &end.0,
             );
         })
 }
 
-fn run(board: &Board, mut searcher: Searcher, reports: &mpsc::Sender<Report>) {
+fn run(shared: &SharedWork, mut worker: Worker, reports: &mpsc::Sender<Report>) {
     let mut seen = None;
-    while let Some(work) = board.wait(seen) {
+    while let Some(work) = shared.wait(seen) {
         seen = Some(work.generation);
-        board.searching.fetch_add(1, Ordering::Relaxed);
-        let found = searcher.search(board, &work);
-        board.searching.fetch_sub(1, Ordering::Relaxed);
+        shared.active_threads.fetch_add(1, Ordering::Relaxed);
+        let found = worker.mine(shared, &work);
+        shared.active_threads.fetch_sub(1, Ordering::Relaxed);
         if let Some((extra_nonce, header)) = found {
             let report = Report::Solved {
                 template: work.template,
@@ -87,50 +87,50 @@ fn run(board: &Board, mut searcher: Searcher, reports: &mpsc::Sender<Report>) {
 }
 
 /// State that a mining thread keeps across templates.
-pub(super) struct Searcher {
+pub(super) struct Worker {
     kernel: Kernel,
-    chunk: Chunk,
-    rest: Rest,
-    cursor: Cursor,
+    chunk: ChunkSize,
+    duty_cycle: DutyCycle,
+    cursor: NonceCursor,
 }
 
-impl Searcher {
-    pub(super) const fn new(kernel: Kernel, rest: Rest, cursor: Cursor) -> Self {
+impl Worker {
+    pub(super) const fn new(kernel: Kernel, duty_cycle: DutyCycle, cursor: NonceCursor) -> Self {
         Self {
             kernel,
-            chunk: Chunk::new(),
-            rest,
+            chunk: ChunkSize::new(),
+            duty_cycle,
             cursor,
         }
     }
 
     /// Mines `work` until it is solved or superseded. Returns the solution's extra nonce and
     /// header.
-    pub(super) fn search(&mut self, board: &Board, work: &Work) -> Option<(u64, BlockHeader)> {
+    pub(super) fn mine(&mut self, shared: &SharedWork, work: &Work) -> Option<(u64, BlockHeader)> {
         let template = &work.template;
         loop {
             let extra_nonce = self.cursor.next_header();
             let header = template.header(extra_nonce);
-            let search = Search::with_kernel(&header, template.target(), self.kernel);
+            let scanner = NonceScanner::with_kernel(&header, template.target(), self.kernel);
             while let Some(range) = self.cursor.take(self.chunk.count()) {
-                if !board.is_current(work.generation) {
+                if !shared.is_current(work.generation) {
                     return None;
                 }
                 let begin = Instant::now();
-                let found = search.run(range);
+                let found = scanner.run(range);
                 let took = begin.elapsed();
                 let hashes = u64::from(range.tried(found.as_ref())) * HASHES_PER_NONCE;
-                board.hashes.fetch_add(hashes, Ordering::Relaxed);
+                shared.hashes.fetch_add(hashes, Ordering::Relaxed);
                 if let Some(header) = found {
                     return Some((extra_nonce, header));
                 }
                 if range.count == self.chunk.count() {
-                    self.chunk.learn(took);
+                    self.chunk.adapt(took);
                 }
-                if let Some(rest) = self.rest.after(took) {
+                if let Some(duration) = self.duty_cycle.record_work(took) {
                     let begin = Instant::now();
-                    board.rest(work.generation, rest);
-                    self.rest.rested(begin.elapsed());
+                    shared.sleep(work.generation, duration);
+                    self.duty_cycle.record_sleep(begin.elapsed());
                 }
             }
         }

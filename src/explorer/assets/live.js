@@ -2,28 +2,28 @@
 // works the same but is static.
 "use strict";
 (() => {
-  const PAUSE = 1000;
+  const REFRESH_DELAY_MS = 1000;
   // "open" fires on connecting and on each reconnect, when events may have been missed.
-  const NEWS = ["open", "tip", "reorg", "tx_added", "peer_connected", "peer_disconnected", "gap"];
+  const EVENT_NAMES = ["open", "tip", "reorg", "tx_added", "peer_connected", "peer_disconnected", "gap"];
   let timer = null;
   let events = null;
   const update = async () => {
     timer = null;
-    const answer = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
-    if (!answer || !answer.ok) return;
+    const response = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
+    if (!response || !response.ok) return;
     // DOMParser does not execute scripts.
-    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const fresh = page.querySelector("main");
     if (fresh) document.querySelector("main").replaceWith(fresh);
   };
-  const soon = () => { timer ??= setTimeout(update, PAUSE); };
+  const scheduleUpdate = () => { timer ??= setTimeout(update, REFRESH_DELAY_MS); };
   // Browsers allow six connections per server, so hidden tabs close their event stream to leave
   // connections for other pages.
-  const follow = () => {
+  const subscribe = () => {
     events?.close();
     events = document.hidden ? null : new EventSource("/events");
-    for (const name of NEWS) events?.addEventListener(name, soon);
+    for (const name of EVENT_NAMES) events?.addEventListener(name, scheduleUpdate);
   };
-  document.addEventListener("visibilitychange", follow);
-  follow();
+  document.addEventListener("visibilitychange", subscribe);
+  subscribe();
 })();

@@ -9,47 +9,47 @@ use serde::Deserialize;
 
 use super::error::{PageError, stored};
 use super::layout::{self, Page, tx_link};
-use super::spent::Opened;
+use super::spent::BlockWithUndo;
 use crate::chain::ChainReader;
 use crate::explorer::format::{count, utc};
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::mempool::AddressDelta;
 use crate::primitives::{COIN, PubkeyHash, Txid};
 
 /// Transactions per page. Each may require reading a block from disk.
-const BY_PAGE: usize = 25;
+const PAGE_SIZE: usize = 25;
 /// Maximum number of unconfirmed transactions listed.
-const WAITING: usize = 20;
+const MAX_UNCONFIRMED: usize = 20;
 
 /// `?before=HEIGHT.INDEX`: lists the transactions before the given position in the chain. A cursor
 /// allows a direct seek, whereas a page number would require reading all earlier pages.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Before {
+pub(crate) struct Before {
     #[serde(default)]
     before: Option<String>,
 }
 
 impl Before {
-    fn place(&self) -> Result<Option<(u32, u32)>, PageError> {
+    fn cursor(&self) -> Result<Option<(u32, u32)>, PageError> {
         let Some(text) = &self.before else {
             return Ok(None);
         };
         let parts = text.split_once('.');
-        let place = parts.and_then(|(height, place)| height.parse().ok().zip(place.parse().ok()));
+        let cursor = parts.and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
         let wrong = || {
             PageError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned())
         };
-        place.map(Some).ok_or_else(wrong)
+        cursor.map(Some).ok_or_else(wrong)
     }
 }
 
-pub(in crate::explorer) async fn address(
+pub(crate) async fn address(
     State(site): State<Arc<Site>>,
     Path(text): Path<String>,
     Query(paging): Query<Before>,
 ) -> Result<Html<String>, PageError> {
-    let before = paging.place()?;
+    let before = paging.cursor()?;
     let address = Address::parse(&text, site.reader().spec().address_version)
         .map_err(|error| PageError::bad_request(format!("{error}.")))?;
     site.blocking(move |site| {
@@ -58,15 +58,15 @@ pub(in crate::explorer) async fn address(
         let reader = site.reader();
         let coins = stored(reader.address_sum(&owner))?;
         // Fetch one extra entry to detect whether there is another page.
-        let mut listed = stored(reader.history_before(&owner, before, BY_PAGE + 1))?;
-        let has_more = listed.len() > BY_PAGE;
-        listed.truncate(BY_PAGE);
-        let rows = movements(reader, owner, &listed)?;
+        let mut listed = stored(reader.history_before(&owner, before, PAGE_SIZE + 1))?;
+        let has_more = listed.len() > PAGE_SIZE;
+        listed.truncate(PAGE_SIZE);
+        let rows = balance_changes(reader, owner, &listed)?;
         let path = format!("/address/{address}");
         let body = html! {
             h1 { "Address" }
-            (facts(&address, coins, &delta))
-            (waiting(&delta.txids))
+            (summary(&address, coins, &delta))
+            (unconfirmed(&delta.txids))
             h2 { "Transactions" }
             @if listed.is_empty() {
                 p.soft { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
@@ -89,8 +89,8 @@ pub(in crate::explorer) async fn address(
                     @if before.is_some() {
                         a href=(path) { "← newest" }
                     }
-                    @if let Some((height, place, _)) = listed.last().filter(|_| has_more) {
-                        a href={ (path) "?before=" (height) "." (place) } { "older →" }
+                    @if let Some((height, index, _)) = listed.last().filter(|_| has_more) {
+                        a href={ (path) "?before=" (height) "." (index) } { "older →" }
                     }
                 }
             }
@@ -107,7 +107,7 @@ pub(in crate::explorer) async fn address(
 }
 
 /// A confirmed transaction's effect on an address's balance, in satoshis.
-struct Movement {
+struct BalanceChange {
     height: u32,
     time: u32,
     txid: Txid,
@@ -115,7 +115,7 @@ struct Movement {
     spent: u128,
 }
 
-impl Movement {
+impl BalanceChange {
     /// Returns the sign to display before the net amount.
     const fn sign(&self) -> &'static str {
         if self.received < self.spent {
@@ -128,45 +128,45 @@ impl Movement {
 
 /// Computes each listed transaction's effect on `owner`. Skips transactions whose block has just
 /// been disconnected.
-fn movements(
+fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,
     listed: &[(u32, u32, Txid)],
-) -> Result<Vec<Movement>, PageError> {
-    let mut movements = Vec::with_capacity(listed.len());
+) -> Result<Vec<BalanceChange>, PageError> {
+    let mut balance_changes = Vec::with_capacity(listed.len());
     // Entries of the same block are adjacent, so each block is read once.
     for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {
         let Some((height, ..)) = rows.first() else {
             continue;
         };
         let hash = reader.hash_at(*height);
-        let opened = hash.map(|hash| Opened::read(reader, &hash)).transpose()?;
-        let Some(opened) = opened.flatten() else {
+        let with_undo = hash.map(|hash| BlockWithUndo::read(reader, &hash)).transpose()?;
+        let Some(with_undo) = with_undo.flatten() else {
             continue;
         };
-        for (height, place, txid) in rows {
-            let place = usize::try_from(*place).unwrap_or(usize::MAX);
-            let tx = opened.block.transactions.get(place);
+        for (height, index, txid) in rows {
+            let index = usize::try_from(*index).unwrap_or(usize::MAX);
+            let tx = with_undo.block.transactions.get(index);
             let Some(tx) = tx.filter(|tx| tx.txid() == *txid) else {
                 continue;
             };
             let outputs = tx.outputs.iter();
             let ours = outputs.filter(|output| output.script_pubkey.as_p2pkh() == Some(owner));
-            let spent = opened.spent_by(place).iter();
+            let spent = with_undo.spent_by(index).iter();
             let spent = spent.filter(|coin| coin.pubkey_hash == owner);
-            movements.push(Movement {
+            balance_changes.push(BalanceChange {
                 height: *height,
-                time: opened.block.header.time,
+                time: with_undo.block.header.time,
                 txid: *txid,
                 received: ours.map(|output| u128::from(output.value.0)).sum(),
                 spent: spent.map(|coin| u128::from(coin.value.units())).sum(),
             });
         }
     }
-    Ok(movements)
+    Ok(balance_changes)
 }
 
-fn facts(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
+fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
     html! {
         dl {
             dt { "Address" } dd { (address) }
@@ -183,12 +183,12 @@ fn facts(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta)
     }
 }
 
-fn waiting(txids: &[Txid]) -> Markup {
+fn unconfirmed(txids: &[Txid]) -> Markup {
     html! {
         @if !txids.is_empty() {
             h2 { "Unconfirmed transactions" }
             table {
-                @for txid in txids.iter().take(WAITING) {
+                @for txid in txids.iter().take(MAX_UNCONFIRMED) {
                     tr { td { (tx_link(txid)) } }
                 }
             }

@@ -11,23 +11,23 @@ use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, pager, shown, tx_link, value};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::format::{count, readable, utc};
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::primitives::{Block, Encode, Transaction, Txid};
 
 /// Transactions per page.
-const BY_PAGE: usize = 50;
+const PAGE_SIZE: usize = 50;
 
 /// The `?page=N` query parameter, counted from 1.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Paging {
+pub(crate) struct Paging {
     #[serde(default)]
     pub(super) page: Option<usize>,
 }
 
 impl Paging {
     /// Returns the requested page number and the page count for `items` items.
-    pub(super) fn of(&self, items: usize, by_page: usize) -> Result<(usize, usize), PageError> {
-        let pages = items.div_ceil(by_page).max(1);
+    pub(super) fn of(&self, items: usize, page_size: usize) -> Result<(usize, usize), PageError> {
+        let pages = items.div_ceil(page_size).max(1);
         match self.page.unwrap_or(1) {
             page if (1..=pages).contains(&page) => Ok((page, pages)),
             page => Err(PageError::not_found(format!(
@@ -37,7 +37,7 @@ impl Paging {
     }
 }
 
-pub(in crate::explorer) async fn block(
+pub(crate) async fn block(
     State(site): State<Arc<Site>>,
     Path(id): Path<String>,
     Query(paging): Query<Paging>,
@@ -48,7 +48,7 @@ pub(in crate::explorer) async fn block(
         let block = stored(reader.block(&info.hash))?;
         let body = html! {
             h1 { "Block " (info.height) }
-            (facts(reader, &info, block.as_ref()))
+            (summary(reader, &info, block.as_ref()))
             @match &block {
                 Some(block) => (transactions(&info, block, &paging, reader.spec().address_version)?),
                 None => p.soft { "Only the header is known; the block has not been downloaded yet." },
@@ -84,13 +84,13 @@ fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, PageError> {
         .ok_or_else(|| PageError::not_found(format!("Block {hash} not found.")))
 }
 
-fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
+fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
     let HeaderInfo { header, height, .. } = info;
     let next = height
         .checked_add(1)
         .filter(|_| info.in_active_chain)
         .and_then(|next| reader.hash_at(next));
-    let place = match (info.in_active_chain, info.is_invalid) {
+    let status = match (info.in_active_chain, info.is_invalid) {
         (true, _) => "in the active chain",
         (false, false) => "on a side branch",
         (false, true) => "invalid",
@@ -99,7 +99,7 @@ fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Mark
     html! {
         dl {
             dt { "Hash" } dd { (info.hash) }
-            dt { "Status" } dd class=[info.is_invalid.then_some("bad")] { (place) }
+            dt { "Status" } dd class=[info.is_invalid.then_some("bad")] { (status) }
             @if info.in_active_chain {
                 dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
             }
@@ -131,12 +131,12 @@ fn transactions(
     paging: &Paging,
     version: u8,
 ) -> Result<Markup, PageError> {
-    let (page, pages) = paging.of(block.transactions.len(), BY_PAGE)?;
+    let (page, pages) = paging.of(block.transactions.len(), PAGE_SIZE)?;
     let listed: Vec<&Transaction> = block
         .transactions
         .iter()
-        .skip((page - 1) * BY_PAGE)
-        .take(BY_PAGE)
+        .skip((page - 1) * PAGE_SIZE)
+        .take(PAGE_SIZE)
         .collect();
     Ok(html! {
         h2 { "Transactions" }
@@ -156,10 +156,11 @@ fn transactions(
 /// Links to a transaction of this block. For a side-branch block the link includes the block hash,
 /// because the transaction may exist nowhere else.
 fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
-    match info.in_active_chain {
-        true => tx_link(txid),
-        false => html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } },
-    }
+    if info.in_active_chain {
+tx_link(txid)
+} else {
+html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } }
+}
 }
 
 /// Renders a transaction's first few outputs; the transaction page lists more.

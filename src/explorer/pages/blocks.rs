@@ -11,21 +11,21 @@ use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, short_block_link};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::format::age;
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::primitives::{Block, PubkeyHash};
 
 /// Blocks per page.
-const BY_PAGE: u32 = 50;
+const PAGE_SIZE: u32 = 50;
 
 /// `?before=HEIGHT`: lists the blocks below a height, so that a page stays the same as the chain
 /// grows.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Before {
+pub(crate) struct Before {
     #[serde(default)]
     before: Option<u32>,
 }
 
-pub(in crate::explorer) async fn blocks(
+pub(crate) async fn blocks(
     State(site): State<Arc<Site>>,
     Query(Before { before }): Query<Before>,
 ) -> Result<Html<String>, PageError> {
@@ -37,12 +37,12 @@ pub(in crate::explorer) async fn blocks(
             .min(tip);
         let body = html! {
             h1 { "Blocks" }
-            (list(site.reader(), highest, BY_PAGE)?)
+            (list(site.reader(), highest, PAGE_SIZE)?)
             nav.pages {
                 @if highest < tip {
-                    a href={ "/blocks?before=" (highest.saturating_add(BY_PAGE + 1)) } { "← newer" }
+                    a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } { "← newer" }
                 }
-                (older(highest, BY_PAGE))
+                (older(highest, PAGE_SIZE))
             }
         };
         let page = Page {

@@ -10,42 +10,42 @@ use super::layout::{self, Page};
 
 /// An HTTP error status and a message for the visitor.
 #[derive(Debug)]
-pub(in crate::explorer) struct PageError {
+pub(crate) struct PageError {
     status: StatusCode,
-    sentence: String,
+    message: String,
 }
 
 impl PageError {
     /// 400: the request is malformed.
-    pub(super) fn bad_request(sentence: impl Into<String>) -> Self {
+    pub(super) fn bad_request(message: impl Into<String>) -> Self {
         Self {
             status: StatusCode::BAD_REQUEST,
-            sentence: sentence.into(),
+            message: message.into(),
         }
     }
 
     /// 404: the requested item does not exist.
-    pub(super) fn not_found(sentence: impl Into<String>) -> Self {
+    pub(super) fn not_found(message: impl Into<String>) -> Self {
         Self {
             status: StatusCode::NOT_FOUND,
-            sentence: sentence.into(),
+            message: message.into(),
         }
     }
 
     /// 503: too many pages are being rendered concurrently.
-    pub(in crate::explorer) fn busy() -> Self {
+    pub(crate) fn busy() -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
-            sentence: "The node is busy; try again in a moment.".to_owned(),
+            message: "The node is busy; try again in a moment.".to_owned(),
         }
     }
 
     /// 500: an internal error. The details are logged and not shown to the visitor.
-    pub(in crate::explorer) fn internal(error: &impl Display) -> Self {
+    pub(crate) fn internal(error: &impl Display) -> Self {
         tracing::error!(%error, "cannot render explorer page");
         Self {
             status: StatusCode::INTERNAL_SERVER_ERROR,
-            sentence: "Internal error while reading node data; see the node's log for details."
+            message: "Internal error while reading node data; see the node's log for details."
                 .to_owned(),
         }
     }
@@ -61,7 +61,7 @@ impl IntoResponse for PageError {
         let title = self.status.canonical_reason().unwrap_or("Error");
         let body = html! {
             h1 { (title) }
-            p { (self.sentence) }
+            p { (self.message) }
         };
         let page = layout::page(
             &Page {
@@ -75,7 +75,7 @@ impl IntoResponse for PageError {
 }
 
 /// Fallback handler for unknown paths.
-pub(in crate::explorer) async fn unknown() -> PageError {
+pub(crate) async fn unknown() -> PageError {
     PageError::not_found(
         "Page not found. Use the search box to look up a height, block hash, transaction ID or address.",
     )

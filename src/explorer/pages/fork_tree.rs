@@ -139,10 +139,10 @@ impl ForkTree {
 
     /// Renders the tree as SVG.
     pub(super) fn draw(&self) -> Markup {
-        let places: HashMap<BlockHash, (u32, u32)> = self
+        let positions: HashMap<BlockHash, (u32, u32)> = self
             .nodes
             .iter()
-            .map(|node| (node.hash, self.place(node.height, node.row)))
+            .map(|node| (node.hash, self.position(node.height, node.row)))
             .collect();
         let rows = self.nodes.iter().map(|node| node.row).max().unwrap_or(0);
         let (width, height) = ((self.high - self.low + 1) * STEP, (rows + 1) * STEP + 16);
@@ -151,12 +151,12 @@ impl ForkTree {
             svg.tree viewBox={ "0 0 " (width) " " (height) } role="img" aria-label="Tree of the latest blocks" {
                 g transform={ "translate(0 " (base) ")" } {
                     @for node in &self.nodes {
-                        @if let (Some(from), Some(to)) = (places.get(&node.parent), places.get(&node.hash)) {
+                        @if let (Some(from), Some(to)) = (positions.get(&node.parent), positions.get(&node.hash)) {
                             line x1=(from.0) y1={ "-" (from.1) } x2=(to.0) y2={ "-" (to.1) } {}
                         }
                     }
                     @for node in &self.nodes {
-                        @let (x, y) = self.place(node.height, node.row);
+                        @let (x, y) = self.position(node.height, node.row);
                         a href={ "/block/" (node.hash) } {
                             title { (node.height) " " (node.hash) " (" (label(node.kind)) ")" }
                             circle class=(class(node.kind)) cx=(x) cy={ "-" (y) } r="8" {}
@@ -183,7 +183,7 @@ impl ForkTree {
 
     /// Returns a block's coordinates: x from the lowest height shown, and y upwards from the bottom
     /// row.
-    fn place(&self, height: u32, row: u32) -> (u32, u32) {
+    fn position(&self, height: u32, row: u32) -> (u32, u32) {
         ((height - self.low) * STEP + STEP / 2, row * STEP)
     }
 }

@@ -14,22 +14,22 @@ use crate::chain::Tip;
 use crate::explorer::counters::Reorg;
 use crate::explorer::format::{age, count, difficulty, hash_rate, utc};
 use crate::explorer::health::why_not_ready;
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::mempool::MempoolInfo;
 use crate::primitives::Txid;
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;
 /// Number of mempool transactions listed.
-const WAITING: usize = 10;
+const MAX_UNCONFIRMED: usize = 10;
 
-pub(in crate::explorer) async fn home(
+pub(crate) async fn home(
     State(site): State<Arc<Site>>,
 ) -> Result<Html<String>, PageError> {
     let body = site
         .blocking(|site| {
             let mempool = site.context.mempool.info_blocking();
-            let waiting = site.context.mempool.first_ids_blocking(WAITING);
+            let unconfirmed = site.context.mempool.first_ids_blocking(MAX_UNCONFIRMED);
             let tree = ForkTree::of(site.reader());
             Ok(html! {
                 (status(site, &site.reader().tip(), mempool.as_ref()))
@@ -38,7 +38,7 @@ pub(in crate::explorer) async fn home(
                 (ForkTree::legend())
                 (reorganisations(&site.counters.latest_reorgs()))
                 (recent(site)?)
-                (mempool_list(&waiting))
+                (mempool_list(&unconfirmed))
             })
         })
         .await?;
@@ -125,14 +125,14 @@ fn recent(site: &Site) -> Result<Markup, PageError> {
     })
 }
 
-fn mempool_list(waiting: &[Txid]) -> Markup {
+fn mempool_list(unconfirmed: &[Txid]) -> Markup {
     html! {
         h2 { "Mempool: next to be mined" }
-        @if waiting.is_empty() {
+        @if unconfirmed.is_empty() {
             p.soft { "The mempool is empty." }
         }
         table {
-            @for txid in waiting {
+            @for txid in unconfirmed {
                 tr { td { (tx_link(txid)) } }
             }
         }

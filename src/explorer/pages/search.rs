@@ -8,19 +8,19 @@ use serde::Deserialize;
 
 use super::error::PageError;
 use super::layout::shown;
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{BlockHash, Txid};
 
 /// The `?q=TEXT` query parameter.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Search {
+pub(crate) struct Search {
     #[serde(default)]
     q: String,
 }
 
 /// Handles a search. Redirect targets are built from parsed values, never from the raw query text.
-pub(in crate::explorer) async fn search(
+pub(crate) async fn search(
     State(site): State<Arc<Site>>,
     Query(Search { q }): Query<Search>,
 ) -> Result<Redirect, PageError> {

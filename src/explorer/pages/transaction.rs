@@ -12,10 +12,10 @@ use serde::Deserialize;
 
 use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, shown, tx_link, value};
-use super::spent::Opened;
+use super::spent::BlockWithUndo;
 use crate::chain::{ChainReader, TxLocation};
 use crate::explorer::format::{count, readable};
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, coins_of};
 
 /// Maximum number of inputs, and of outputs, listed. The largest transactions have thousands.
@@ -24,22 +24,22 @@ const LISTED: usize = 200;
 /// `?block=HASH`: a side-branch block to search if the transaction is in neither the mempool nor
 /// the active chain.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Beside {
+pub(crate) struct BlockHint {
     #[serde(default)]
     block: Option<BlockHash>,
 }
 
 /// A transaction with its location and spent coins.
-struct Found {
+struct TxDetails {
     tx: Transaction,
-    place: Place,
+    location: Location,
     /// The coin spent by each input, if known.
     spent: Vec<Option<Coin>>,
 }
 
 /// A transaction's location: the mempool, or a block given by hash and height.
 #[derive(Debug, Clone, Copy)]
-enum Place {
+enum Location {
     Mempool,
     Chain(BlockHash, u32),
     SideBranch(BlockHash, u32),
@@ -47,22 +47,22 @@ enum Place {
 
 /// The spend status of a transaction output.
 #[derive(Debug, Clone, Copy)]
-enum Fate {
+enum SpendStatus {
     Unspent,
     /// The output's transaction is only in a side-branch block.
-    Undone,
+    SideBranch,
     /// The output is not P2PKH and never enters the UTXO set, like the `regtest` genesis output.
-    Lost,
+    Unspendable,
     /// Spent by a confirmed transaction.
     Spent,
     /// Spent by the given mempool transaction.
-    Claimed(Txid),
+    SpentInMempool(Txid),
 }
 
-pub(in crate::explorer) async fn transaction(
+pub(crate) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<String>,
-    Query(Beside { block }): Query<Beside>,
+    Query(BlockHint { block }): Query<BlockHint>,
 ) -> Result<Html<String>, PageError> {
     let txid: Txid = txid.parse().map_err(|_| {
         PageError::bad_request(format!(
@@ -71,13 +71,13 @@ pub(in crate::explorer) async fn transaction(
         ))
     })?;
     site.blocking(move |site| {
-        let waiting = site.context.mempool.get_blocking(txid);
+        let unconfirmed = site.context.mempool.get_blocking(txid);
         let reader = site.reader();
-        let found = match waiting {
-            Some(tx) => Some(Found {
+        let found = match unconfirmed {
+            Some(tx) => Some(TxDetails {
                 spent: spent_coins(site, &tx)?,
                 tx: (*tx).clone(),
-                place: Place::Mempool,
+                location: Location::Mempool,
             }),
             None => mined(reader, &txid)?,
         };
@@ -87,8 +87,8 @@ pub(in crate::explorer) async fn transaction(
         };
         let found =
             found.ok_or_else(|| PageError::not_found(format!("Transaction {txid} not found.")))?;
-        let fates = fates(site, &txid, &found)?;
-        let body = describe(reader, &txid, &found, &fates);
+        let statuses = statuses(site, &txid, &found)?;
+        let body = describe(reader, &txid, &found, &statuses);
         Ok(layout::page(
             &Page {
                 title: "Transaction",
@@ -100,7 +100,7 @@ pub(in crate::explorer) async fn transaction(
     .await
 }
 
-fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<Found>, PageError> {
+fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<TxDetails>, PageError> {
     let Some(TxLocation {
         tx,
         block,
@@ -112,19 +112,19 @@ fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<Found>, PageError> 
     };
     let index = usize::try_from(index).unwrap_or(usize::MAX);
     let mut spent = vec![None; tx.inputs.len()];
-    if let Some(opened) = Opened::read(reader, &block)? {
-        for (place, coin) in spent.iter_mut().zip(opened.spent_by(index)) {
-            *place = Some(*coin);
+    if let Some(with_undo) = BlockWithUndo::read(reader, &block)? {
+        for (slot, coin) in spent.iter_mut().zip(with_undo.spent_by(index)) {
+            *slot = Some(*coin);
         }
     }
-    Ok(Some(Found {
+    Ok(Some(TxDetails {
         tx,
-        place: Place::Chain(block, height),
+        location: Location::Chain(block, height),
         spent,
     }))
 }
 
-fn on_side_branch(site: &Site, txid: &Txid, hash: &BlockHash) -> Result<Option<Found>, PageError> {
+fn on_side_branch(site: &Site, txid: &Txid, hash: &BlockHash) -> Result<Option<TxDetails>, PageError> {
     let reader = site.reader();
     let block = stored(reader.block(hash))?;
     let transactions = block.into_iter().flat_map(|block| block.transactions);
@@ -132,10 +132,10 @@ fn on_side_branch(site: &Site, txid: &Txid, hash: &BlockHash) -> Result<Option<F
     let (Some(tx), Some(info)) = (tx, reader.header_info(hash)) else {
         return Ok(None);
     };
-    Ok(Some(Found {
+    Ok(Some(TxDetails {
         spent: spent_coins(site, &tx)?,
         tx,
-        place: Place::SideBranch(*hash, info.height),
+        location: Location::SideBranch(*hash, info.height),
     }))
 }
 
@@ -169,44 +169,44 @@ fn outputs_of(site: &Site, txid: Txid) -> Result<HashMap<OutPoint, Coin>, PageEr
 }
 
 /// Returns the spend status of each listed output.
-fn fates(site: &Site, txid: &Txid, found: &Found) -> Result<Vec<Fate>, PageError> {
+fn statuses(site: &Site, txid: &Txid, found: &TxDetails) -> Result<Vec<SpendStatus>, PageError> {
     let listed = (0..).zip(found.tx.outputs.iter().take(LISTED));
     let outpoints: Vec<OutPoint> = listed
         .map(|(vout, _)| OutPoint { txid: *txid, vout })
         .collect();
     let coins = stored(site.reader().coins(&outpoints))?;
-    let claims = site.context.mempool.spenders_blocking(outpoints);
+    let spenders = site.context.mempool.spenders_blocking(outpoints);
     // A stopped mempool returns an empty list, so pad it with `None`.
-    let claims = claims.into_iter().chain(iter::repeat(None));
-    let outputs = found.tx.outputs.iter().zip(&coins).zip(claims);
-    let fates = outputs.map(|((output, coin), claim)| match claim {
-        _ if matches!(found.place, Place::SideBranch(..)) => Fate::Undone,
-        Some(spender) => Fate::Claimed(spender),
-        None if output.script_pubkey.as_p2pkh().is_none() => Fate::Lost,
-        None if matches!(found.place, Place::Chain(..)) && coin.is_none() => Fate::Spent,
-        None => Fate::Unspent,
+    let spenders = spenders.into_iter().chain(iter::repeat(None));
+    let outputs = found.tx.outputs.iter().zip(&coins).zip(spenders);
+    let statuses = outputs.map(|((output, coin), spender)| match spender {
+        _ if matches!(found.location, Location::SideBranch(..)) => SpendStatus::SideBranch,
+        Some(spender) => SpendStatus::SpentInMempool(spender),
+        None if output.script_pubkey.as_p2pkh().is_none() => SpendStatus::Unspendable,
+        None if matches!(found.location, Location::Chain(..)) && coin.is_none() => SpendStatus::Spent,
+        None => SpendStatus::Unspent,
     });
-    Ok(fates.collect())
+    Ok(statuses.collect())
 }
 
-fn describe(reader: &ChainReader, txid: &Txid, found: &Found, fates: &[Fate]) -> Markup {
+fn describe(reader: &ChainReader, txid: &Txid, found: &TxDetails, statuses: &[SpendStatus]) -> Markup {
     let tx = &found.tx;
     let tip = reader.tip().height;
     html! {
         h1 { "Transaction" }
         dl {
             dt { "Transaction ID" } dd { (txid) }
-            @match &found.place {
-                Place::Chain(block, height) => {
+            @match &found.location {
+                Location::Chain(block, height) => {
                     dt { "Block" } dd { (block_link(block)) }
                     @let confirmations = tip.saturating_sub(*height).saturating_add(1);
                     dt { "Height" } dd { (height) " (" (count(confirmations, "confirmation")) ")" }
                 },
-                Place::SideBranch(block, height) => {
+                Location::SideBranch(block, height) => {
                     dt { "Block" } dd { (block_link(block)) }
                     dt { "Height" } dd { (height) " (not in the active chain)" }
                 },
-                Place::Mempool => { dt { "Status" } dd { "unconfirmed (in the mempool)" } },
+                Location::Mempool => { dt { "Status" } dd { "unconfirmed (in the mempool)" } },
             }
             @if let Some(fee) = fee(found) {
                 dt { "Fee" } dd { (fee) }
@@ -216,11 +216,11 @@ fn describe(reader: &ChainReader, txid: &Txid, found: &Found, fates: &[Fate]) ->
             dt { "Lock time" } dd { (tx.lock_time) }
         }
         (inputs(found, reader.spec().address_version))
-        (outputs(tx, fates, reader.spec().address_version))
+        (outputs(tx, statuses, reader.spec().address_version))
     }
 }
 
-fn inputs(found: &Found, version: u8) -> Markup {
+fn inputs(found: &TxDetails, version: u8) -> Markup {
     let tx = &found.tx;
     html! {
         h2 { "Inputs" }
@@ -247,12 +247,12 @@ fn inputs(found: &Found, version: u8) -> Markup {
     }
 }
 
-fn outputs(tx: &Transaction, fates: &[Fate], version: u8) -> Markup {
+fn outputs(tx: &Transaction, statuses: &[SpendStatus], version: u8) -> Markup {
     html! {
         h2 { "Outputs" }
         table {
             tr { th { "Index" } th { "To" } th { "Status" } th.number { "Value" } }
-            @for (index, (output, fate)) in tx.outputs.iter().zip(fates).enumerate() {
+            @for (index, (output, status)) in tx.outputs.iter().zip(statuses).enumerate() {
                 tr {
                     td { (index) }
                     td {
@@ -262,12 +262,12 @@ fn outputs(tx: &Transaction, fates: &[Fate], version: u8) -> Markup {
                         }
                     }
                     td {
-                        @match fate {
-                            Fate::Unspent => "unspent",
-                            Fate::Undone => span.soft { "not in the active chain" },
-                            Fate::Lost => span.soft { "unspendable" },
-                            Fate::Spent => span.soft { "spent" },
-                            Fate::Claimed(spender) => { "being spent by " (tx_link(spender)) },
+                        @match status {
+                            SpendStatus::Unspent => "unspent",
+                            SpendStatus::SideBranch => span.soft { "not in the active chain" },
+                            SpendStatus::Unspendable => span.soft { "unspendable" },
+                            SpendStatus::Spent => span.soft { "spent" },
+                            SpendStatus::SpentInMempool(spender) => { "being spent by " (tx_link(spender)) },
                         }
                     }
                     td.number { (value(output.value)) }
@@ -286,7 +286,7 @@ fn rest(count: usize) -> Markup {
     }
 }
 
-fn fee(found: &Found) -> Option<Amount> {
+fn fee(found: &TxDetails) -> Option<Amount> {
     if found.tx.is_coinbase() {
         return None;
     }

@@ -11,7 +11,7 @@ use crate::primitives::{OutPoint, Txid};
 ///       \ 2' - 3' - 4'
 /// ```
 #[test]
-fn a_reorganisation_is_on_the_first_page() {
+fn home_page_lists_reorg() {
     let site = Site::new();
     assert!(site.page("/").contains("None since the node started."));
     let old = site.chain.extend(3);
@@ -29,7 +29,7 @@ fn a_reorganisation_is_on_the_first_page() {
         if page.contains("Disconnected") {
             break page;
         }
-        assert!(begin.elapsed() < PATIENCE, "{page}");
+        assert!(begin.elapsed() < TEST_TIMEOUT, "{page}");
         sleep(Duration::from_millis(10));
     };
     for part in [
@@ -69,35 +69,35 @@ fn all_blocks_are_listed_page_by_page_with_their_miners() {
     assert!(oldest.contains("href=\"/blocks?before=61\"") && !oldest.contains("older →"));
     assert_eq!(links(&site.page("/blocks?before=4294967295")).len(), 50);
     for (before, status) in [("0", 404), ("-1", 400), ("x", 400)] {
-        let answer = get(site.address, &format!("/blocks?before={before}"));
-        assert_eq!(answer.status, status, "{before}");
+        let response = get(site.address, &format!("/blocks?before={before}"));
+        assert_eq!(response.status, status, "{before}");
     }
 }
 
 /// The first output is spent in a block, the second is spent in the mempool, and the third is
 /// unspent.
 #[test]
-fn outputs_and_histories_say_where_the_money_is() {
+fn pages_show_spend_status_and_balance_changes() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let outputs = [(2, 20 * COIN), (3, 25 * COIN), (1, 5 * COIN)];
-    let payment = pay(1, &[coinbase_coin(&first)], &outputs);
-    let txid = payment.txid();
+    let funding = pay(1, &[coinbase_coin(&first)], &outputs);
+    let txid = funding.txid();
     let coin = |vout| OutPoint { txid, vout };
     let confirm = |tx| {
         let parent = site.chain.reader().tip().hash;
         let block = site.chain.block_on(parent, vec![tx], 0);
         site.chain.submit(&block).expect("a valid block");
     };
-    confirm(payment);
+    confirm(funding);
     let spend = pay(2, &[coin(0)], &[(3, 8 * COIN), (2, 12 * COIN)]);
     let spender = spend.txid();
     confirm(spend);
-    let waiting = pay(3, &[coin(1)], &[(2, 24 * COIN)]);
-    let claimer = waiting.txid();
+    let unconfirmed = pay(3, &[coin(1)], &[(2, 24 * COIN)]);
+    let claimer = unconfirmed.txid();
     site.mempool
         .handle()
-        .submit_blocking(waiting, TxSource::Local)
+        .submit_blocking(unconfirmed, TxSource::Local)
         .expect("a valid transaction");
 
     let states = |txid: &Txid| -> Vec<String> {
@@ -107,11 +107,11 @@ fn outputs_and_histories_say_where_the_money_is() {
         rows.map(|row| row.split("<td>").nth(3).expect("a state").to_owned())
             .collect()
     };
-    let told = states(&txid);
-    assert!(told[0].contains(">spent<"), "{told:?}");
+    let cells = states(&txid);
+    assert!(cells[0].contains(">spent<"), "{cells:?}");
     let link = format!("being spent by <a href=\"/tx/{claimer}\"");
-    assert!(told[1].contains(&link), "{told:?}");
-    assert!(told[2].starts_with("unspent"), "{told:?}");
+    assert!(cells[1].contains(&link), "{cells:?}");
+    assert!(cells[2].starts_with("unspent"), "{cells:?}");
     assert!(states(&claimer)[0].starts_with("unspent"));
 
     let address = Address::new(key_hash(2), 0x6f);
@@ -128,7 +128,7 @@ fn outputs_and_histories_say_where_the_money_is() {
 
 /// The fee and the input address must be derived from the parent transaction in the mempool.
 #[test]
-fn a_payment_from_one_that_waits_is_told_whole() {
+fn child_of_unconfirmed_parent_shows_fee_and_inputs() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let parent = pay(1, &[coinbase_coin(&first)], &[(2, 50 * COIN)]);
@@ -148,7 +148,7 @@ fn a_payment_from_one_that_waits_is_told_whole() {
 /// The genesis output is P2PK, as in Bitcoin, so it never enters the UTXO set. The page must not
 /// show it as spent.
 #[test]
-fn the_first_block_pays_what_nobody_can_spend() {
+fn genesis_output_is_shown_as_unspendable() {
     let site = Site::new();
     let genesis = site.chain.reader().spec().genesis_block();
     let page = site.page(&format!("/tx/{}", genesis.transactions[0].txid()));
@@ -163,7 +163,7 @@ fn the_first_block_pays_what_nobody_can_spend() {
 ///       \ 2' - 3'     3' is invalid, 2' is not
 /// ```
 #[test]
-fn each_block_of_a_branch_is_drawn_as_what_it_is() {
+fn fork_tree_shows_status_of_each_block() {
     let site = Site::new();
     let first = site.chain.extend(3)[0].hash();
     let good = site.chain.block_on(first, Vec::new(), 9);
@@ -184,7 +184,7 @@ fn each_block_of_a_branch_is_drawn_as_what_it_is() {
 /// A coin is double-spent across two branches. The losing transaction exists only in its stale
 /// block, whose page must link to it.
 #[test]
-fn a_payment_that_was_undone_is_found_by_its_block() {
+fn side_branch_transaction_is_found_via_its_block() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let paid = |payee| pay(1, &[coinbase_coin(&first)], &[(payee, 50 * COIN)]);

@@ -23,7 +23,7 @@ use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
 use crate::primitives::{COIN, Script};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Site {
     mempool: Running,
@@ -72,10 +72,10 @@ impl Site {
 
     /// Fetches a page and asserts that it has status 200 and all security headers.
     fn page(&self, path: &str) -> String {
-        let answer = get(self.address, path);
-        assert_eq!(answer.status, 200, "{path}: {answer:?}");
-        assert_safe(&answer);
-        answer.body
+        let response = get(self.address, path);
+        assert_eq!(response.status, 200, "{path}: {response:?}");
+        assert_safe(&response);
+        response.body
     }
 }
 
@@ -88,15 +88,15 @@ impl Drop for Site {
     }
 }
 
-fn assert_safe(answer: &Answer) {
+fn assert_safe(response: &Answer) {
     for part in [
         "content-security-policy: default-src 'none'",
         "x-content-type-options: nosniff",
         "referrer-policy: no-referrer",
     ] {
-        assert!(answer.head.contains(part), "{part}: {}", answer.head);
+        assert!(response.head.contains(part), "{part}: {}", response.head);
     }
-    assert!(!answer.head.contains("unsafe-inline"));
+    assert!(!response.head.contains("unsafe-inline"));
 }
 
 /// ```text
@@ -104,7 +104,7 @@ fn assert_safe(answer: &Answer) {
 ///       \ 2'
 /// ```
 #[test]
-fn every_page_shows_what_it_should() {
+fn pages_render_expected_content() {
     let site = Site::new();
     let blocks = site.chain.extend(2);
     let tx = pay(
@@ -116,7 +116,7 @@ fn every_page_shows_what_it_should() {
     site.chain.submit(&third).expect("a valid block");
     let side = site.chain.block_on(blocks[0].hash(), Vec::new(), 9);
     site.chain.submit(&side).expect("a valid block");
-    let waiting = pay(
+    let unconfirmed = pay(
         2,
         &[crate::primitives::OutPoint {
             txid: tx.txid(),
@@ -126,14 +126,14 @@ fn every_page_shows_what_it_should() {
     );
     site.mempool
         .handle()
-        .submit_blocking(waiting.clone(), TxSource::Local)
+        .submit_blocking(unconfirmed.clone(), TxSource::Local)
         .expect("a valid transaction");
 
     let home = site.page("/");
     for part in [
         third.hash().to_string(),
         side.hash().to_string(),
-        waiting.txid().to_string(),
+        unconfirmed.txid().to_string(),
         "(side branch)".into(),
     ] {
         assert!(home.contains(&part), "{part}");
@@ -150,7 +150,7 @@ fn every_page_shows_what_it_should() {
     assert!(shown.contains("(1 confirmation)") && shown.contains(">50<") && shown.contains(">20<"));
     let address = Address::new(key_hash(2), 0x6f);
     assert!(shown.contains(&address.to_string()));
-    let fee = site.page(&format!("/tx/{}", waiting.txid()));
+    let fee = site.page(&format!("/tx/{}", unconfirmed.txid()));
     assert!(fee.contains("unconfirmed (in the mempool)") && fee.contains("<dt>Fee</dt><dd>1</dd>"));
     let owner = site.page(&format!("/address/{address}"));
     assert!(
@@ -161,7 +161,7 @@ fn every_page_shows_what_it_should() {
     site.page("/style.css");
     site.page("/live.js");
 
-    for (query, place) in [
+    for (query, location) in [
         ("3", "/block/3".to_owned()),
         (
             &third.hash().to_string(),
@@ -173,16 +173,16 @@ fn every_page_shows_what_it_should() {
             format!("/address/{address}").to_ascii_lowercase(),
         ),
     ] {
-        let answer = get(site.address, &format!("/search?q={query}"));
+        let response = get(site.address, &format!("/search?q={query}"));
         assert!(
-            answer.status == 303 && answer.head.contains(&format!("location: {place}")),
-            "{answer:?}"
+            response.status == 303 && response.head.contains(&format!("location: {location}")),
+            "{response:?}"
         );
     }
 }
 
 #[test]
-fn r09_what_is_not_there_gets_a_sentence() {
+fn r09_bad_requests_get_error_pages() {
     let site = Site::new();
     for (path, status) in [
         ("/block/1", 404),
@@ -203,11 +203,11 @@ fn r09_what_is_not_there_gets_a_sentence() {
         ("/search?q=%22onload%3D", 400),
         ("/nothing", 404),
     ] {
-        let answer = get(site.address, path);
-        assert_eq!(answer.status, status, "{path}: {answer:?}");
-        assert_safe(&answer);
+        let response = get(site.address, path);
+        assert_eq!(response.status, status, "{path}: {response:?}");
+        assert_safe(&response);
         assert!(
-            !answer.body.contains("<script>") && !answer.body.contains("\"onload="),
+            !response.body.contains("<script>") && !response.body.contains("\"onload="),
             "{path}"
         );
     }
@@ -255,7 +255,7 @@ fn r08_hostile_coinbase_text_is_inert() {
 }
 
 #[test]
-fn machines_get_what_they_ask_for() {
+fn health_and_metrics_endpoints_respond() {
     let site = Site::new();
     site.chain.extend(2);
     assert_eq!(site.page("/healthy"), "healthy\n");
@@ -279,7 +279,7 @@ fn machines_get_what_they_ask_for() {
 }
 
 #[test]
-fn what_the_network_counts_is_in_the_metrics() {
+fn metrics_include_network_status() {
     let status = NetworkStatus {
         active: true,
         peers: 11,
@@ -300,8 +300,8 @@ fn what_the_network_counts_is_in_the_metrics() {
             },
         },
     };
-    let (tell, told) = watch::channel(status);
-    let site = Site::with_network(Some(told));
+    let (sender, receiver) = watch::channel(status);
+    let site = Site::with_network(Some(receiver));
     let has = |line: &str| {
         let metrics = site.page("/metrics");
         assert!(
@@ -324,7 +324,7 @@ fn what_the_network_counts_is_in_the_metrics() {
     ] {
         has(line);
     }
-    tell.send_modify(|status| status.metrics.silent_links = 3);
+    sender.send_modify(|status| status.metrics.silent_links = 3);
     has("quarry_network_silent_links_total 3");
 }
 
@@ -332,7 +332,7 @@ fn what_the_network_counts_is_in_the_metrics() {
 fn connect(site: &Site) -> TcpStream {
     let stream = TcpStream::connect(site.address).expect("the server listens");
     stream
-        .set_read_timeout(Some(PATIENCE))
+        .set_read_timeout(Some(TEST_TIMEOUT))
         .expect("a timeout above 0");
     stream
 }
@@ -349,7 +349,7 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
         let line = line.expect("the event comes in time");
         // Keep-alive comments reset the read timeout, so check the total time too.
         assert!(
-            begin.elapsed() < PATIENCE,
+            begin.elapsed() < TEST_TIMEOUT,
             "timed out waiting for event {until}"
         );
         let is_last = line == format!("event: {until}");
@@ -401,7 +401,7 @@ fn events_are_numbered_and_can_be_resumed() {
 /// Opens more connections than the server allows. Some subscribe to events; the rest are rejected
 /// and stay idle.
 #[test]
-fn followers_and_idle_connections_leave_room_for_health_checks() {
+fn subscribers_and_idle_connections_do_not_starve_health_checks() {
     allow_many_connections();
     let site = Site::new();
     let open = |_| {

@@ -9,14 +9,14 @@ use std::arch::aarch64::{
 };
 use std::arch::is_aarch64_feature_detected;
 
-use super::SearchRange;
-use super::groups::{AT_ONCE, define_scan_batches};
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::groups::{INTERLEAVE, define_scan_batches};
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 
 type Vector = uint32x4_t;
 
-type PerVersion = [Vector; AT_ONCE];
+type PerVersion = [Vector; INTERLEAVE];
 
 #[target_feature(enable = "neon,sha2")]
 #[inline]
@@ -52,7 +52,7 @@ fn next(a: Vector, b: Vector, c: Vector, d: Vector) -> Vector {
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
-    for i in 0..AT_ONCE {
+    for i in 0..INTERLEAVE {
         let abcd = x[i];
         x[i] = vsha256hq_u32(abcd, y[i], sums[i]);
         y[i] = vsha256h2q_u32(y[i], abcd, sums[i]);
@@ -78,9 +78,9 @@ pub(super) fn is_available() -> bool {
 /// # Panics
 /// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
     assert!(is_available(), "the CPU must support NEON and SHA-2");
     // SAFETY: `scan_batches` requires only the NEON and SHA-2 target features, which the assertion
     // above has checked.
-    unsafe { scan_batches(prepared, range, judge) }
+    unsafe { scan_batches(prepared, range, on_candidate) }
 }

@@ -8,8 +8,8 @@ use std::arch::x86_64::{
     _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32, _mm256_xor_si256,
 };
 
-use super::SearchRange;
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{self as scalar, HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 use super::rounds::{define_scan_batches, eight_times};
 
@@ -66,7 +66,7 @@ fn swap_bytes(words: V) -> V {
 /// Returns a vector in which each lane holds its own index.
 #[target_feature(enable = "avx2")]
 #[inline]
-fn first_lanes() -> V {
+fn lane_indices() -> V {
     _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7)
 }
 
@@ -90,9 +90,9 @@ pub(super) fn is_available() -> bool {
 /// # Panics
 /// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
     assert!(is_available(), "the CPU must support AVX2");
     // SAFETY: `scan_batches` requires only the AVX2 target feature, which the assertion above has
     // checked.
-    unsafe { scan_batches(prepared, range, judge) }
+    unsafe { scan_batches(prepared, range, on_candidate) }
 }

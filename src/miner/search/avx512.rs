@@ -9,8 +9,8 @@ use std::arch::x86_64::{
     _mm512_ternarylogic_epi32,
 };
 
-use super::SearchRange;
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{self as scalar, HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 use super::rounds::{define_scan_batches, eight_times};
 
@@ -74,7 +74,7 @@ fn splat(word: u32) -> V {
 /// Returns a vector pair in which each lane holds its own index.
 #[target_feature(enable = "avx512f,avx512bw")]
 #[inline]
-fn first_lanes() -> V {
+fn lane_indices() -> V {
     let lanes = _mm512_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
     V(lanes, _mm512_add_epi32(lanes, _mm512_set1_epi32(16)))
 }
@@ -100,9 +100,9 @@ pub(super) fn is_available() -> bool {
 /// # Panics
 /// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
     assert!(is_available(), "the CPU must support AVX-512 F and BW");
     // SAFETY: `scan_batches` requires only the AVX-512 F and BW target features, which the
     // assertion above has checked.
-    unsafe { scan_batches(prepared, range, judge) }
+    unsafe { scan_batches(prepared, range, on_candidate) }
 }

@@ -6,12 +6,12 @@
 
 use sha2::block_api::compress256;
 
-use super::SearchRange;
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, PAD, Prepared};
 
 /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
     let mut inner = [0; 64];
     let [a, b, c] = prepared.tail;
     write(&[a, b, c, 0, PAD], &mut inner);
@@ -28,11 +28,11 @@ pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_
             let mut state = INITIAL;
             compress256(&mut state, &[outer]);
             if state[7].swap_bytes() <= prepared.top {
-                judge(version.number, nonce)?;
+                on_candidate(version.number, nonce)?;
             }
         }
     }
-    Verdict::Continue(())
+    ScanFlow::Continue(())
 }
 
 /// Writes `words` in big-endian order to the start of `out`.

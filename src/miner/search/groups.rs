@@ -15,7 +15,7 @@
 //! | `top_word` | computes the final `h` from the state after 60 rounds and the next K + W sums |
 
 /// Number of header versions hashed in an interleaved batch.
-pub(super) const AT_ONCE: usize = 4;
+pub(super) const INTERLEAVE: usize = 4;
 
 /// Defines `scan_batches` and its helpers with the given attributes; see the module documentation.
 macro_rules! define_scan_batches {
@@ -30,8 +30,8 @@ macro_rules! define_scan_batches {
 
         impl Start {
             $(#[$attribute])*
-            fn new(versions: &[Version; AT_ONCE]) -> Self {
-                let zero = [vector([0; 4]); AT_ONCE];
+            fn new(versions: &[Version; INTERLEAVE]) -> Self {
+                let zero = [vector([0; 4]); INTERLEAVE];
                 let (mut states, mut midstates) = ((zero, zero), (zero, zero));
                 for (i, version) in versions.iter().enumerate() {
                     (states.0[i], states.1[i]) = packed(version.after_round_3);
@@ -73,7 +73,7 @@ macro_rules! define_scan_batches {
         $(#[$attribute])*
         #[inline]
         fn extend(a: &mut PerVersion, b: &PerVersion, c: &PerVersion, d: &PerVersion) {
-            for i in 0..AT_ONCE {
+            for i in 0..INTERLEAVE {
                 a[i] = next(a[i], b[i], c[i], d[i]);
             }
         }
@@ -108,23 +108,23 @@ macro_rules! define_scan_batches {
         /// of `inner_sums` for the same nonce word.
         $(#[$attribute])*
         #[inline]
-        fn top_words(start: &Start, nonce: u32, inner: &[Vector; 16]) -> [u32; AT_ONCE] {
+        fn top_words(start: &Start, nonce: u32, inner: &[Vector; 16]) -> [u32; INTERLEAVE] {
             let (mut x, mut y) = start.states;
             let (nonce_x, nonce_y) = packed([nonce, 0, 0, 0, nonce, 0, 0, 0]);
-            for i in 0..AT_ONCE {
+            for i in 0..INTERLEAVE {
                 x[i] = add(x[i], nonce_x);
                 y[i] = add(y[i], nonce_y);
             }
             for group in &inner[1..] {
-                rounds(&mut x, &mut y, &[*group; AT_ONCE]);
+                rounds(&mut x, &mut y, &[*group; INTERLEAVE]);
             }
 
             // Outer hash: message words 0 to 7 are the inner digest.
             let (mut a, mut b) = start.midstates;
-            let c = [vector([PAD, 0, 0, 0]); AT_ONCE];
-            let d = [vector([0, 0, 0, HASH_BITS]); AT_ONCE];
+            let c = [vector([PAD, 0, 0, 0]); INTERLEAVE];
+            let d = [vector([0, 0, 0, HASH_BITS]); INTERLEAVE];
             let initial = packed(INITIAL);
-            for i in 0..AT_ONCE {
+            for i in 0..INTERLEAVE {
                 let (first, second) = unpacked(x[i], y[i]);
                 a[i] = add(a[i], first);
                 b[i] = add(b[i], second);
@@ -138,8 +138,8 @@ macro_rules! define_scan_batches {
             next_rounds::<8>(&mut x, &mut y, &mut words);
             next_rounds::<12>(&mut x, &mut y, &mut words);
             let last = sums(15, &words[3]);
-            let mut tops = [0; AT_ONCE];
-            for i in 0..AT_ONCE {
+            let mut tops = [0; INTERLEAVE];
+            for i in 0..INTERLEAVE {
                 tops[i] = top_word(x[i], y[i], last[i]).wrapping_add(INITIAL[7]);
             }
             tops
@@ -148,7 +148,7 @@ macro_rules! define_scan_batches {
         /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
-        fn scan_batches(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+        fn scan_batches(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
             let (groups, []) = prepared.versions.as_chunks() else {
                 unreachable!("VERSIONS is a multiple of INTERLEAVE");
             };
@@ -160,12 +160,12 @@ macro_rules! define_scan_batches {
                 for (versions, start) in groups.iter().zip(&starts) {
                     for (version, top) in versions.iter().zip(top_words(start, word, &inner)) {
                         if top.swap_bytes() <= prepared.top {
-                            judge(version.number, nonce)?;
+                            on_candidate(version.number, nonce)?;
                         }
                     }
                 }
             }
-            Verdict::Continue(())
+            ScanFlow::Continue(())
         }
     };
 }

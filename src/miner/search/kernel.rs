@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, de};
 #[cfg(target_arch = "aarch64")]
 use super::armv8;
 use super::prepared::Prepared;
-use super::{Search, SearchRange, crate_sha2, portable};
+use super::{NonceScanner, NonceRange, crate_sha2, portable};
 #[cfg(target_arch = "x86_64")]
 use super::{avx2, avx512, sha_ni};
 use crate::primitives::BlockHeader;
@@ -19,11 +19,11 @@ use crate::primitives::BlockHeader;
 /// A kernel's entry point. Hashes every header version with every nonce of the range, in any order.
 /// Calls the callback for each candidate, a hash whose top 32 bits do not exceed the target's,
 /// until the callback breaks. Candidates may include nonces just past the end of the range.
-pub(super) type Scan = fn(&Prepared, SearchRange, &mut Judge<'_>) -> Verdict;
+pub(super) type Scan = fn(&Prepared, NonceRange, &mut OnCandidate<'_>) -> ScanFlow;
 /// Callback that checks a candidate, given as version and nonce, against the full target.
-pub(super) type Judge<'j> = dyn FnMut(i32, u32) -> Verdict + 'j;
+pub(super) type OnCandidate<'j> = dyn FnMut(i32, u32) -> ScanFlow + 'j;
 /// `Break` with the solved header, or `Continue` to keep scanning.
-pub(super) type Verdict = ControlFlow<BlockHeader>;
+pub(super) type ScanFlow = ControlFlow<BlockHeader>;
 
 /// A SHA-256d nonce scanning implementation that the local CPU supports.
 #[derive(Clone, Copy)]
@@ -70,9 +70,9 @@ impl Kernel {
                 .collect();
             for _ in 0..TRIALS {
                 for (kernel, shortest) in &mut times {
-                    let search = Search::in_vain(*kernel);
+                    let scanner = NonceScanner::unsolvable(*kernel);
                     let begin = Instant::now();
-                    std::hint::black_box(search.run(TRIAL));
+                    std::hint::black_box(scanner.run(TRIAL));
                     // Keep the minimum, as the trial least likely to have been preempted.
                     *shortest = begin.elapsed().min(*shortest);
                 }
@@ -92,17 +92,17 @@ impl Kernel {
     pub(super) fn scan(
         self,
         prepared: &Prepared,
-        range: SearchRange,
-        judge: &mut Judge<'_>,
-    ) -> Verdict {
-        (self.scan)(prepared, range, judge)
+        range: NonceRange,
+        on_candidate: &mut OnCandidate<'_>,
+    ) -> ScanFlow {
+        (self.scan)(prepared, range, on_candidate)
     }
 }
 
 /// Number of timed trials per kernel when selecting the fastest.
 const TRIALS: usize = 3;
 /// Nonces scanned per trial; takes under a millisecond with any kernel on a typical CPU.
-const TRIAL: SearchRange = SearchRange {
+const TRIAL: NonceRange = NonceRange {
     first: 0,
     count: 128,
 };

@@ -38,7 +38,7 @@ mod sha_ni;
 #[cfg(test)]
 mod tests;
 
-use kernel::Verdict;
+use kernel::ScanFlow;
 pub use kernel::{Kernel, KernelError};
 use prepared::{Prepared, VERSIONS};
 
@@ -49,14 +49,14 @@ pub(super) const HASHES_PER_NONCE: u64 = VERSIONS as u64;
 
 /// A range of nonces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SearchRange {
+pub struct NonceRange {
     /// The first nonce.
     pub first: u32,
     /// The number of nonces. The range is truncated at `u32::MAX`.
     pub count: u32,
 }
 
-impl SearchRange {
+impl NonceRange {
     /// Returns how many nonces a scan of this range covered, given its result.
     pub(super) fn tried(&self, found: Option<&BlockHeader>) -> u32 {
         found.map_or(self.count, |header| header.nonce - self.first + 1)
@@ -65,14 +65,14 @@ impl SearchRange {
 
 /// A header and a target, precomputed for nonce scanning.
 #[derive(Debug, Clone)]
-pub struct Search {
+pub struct NonceScanner {
     header: BlockHeader,
     target: Target,
     prepared: Prepared,
     kernel: Kernel,
 }
 
-impl Search {
+impl NonceScanner {
     /// Prepares to scan for a hash of `header` that meets `target`, using the fastest kernel. The
     /// nonce in `header` is ignored.
     pub fn new(header: &BlockHeader, target: &Target) -> Self {
@@ -90,7 +90,7 @@ impl Search {
     }
 
     /// Creates a scanner with an unreachable target, for benchmarks.
-    pub(super) fn in_vain(kernel: Kernel) -> Self {
+    pub(super) fn unsolvable(kernel: Kernel) -> Self {
         let header = BlockHeader {
             version: 1,
             prev_block: BlockHash::ZERO,
@@ -104,12 +104,12 @@ impl Search {
 
     /// Returns a header that meets the target, with a nonce from `range` and one of the sixteen
     /// rolled versions. If there are several solutions, any of them may be returned.
-    pub fn run(&self, range: SearchRange) -> Option<BlockHeader> {
+    pub fn run(&self, range: NonceRange) -> Option<BlockHeader> {
         // Truncate the range at `u32::MAX`. Saturation is harmless: a range that starts at 0 always
         // fits.
         let count = range.count.min((u32::MAX - range.first).saturating_add(1));
-        let range = SearchRange { count, ..range };
-        let judged = self
+        let range = NonceRange { count, ..range };
+        let flow = self
             .kernel
             .scan(&self.prepared, range, &mut |version, nonce| {
                 let header = BlockHeader {
@@ -119,11 +119,11 @@ impl Search {
                 };
                 if nonce.wrapping_sub(range.first) < count && self.target.is_met_by(&header.hash())
                 {
-                    Verdict::Break(header)
+                    ScanFlow::Break(header)
                 } else {
-                    Verdict::Continue(())
+                    ScanFlow::Continue(())
                 }
             });
-        judged.break_value()
+        flow.break_value()
     }
 }

@@ -1,7 +1,7 @@
 //! Scalar SHA-256d kernel that runs on any CPU, hashing one nonce at a time.
 
-use super::SearchRange;
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{self as scalar, HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 use super::prepared::{big0, big1, ch, maj, small0, small1};
 use super::rounds::{define_scan_batches, eight_times};
@@ -27,7 +27,7 @@ fn swap_bytes(word: V) -> V {
 }
 
 #[inline]
-fn first_lanes() -> V {
+fn lane_indices() -> V {
     0
 }
 
@@ -39,6 +39,6 @@ fn at_most(word: V, top: V) -> u32 {
 define_scan_batches!();
 
 /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
-    scan_batches(prepared, range, judge)
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
+    scan_batches(prepared, range, on_candidate)
 }

@@ -195,22 +195,22 @@ macro_rules! define_scan_batches {
         /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
-        fn scan_batches(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+        fn scan_batches(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
             let top = splat(prepared.top);
             for batch in 0..range.count.div_ceil(LANES) {
                 let first = range.first.wrapping_add(batch * LANES);
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.
-                let nonces = swap_bytes(add(splat(first), first_lanes()));
+                let nonces = swap_bytes(add(splat(first), lane_indices()));
                 let inner = inner_sums(prepared, nonces);
                 for version in &prepared.versions {
                     let mut passed = at_most(swap_bytes(top_words(version, nonces, &inner)), top);
                     while passed != 0 {
-                        judge(version.number, first.wrapping_add(passed.trailing_zeros()))?;
+                        on_candidate(version.number, first.wrapping_add(passed.trailing_zeros()))?;
                         passed &= passed - 1;
                     }
                 }
             }
-            Verdict::Continue(())
+            ScanFlow::Continue(())
         }
     };
 }

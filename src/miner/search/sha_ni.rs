@@ -9,14 +9,14 @@ use std::arch::x86_64::{
     _mm_sha256msg1_epu32, _mm_sha256msg2_epu32, _mm_sha256rnds2_epu32, _mm_shuffle_epi32,
 };
 
-use super::SearchRange;
-use super::groups::{AT_ONCE, define_scan_batches};
-use super::kernel::{Judge, Verdict};
+use super::NonceRange;
+use super::groups::{INTERLEAVE, define_scan_batches};
+use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 
 type Vector = __m128i;
 
-type PerVersion = [Vector; AT_ONCE];
+type PerVersion = [Vector; INTERLEAVE];
 
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
@@ -60,11 +60,11 @@ fn next(a: Vector, b: Vector, c: Vector, d: Vector) -> Vector {
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
-    for i in 0..AT_ONCE {
+    for i in 0..INTERLEAVE {
         y[i] = _mm_sha256rnds2_epu32(y[i], x[i], sums[i]);
     }
-    keep_in_step(x, y);
-    for i in 0..AT_ONCE {
+    scheduling_barrier(x, y);
+    for i in 0..INTERLEAVE {
         let sums = _mm_shuffle_epi32::<0b0000_1110>(sums[i]);
         x[i] = _mm_sha256rnds2_epu32(x[i], y[i], sums);
     }
@@ -76,7 +76,7 @@ fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {
 #[expect(unsafe_code, reason = "empty inline assembly as a scheduling barrier")]
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
-fn keep_in_step([a, b, c, d]: &mut PerVersion, [e, f, g, h]: &mut PerVersion) {
+fn scheduling_barrier([a, b, c, d]: &mut PerVersion, [e, f, g, h]: &mut PerVersion) {
     // SAFETY: the template is only an assembler comment, so no instruction is executed.
     unsafe {
         asm!(
@@ -116,9 +116,9 @@ pub(super) fn is_available() -> bool {
 /// # Panics
 /// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
-pub(super) fn scan(prepared: &Prepared, range: SearchRange, judge: &mut Judge<'_>) -> Verdict {
+pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
     assert!(is_available(), "the CPU must support SHA, SSE4.1 and SSSE3");
     // SAFETY: `scan_batches` requires only the SHA, SSE4.1 and SSSE3 target features, which the
     // assertion above has checked.
-    unsafe { scan_batches(prepared, range, judge) }
+    unsafe { scan_batches(prepared, range, on_candidate) }
 }

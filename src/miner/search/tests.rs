@@ -10,21 +10,21 @@ use crate::primitives::{CompactTarget, Decode, HEADER_LEN};
 /// Default number of hashes compared with `sha2` per kernel; `QUARRY_KERNEL_HASHES` overrides it.
 const HASHES: u64 = 1 << 22;
 
-fn around(nonce: u32, before: u32, count: u32) -> SearchRange {
-    SearchRange {
+fn around(nonce: u32, before: u32, count: u32) -> NonceRange {
+    NonceRange {
         first: nonce - before,
         count,
     }
 }
 
-fn searches(header: &BlockHeader, target: Target) -> impl Iterator<Item = Search> {
+fn scanners(header: &BlockHeader, target: Target) -> impl Iterator<Item = NonceScanner> {
     let kernels = Kernel::available().into_iter();
-    kernels.map(move |kernel| Search::with_kernel(header, &target, kernel))
+    kernels.map(move |kernel| NonceScanner::with_kernel(header, &target, kernel))
 }
 
 /// Enumerates the headers that a scan covers: each nonce of `range` with all 16 values of the four
 /// rolled version bits.
-fn searched(header: &BlockHeader, range: SearchRange) -> impl Iterator<Item = BlockHeader> {
+fn scanned_headers(header: &BlockHeader, range: NonceRange) -> impl Iterator<Item = BlockHeader> {
     let header = *header;
     let last = u64::from(range.first) + u64::from(range.count);
     let nonces = (u64::from(range.first)..last).map_while(|nonce| u32::try_from(nonce).ok());
@@ -70,22 +70,22 @@ impl Random {
 
 /// Returns the sorted (nonce, version) pairs in `range` that pass the kernel's check of the top 32
 /// bits.
-fn passing(kernel: Kernel, prepared: &Prepared, range: SearchRange) -> Vec<(u32, i32)> {
+fn candidates(kernel: Kernel, prepared: &Prepared, range: NonceRange) -> Vec<(u32, i32)> {
     let mut found = Vec::new();
-    let judged = kernel.scan(prepared, range, &mut |version, nonce| {
+    let flow = kernel.scan(prepared, range, &mut |version, nonce| {
         if nonce.wrapping_sub(range.first) < range.count {
             found.push((nonce, version));
         }
-        Verdict::Continue(())
+        ScanFlow::Continue(())
     });
-    assert_eq!(judged, Verdict::Continue(()));
+    assert_eq!(flow, ScanFlow::Continue(()));
     found.sort_unstable();
     found
 }
 
 // Uses random headers, targets and ranges. Between 1 in 2 and 1 in 4096 hashes are candidates.
 #[test]
-fn kernels_find_what_sha2_finds() {
+fn kernels_match_sha2_reference() {
     let hashes = std::env::var("QUARRY_KERNEL_HASHES").map_or(HASHES, |text| {
         text.parse().expect("QUARRY_KERNEL_HASHES is a number")
     });
@@ -107,10 +107,10 @@ fn kernels_find_what_sha2_finds() {
             1 => u32::MAX - (count - 1),
             _ => random.word().min(u32::MAX - (count - 1)),
         };
-        let range = SearchRange { first, count };
-        let expected = passing(kernels[0], &prepared, range);
+        let range = NonceRange { first, count };
+        let expected = candidates(kernels[0], &prepared, range);
         for kernel in &kernels[1..] {
-            let found = passing(*kernel, &prepared, range);
+            let found = candidates(*kernel, &prepared, range);
             assert_eq!(
                 found, expected,
                 "{kernel}, seed {seed}, {header:?}, top {top:#x}, {range:?}"
@@ -122,20 +122,20 @@ fn kernels_find_what_sha2_finds() {
 
 // Checks the kernels, including the `sha2` reference kernel, against `BlockHeader::hash`.
 #[test]
-fn sha2_hashes_headers() {
+fn kernels_match_header_hash() {
     let mut random = Random(getrandom::u64().unwrap());
     for _ in 0..2000 {
         let header = random.header();
         let range = around(header.nonce, 0, 1);
-        for search in searches(&header, Target::from_be_bytes(hash(&header))) {
+        for scanner in scanners(&header, Target::from_be_bytes(hash(&header))) {
             let passes = |top| {
-                let mut prepared = search.prepared;
+                let mut prepared = scanner.prepared;
                 prepared.top = top;
-                passing(search.kernel, &prepared, range).contains(&(header.nonce, header.version))
+                candidates(scanner.kernel, &prepared, range).contains(&(header.nonce, header.version))
             };
-            let top = search.prepared.top;
-            assert!(passes(top), "{:?}", search.kernel);
-            assert!(top == 0 || !passes(top - 1), "{:?}", search.kernel);
+            let top = scanner.prepared.top;
+            assert!(passes(top), "{:?}", scanner.kernel);
+            assert!(top == 0 || !passes(top - 1), "{:?}", scanner.kernel);
         }
     }
 }
@@ -151,9 +151,9 @@ fn one_hit_is_found_in_every_lane() {
     while !(missing_lanes.is_empty() && missing_versions.is_empty()) {
         let header = random.header();
         let first = random.word().min(u32::MAX - WINDOW);
-        let all = searched(
+        let all = scanned_headers(
             &header,
-            SearchRange {
+            NonceRange {
                 first,
                 count: WINDOW,
             },
@@ -162,35 +162,35 @@ fn one_hit_is_found_in_every_lane() {
         let lane = hit.nonce - first;
         missing_lanes.retain(|missing| *missing != lane);
         missing_versions.retain(|missing| *missing != (hit.version ^ header.version) >> 13);
-        for search in searches(&header, Target::from_be_bytes(hash(&hit))) {
+        for scanner in scanners(&header, Target::from_be_bytes(hash(&hit))) {
             for count in 0..=WINDOW {
-                let found = search.run(SearchRange { first, count });
+                let found = scanner.run(NonceRange { first, count });
                 assert_eq!(
                     found,
                     (lane < count).then_some(hit),
                     "{:?}, {count}",
-                    search.kernel
+                    scanner.kernel
                 );
             }
-            let after = SearchRange {
+            let after = NonceRange {
                 first: hit.nonce + 1,
                 count: WINDOW - lane - 1,
             };
-            assert_eq!(search.run(after), None, "{:?}", search.kernel);
+            assert_eq!(scanner.run(after), None, "{:?}", scanner.kernel);
         }
     }
 }
 
 #[test]
-fn where_all_pass_one_of_the_range_is_found() {
+fn easiest_target_returns_nonce_in_range() {
     let header = Random(2).header();
-    for search in searches(&header, Target::from_be_bytes([0xff; 32])) {
+    for scanner in scanners(&header, Target::from_be_bytes([0xff; 32])) {
         for first in (0..70).chain(u32::MAX - 70..=u32::MAX) {
             for count in [1, 2, 15, 16, 17, u32::MAX] {
-                let found = search.run(SearchRange { first, count }).unwrap();
+                let found = scanner.run(NonceRange { first, count }).unwrap();
                 assert!(found.nonce >= first && found.nonce - first < count);
             }
-            assert_eq!(search.run(SearchRange { first, count: 0 }), None);
+            assert_eq!(scanner.run(NonceRange { first, count: 0 }), None);
         }
     }
 }
@@ -198,56 +198,56 @@ fn where_all_pass_one_of_the_range_is_found() {
 // A kernel may hash nonces past the end of the range, wrapping from `u32::MAX` to 0. They must not
 // be returned as solutions.
 #[test]
-fn what_passes_behind_the_range_is_not_found() {
+fn solutions_past_range_end_are_ignored() {
     let mut random = Random(6);
     for _ in 0..20 {
         let header = random.header();
-        let behind = SearchRange {
+        let behind = NonceRange {
             first: 0,
             count: 31,
         };
         let last = around(u32::MAX, 0, 1);
-        let all = searched(&header, behind).chain(searched(&header, last));
+        let all = scanned_headers(&header, behind).chain(scanned_headers(&header, last));
         let lowest = all.min_by_key(hash).unwrap();
-        for search in searches(&header, Target::from_be_bytes(hash(&lowest))) {
+        for scanner in scanners(&header, Target::from_be_bytes(hash(&lowest))) {
             let expected = (lowest.nonce == u32::MAX).then_some(lowest);
-            assert_eq!(search.run(last), expected, "{:?}", search.kernel);
+            assert_eq!(scanner.run(last), expected, "{:?}", scanner.kernel);
         }
     }
 }
 
 #[test]
-fn where_none_passes_the_search_ends_with_the_nonces() {
+fn unreachable_target_stops_at_last_nonce() {
     let header = Random(3).header();
-    for search in searches(&header, Target::from_be_bytes([0; 32])) {
+    for scanner in scanners(&header, Target::from_be_bytes([0; 32])) {
         for count in [1, 15, 16, 1000, u32::MAX] {
             let first = u32::MAX - 999;
-            assert_eq!(search.run(SearchRange { first, count }), None);
+            assert_eq!(scanner.run(NonceRange { first, count }), None);
         }
         let first = u32::MAX;
         let count = u32::MAX;
-        assert_eq!(search.run(SearchRange { first, count }), None);
+        assert_eq!(scanner.run(NonceRange { first, count }), None);
     }
 }
 
 // Scanning must continue after candidates that pass the top 32 bits but miss the full target.
 #[test]
-fn what_passes_the_top_only_does_not_end_the_search() {
+fn false_candidates_do_not_end_scan() {
     let mut random = Random(4);
-    let all = SearchRange {
+    let all = NonceRange {
         first: 0,
         count: 1 << 8,
     };
     for _ in 0..20 {
         let header = random.header();
-        let lowest = searched(&header, all).min_by_key(hash).unwrap();
-        for search in searches(&header, Target::from_be_bytes(hash(&lowest))) {
-            let loose = Search {
+        let lowest = scanned_headers(&header, all).min_by_key(hash).unwrap();
+        for scanner in scanners(&header, Target::from_be_bytes(hash(&lowest))) {
+            let loose = NonceScanner {
                 prepared: Prepared {
                     top: u32::MAX,
-                    ..search.prepared
+                    ..scanner.prepared
                 },
-                ..search
+                ..scanner
             };
             assert_eq!(loose.run(all), Some(lowest), "{:?}", loose.kernel);
         }
@@ -258,7 +258,7 @@ fn what_passes_the_top_only_does_not_end_the_search() {
 // Bitcoin Core's `kernel/chainparams.cpp` (`CreateGenesisBlock`); the others are the output of
 // `getblockheader $(getblockhash HEIGHT) false`.
 #[test]
-fn bitcoins_blocks_are_found() {
+fn finds_bitcoin_mainnet_nonces() {
     let headers = [
         (
             "0100000000000000000000000000000000000000000000000000000000000000000000003ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa\
@@ -299,28 +299,28 @@ fn bitcoins_blocks_are_found() {
         let header = BlockHeader::from_bytes(&hex::decode(hex).unwrap()).unwrap();
         assert_eq!(header.hash().to_string(), hash);
         let nonce = header.nonce;
-        for search in searches(&header, header.bits.to_target().unwrap()) {
+        for scanner in scanners(&header, header.bits.to_target().unwrap()) {
             for before in (0..40).chain([4999]) {
                 let range = around(nonce, before, 10_000);
-                assert_eq!(search.run(range), Some(header), "{:?}", search.kernel);
-                assert_eq!(search.run(around(nonce, before, before)), None);
+                assert_eq!(scanner.run(range), Some(header), "{:?}", scanner.kernel);
+                assert_eq!(scanner.run(around(nonce, before, before)), None);
             }
         }
     }
 }
 
 #[test]
-fn our_own_first_blocks_are_found() {
+fn finds_genesis_block_nonces() {
     for spec in [ChainSpec::regtest(), ChainSpec::dev()] {
         let header = spec.genesis_block().header;
-        for search in searches(&header, header.bits.to_target().unwrap()) {
-            assert_eq!(search.run(around(header.nonce, 0, 1)), Some(header));
+        for scanner in scanners(&header, header.bits.to_target().unwrap()) {
+            assert_eq!(scanner.run(around(header.nonce, 0, 1)), Some(header));
         }
     }
 }
 
 #[test]
-fn names_are_those_of_kernels_that_work() {
+fn kernel_names_parse_to_available_kernels() {
     for kernel in Kernel::available() {
         assert_eq!(kernel.name().parse(), Ok(kernel));
     }
@@ -331,15 +331,15 @@ fn names_are_those_of_kernels_that_work() {
 
 proptest! {
     #[test]
-    fn searching_is_hashing(bytes: [u8; HEADER_LEN], zeros in 0_u32..16, first: u32, count in 0_u32..100) {
+    fn scan_matches_brute_force_hashing(bytes: [u8; HEADER_LEN], zeros in 0_u32..16, first: u32, count in 0_u32..100) {
         let header = BlockHeader::from_bytes(&bytes).unwrap();
         let mut target = [0xff; 32];
         target[..4].copy_from_slice(&(u32::MAX >> zeros).to_be_bytes());
         let target = Target::from_be_bytes(target);
-        let range = SearchRange { first, count };
-        let solutions: Vec<_> = searched(&header, range).filter(|header| target.is_met_by(&header.hash())).collect();
-        for search in searches(&header, target) {
-            match search.run(range) {
+        let range = NonceRange { first, count };
+        let solutions: Vec<_> = scanned_headers(&header, range).filter(|header| target.is_met_by(&header.hash())).collect();
+        for scanner in scanners(&header, target) {
+            match scanner.run(range) {
                 Some(found) => prop_assert!(solutions.contains(&found)),
                 None => prop_assert!(solutions.is_empty()),
             }
@@ -350,13 +350,13 @@ proptest! {
     #[test]
     fn the_target_is_met_to_the_last_bit(bytes: [u8; HEADER_LEN], below: bool, bits in 0_u32..=5) {
         let header = BlockHeader::from_bytes(&bytes).unwrap();
-        let range = SearchRange { first: 0, count: 1 << bits };
-        let lowest = searched(&header, range).min_by_key(hash).unwrap();
+        let range = NonceRange { first: 0, count: 1 << bits };
+        let lowest = scanned_headers(&header, range).min_by_key(hash).unwrap();
         let mut exact = hash(&lowest);
         prop_assume!(exact[31] > 0);
         exact[31] -= u8::from(below);
-        for search in searches(&header, Target::from_be_bytes(exact)) {
-            prop_assert_eq!(search.run(range), (!below).then_some(lowest));
+        for scanner in scanners(&header, Target::from_be_bytes(exact)) {
+            prop_assert_eq!(scanner.run(range), (!below).then_some(lowest));
         }
     }
 }
@@ -364,9 +364,9 @@ proptest! {
 // Covers compact targets of every exponent, so that the target's top word ranges from zero to its
 // maximum.
 #[test]
-fn targets_of_every_size_are_met_alike() {
+fn scan_handles_every_target_exponent() {
     let mut random = Random(5);
-    let range = SearchRange {
+    let range = NonceRange {
         first: 0,
         count: 125,
     };
@@ -377,14 +377,14 @@ fn targets_of_every_size_are_met_alike() {
             };
             let header = random.header();
             let is_met = |header: &BlockHeader| target.is_met_by(&header.hash());
-            let is_possible = searched(&header, range).any(|header| is_met(&header));
-            for search in searches(&header, target) {
-                let found = search.run(range);
+            let is_possible = scanned_headers(&header, range).any(|header| is_met(&header));
+            for scanner in scanners(&header, target) {
+                let found = scanner.run(range);
                 assert_eq!(
                     found.is_some(),
                     is_possible,
                     "{:?}, {exponent:#x} {mantissa:#x}",
-                    search.kernel
+                    scanner.kernel
                 );
                 assert!(found.as_ref().is_none_or(is_met));
             }

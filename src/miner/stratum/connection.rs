@@ -9,12 +9,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::jobs::Work;
-use super::limits::{MAX_LINE, TICK, WRITE_PATIENCE};
-use super::seat::Seat;
-use super::session::{Reaction, Session};
-use super::shared::Shared;
+use super::limits::{MAX_LINE, TICK, WRITE_TIMEOUT};
+use super::slot::Slot;
+use super::session::{SessionOutput, Session};
+use super::server::ServerContext;
 use super::throttle::Throttle;
-use super::workers::Workers;
+use super::stats::Stats;
 
 /// Reads newline-terminated lines of bounded length from a stream.
 pub(super) struct Lines<R> {
@@ -59,56 +59,56 @@ impl<R: AsyncRead + Unpin> Lines<R> {
 /// Serves one connection until it closes.
 pub(super) async fn run(
     stream: TcpStream,
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
-    seat: Arc<Seat>,
+    slot: Arc<Slot>,
 ) {
     // Failing to set `TCP_NODELAY` only delays responses.
     let _ = stream.set_nodelay(true);
     let latest = work.borrow_and_update().clone();
-    let mut counted = Counted::new(Arc::clone(&shared.workers), shared.session(latest));
+    let mut counted = Counted::new(Arc::clone(&context.stats), context.session(latest));
     let reason = tokio::select! {
-        () = seat.close.cancelled() => "evicted, or the node is shutting down",
-        reason = talk(stream, &shared, &mut counted.session, &mut work, &seat) => reason,
+        () = slot.close.cancelled() => "evicted, or the node is shutting down",
+        reason = event_loop(stream, &context, &mut counted.session, &mut work, &slot) => reason,
     };
     tracing::debug!(reason, "Stratum connection closed");
 }
 
 /// A session that is counted in the statistics until it is dropped, including by a panic.
 struct Counted {
-    workers: Arc<Workers>,
+    stats: Arc<Stats>,
     session: Session,
 }
 
 impl Counted {
-    fn new(workers: Arc<Workers>, session: Session) -> Self {
-        workers.connected();
-        Self { workers, session }
+    fn new(stats: Arc<Stats>, session: Session) -> Self {
+        stats.connected();
+        Self { stats, session }
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.workers.disconnected(self.session.names());
+        self.stats.disconnected(self.session.names());
     }
 }
 
 /// Runs the connection's event loop and returns the reason for closing.
-async fn talk(
+async fn event_loop(
     stream: TcpStream,
-    shared: &Shared,
+    context: &ServerContext,
     session: &mut Session,
     work: &mut watch::Receiver<Option<Arc<Work>>>,
-    seat: &Seat,
+    slot: &Slot,
 ) -> &'static str {
     let (reader, mut writer) = stream.into_split();
     let mut lines = Lines::new(reader);
-    let mut throttle = Throttle::new(shared.now().uptime);
+    let mut throttle = Throttle::new(context.now().uptime);
     let mut next_line = Instant::now();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let reaction = tokio::select! {
+        let output = tokio::select! {
             // Handle new work before input: a share for the previous tip counts only if it is a
             // block.
             biased;
@@ -116,42 +116,42 @@ async fn talk(
                 let latest = work.borrow_and_update().clone();
                 match changed {
                     Err(_) => return "the node is shutting down",
-                    Ok(()) => session.on_work(latest, shared.now()),
+                    Ok(()) => session.on_work(latest, context.now()),
                 }
             }
-            _ = ticks.tick() => session.on_tick(shared.now()),
+            _ = ticks.tick() => session.on_tick(context.now()),
             line = line_after(next_line, &mut lines) => match line {
                 Ok(Some(line)) => {
-                    let now = shared.now();
-                    let reaction = session.on_line(&line, now);
-                    if !reaction.was_worked_for() {
+                    let now = context.now();
+                    let output = session.on_line(&line, now);
+                    if !output.is_exempt_from_throttle() {
                         next_line = Instant::now() + throttle.take(now.uptime);
                     }
-                    reaction
+                    output
                 }
                 Ok(None) => return "the miner disconnected",
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => return "line too long",
                 Err(_) => return "I/O error",
             },
         };
-        if reaction.took_share() {
-            seat.brought_share(shared.now().uptime);
+        if output.took_share() {
+            slot.record_share(context.now().uptime);
         }
-        let Reaction {
+        let SessionOutput {
             block,
             event,
-            lines: answers,
+            lines: responses,
             close,
-        } = reaction;
+        } = output;
         if let Some((name, event)) = event {
-            shared.workers.note(&name, event, shared.now());
+            context.stats.record(&name, event, context.now());
         }
         if let Some(found) = block {
-            shared.submit(found).await;
+            context.submit(found).await;
         }
-        if !answers.is_empty() {
-            let text = answers.join("\n") + "\n";
-            match timeout(WRITE_PATIENCE, writer.write_all(text.as_bytes())).await {
+        if !responses.is_empty() {
+            let text = responses.join("\n") + "\n";
+            match timeout(WRITE_TIMEOUT, writer.write_all(text.as_bytes())).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return "I/O error",
                 Err(_) => return "write timeout",
@@ -184,8 +184,8 @@ mod tests {
 
     // A panicked connection must not stay in the statistics for the node's lifetime.
     #[test]
-    fn a_connection_that_ends_by_a_panic_is_counted_no_longer() {
-        let workers = Arc::new(Workers::default());
+    fn panicked_connection_is_removed_from_stats() {
+        let stats = Arc::new(Stats::default());
         let now = Now {
             unix: 0,
             uptime: Duration::ZERO,
@@ -195,10 +195,10 @@ mod tests {
             node: Some(PubkeyHash::ZERO),
         };
         let counts = || {
-            let info = workers.info(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
+            let info = stats.info(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
             (info.connections, info.active_workers)
         };
-        let held = Arc::clone(&workers);
+        let held = Arc::clone(&stats);
         let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let spec = Arc::new(ChainSpec::regtest());
             let session = Session::new(spec, payouts, [0; 4], None, now);
@@ -210,7 +210,7 @@ mod tests {
                 .event
                 .expect("the worker is authorized");
             assert!(matches!(joined, Event::Joined { .. }));
-            counted.workers.note(&name, joined, now);
+            counted.stats.record(&name, joined, now);
             assert_eq!(counts(), (1, 1));
             panic!("simulated bug");
         }));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_are_cut_at_their_ends_and_bounded() {
+    async fn lines_are_split_at_newlines_and_bounded() {
         let some = |text: &str| Some(text.as_bytes().to_vec());
         assert_eq!(
             read(b"one\ntwo\r\n\nhalf").await,

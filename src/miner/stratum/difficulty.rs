@@ -55,31 +55,34 @@ impl Difficulty {
     pub(super) fn of_hash(hash: &BlockHash) -> Self {
         let mut bytes = hash.to_bytes();
         bytes.reverse();
-        match bytes == [0; 32] {
-            true => Self::MAX,
-            false => Self::of(&Target::from_be_bytes(bytes)),
-        }
+        if bytes == [0; 32] {
+Self::MAX
+} else {
+Self::of(&Target::from_be_bytes(bytes))
+}
     }
 
     /// Returns a difficulty at which every hash that meets the block `target` is also a share.
     pub(super) fn not_above_block(target: &Target) -> Self {
-        Self((target.difficulty() * BELOW_BLOCK).clamp(Self::MIN.0, Self::MAX.0)).whole()
+        Self((target.difficulty() * BELOW_BLOCK).clamp(Self::MIN.0, Self::MAX.0)).round_down()
     }
 
     /// Rounds down to an integer, leaving values below 1 unchanged.
-    pub(super) fn whole(self) -> Self {
-        match self.0 < 1.0 {
-            true => self,
-            false => Self(self.0.floor()),
-        }
+    pub(super) fn round_down(self) -> Self {
+        if self.0 < 1.0 {
+self
+} else {
+Self(self.0.floor())
+}
     }
 
     /// Rounds up to an integer, leaving values below 1 unchanged.
-    pub(super) fn whole_or_more(self) -> Self {
-        match self.0 < 1.0 {
-            true => self,
-            false => Self(self.0.ceil()),
-        }
+    pub(super) fn round_up(self) -> Self {
+        if self.0 < 1.0 {
+self
+} else {
+Self(self.0.ceil())
+}
     }
 
     /// Multiplies by a positive `factor` and clamps the result to the valid range.
@@ -144,7 +147,7 @@ mod tests {
         }
         assert_eq!(Difficulty::new(1e-30), Some(Difficulty::MIN));
         assert_eq!(Difficulty::new(1e30), Some(Difficulty::MAX));
-        assert_eq!(Difficulty::new(3.9).unwrap().whole().value(), 3.0);
+        assert_eq!(Difficulty::new(3.9).unwrap().round_down().value(), 3.0);
     }
 
     proptest! {
@@ -156,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn no_block_is_above_its_own_difficulty(bits in 0x1500_0001_u32..0x2100_0000) {
+        fn every_block_meets_capped_share_target(bits in 0x1500_0001_u32..0x2100_0000) {
             let Ok(target) = CompactTarget(bits).to_target() else { return Ok(()) };
             prop_assume!(target.difficulty() < Difficulty::MAX.value());
             prop_assume!(target.difficulty() > 2.0 * Difficulty::MIN.value());

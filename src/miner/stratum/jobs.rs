@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
 use super::limits::{MAX_JOBS, MAX_SHARES};
-use super::protocol::{Code, EXTRA_NONCE2_LEN, Refusal, Submission};
+use super::protocol::{Code, EXTRA_NONCE2_LEN, Rejection, Submission};
 use crate::consensus::ChainSpec;
 use crate::miner::coinbase::{Coinbase, EXTRA_NONCE_LEN};
 use crate::miner::template::Template;
@@ -40,7 +40,7 @@ pub(super) struct Share {
 
 /// Per-connection parameters for validating shares.
 #[derive(Debug)]
-pub(super) struct Rules {
+pub(super) struct ShareRules {
     pub(super) spec: Arc<ChainSpec>,
     pub(super) extra_nonce1: [u8; EXTRA_NONCE1_LEN],
     /// Version bits that the miner may roll (BIP310).
@@ -63,19 +63,19 @@ struct Job {
 /// because a late share that meets the network target is still a valid block.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    present: Round,
-    passed: Round,
+    current: TipJobs,
+    previous: TipJobs,
     next: u32,
 }
 
 /// A connection's recent jobs on one parent block.
 #[derive(Debug, Default)]
-struct Round {
+struct TipJobs {
     jobs: VecDeque<Job>,
     /// Hashes of the accepted shares, for duplicate detection. The set spans all jobs on this
     /// parent, because one header can be submitted under several job IDs: the same work is resent
     /// when the difficulty changes, and the miner can roll `ntime` back.
-    taken: HashSet<BlockHash>,
+    seen: HashSet<BlockHash>,
 }
 
 impl Jobs {
@@ -94,11 +94,11 @@ impl Jobs {
         now: u64,
     ) -> Value {
         let template = &work.template;
-        let latest = self.present.jobs.back();
+        let latest = self.current.jobs.back();
         if latest.is_some_and(|job| job.work.template.parent() != template.parent()) {
-            self.passed = mem::take(&mut self.present);
+            self.previous = mem::take(&mut self.current);
         }
-        let jobs = &mut self.present.jobs;
+        let jobs = &mut self.current.jobs;
         if jobs.len() == MAX_JOBS {
             jobs.pop_front();
         }
@@ -131,25 +131,25 @@ impl Jobs {
     }
 
     /// Validates a submitted share and records it. `now` is Unix time in seconds.
-    pub(super) fn judge(
+    pub(super) fn validate(
         &mut self,
-        rules: &Rules,
+        rules: &ShareRules,
         submission: &Submission,
         now: u64,
-    ) -> Result<Share, Refusal> {
-        if let Some(job) = self.present.job(submission) {
-            let (hash, share) = job.judge(rules, submission, now)?;
-            return self.present.take(hash, share);
+    ) -> Result<Share, Rejection> {
+        if let Some(job) = self.current.job(submission) {
+            let (hash, share) = job.validate(rules, submission, now)?;
+            return self.current.record(hash, share);
         }
-        let job = self.passed.job(submission);
-        match job.map(|job| job.judge(rules, submission, now)) {
-            Some(Ok((hash, share))) if share.block.is_some() => self.passed.take(hash, share),
-            _ => Err(Refusal::new(Code::Stale, "Job not found (stale)")),
+        let job = self.previous.job(submission);
+        match job.map(|job| job.validate(rules, submission, now)) {
+            Some(Ok((hash, share))) if share.block.is_some() => self.previous.record(hash, share),
+            _ => Err(Rejection::new(Code::Stale, "Job not found (stale)")),
         }
     }
 }
 
-impl Round {
+impl TipJobs {
     /// Looks up the job that `submission` refers to.
     fn job(&self, submission: &Submission) -> Option<&Job> {
         let number = u32::from_str_radix(&submission.job, 16).ok()?;
@@ -157,17 +157,17 @@ impl Round {
     }
 
     /// Records a valid share. Rejects duplicates, and shares beyond the per-tip limit.
-    fn take(&mut self, hash: BlockHash, share: Share) -> Result<Share, Refusal> {
-        if self.taken.contains(&hash) {
-            return Err(Refusal::new(Code::Duplicate, "Duplicate share"));
+    fn record(&mut self, hash: BlockHash, share: Share) -> Result<Share, Rejection> {
+        if self.seen.contains(&hash) {
+            return Err(Rejection::new(Code::Duplicate, "Duplicate share"));
         }
         // A share that solves a block is accepted even beyond the limit.
-        if self.taken.len() >= MAX_SHARES && share.block.is_none() {
+        if self.seen.len() >= MAX_SHARES && share.block.is_none() {
             // Report it as stale, because hitting the limit is not the miner's error.
             let message = "too many shares for the current block; wait for the next block";
-            return Err(Refusal::new(Code::Stale, message));
+            return Err(Rejection::new(Code::Stale, message));
         }
-        self.taken.insert(hash);
+        self.seen.insert(hash);
         Ok(share)
     }
 }
@@ -195,12 +195,12 @@ impl Job {
 
     /// Validates a share against this job, except for the duplicate check. Returns its hash and the
     /// share.
-    fn judge(
+    fn validate(
         &self,
-        rules: &Rules,
+        rules: &ShareRules,
         submission: &Submission,
         now: u64,
-    ) -> Result<(BlockHash, Share), Refusal> {
+    ) -> Result<(BlockHash, Share), Rejection> {
         let template = &self.work.template;
         let bits = submission.version_bits.unwrap_or(0);
         if bits & !rules.version_mask != 0 {
@@ -208,7 +208,7 @@ impl Job {
                 "version bits {bits:08x} are outside the negotiated mask {:08x}",
                 rules.version_mask
             );
-            return Err(Refusal::new(Code::Other, message));
+            return Err(Rejection::new(Code::Other, message));
         }
         let times = template.times(&rules.spec);
         let drift = now.saturating_add(rules.spec.max_future_drift.into());
@@ -219,7 +219,7 @@ impl Job {
                 submission.time,
                 times.start()
             );
-            return Err(Refusal::new(Code::Other, message));
+            return Err(Rejection::new(Code::Other, message));
         }
         let extra_nonce = extra_nonce(rules.extra_nonce1, submission.extra_nonce2);
         let header = BlockHeader {
@@ -236,14 +236,15 @@ impl Job {
                 reached.value(),
                 self.difficulty.value()
             );
-            return Err(Refusal::new(Code::LowDifficulty, message));
+            return Err(Rejection::new(Code::LowDifficulty, message));
         }
         let is_block = template.target().is_met_by(&hash);
         // A block that misses the share target is credited at the lower block difficulty.
-        let difficulty = match self.difficulty.target().is_met_by(&hash) {
-            true => self.difficulty,
-            false => Difficulty::of(template.target()),
-        };
+        let difficulty = if self.difficulty.target().is_met_by(&hash) {
+self.difficulty
+} else {
+Difficulty::of(template.target())
+};
         let block =
             is_block.then(|| template.block_with(header, self.coinbase.transaction(extra_nonce)));
         let share = Share {
@@ -276,18 +277,18 @@ mod tests {
 
     // The limit on remembered shares bounds memory, but must never cause a block to be rejected.
     #[test]
-    fn shares_of_a_tip_are_remembered_up_to_a_number_and_blocks_taken_beyond() {
+    fn share_limit_rejects_shares_but_not_blocks() {
         let spec = ChainSpec::regtest();
         let work = work_on(&spec, parent(&spec), true);
         let now = u64::from(work.template.time());
-        let rules = Rules {
+        let rules = ShareRules {
             spec: Arc::new(spec),
             extra_nonce1: [0; EXTRA_NONCE1_LEN],
             version_mask: 0,
         };
         let mut jobs = Jobs::default();
         jobs.add(&rules.spec, &work, PubkeyHash::ZERO, Difficulty::MIN, now);
-        let mut refused = 0;
+        let mut rejected = 0;
         for nonce in 0..MAX_SHARES as u32 + 100 {
             let submission = Submission {
                 worker: String::new(),
@@ -297,23 +298,23 @@ mod tests {
                 nonce,
                 version_bits: None,
             };
-            match jobs.judge(&rules, &submission, now) {
+            match jobs.validate(&rules, &submission, now) {
                 Ok(share) => assert!(nonce < MAX_SHARES as u32 || share.block.is_some()),
-                Err(refusal) => {
-                    assert_eq!(refusal.code, Code::Stale);
+                Err(rejection) => {
+                    assert_eq!(rejection.code, Code::Stale);
                     assert!(nonce >= MAX_SHARES as u32);
-                    refused += 1;
+                    rejected += 1;
                 }
             }
         }
         assert!(
-            (1..100).contains(&refused),
+            (1..100).contains(&rejected),
             "half of the shares solve a block"
         );
         let mut next = parent(&rules.spec);
         next.hash = BlockHash::from_bytes([9; 32]);
         let work = work_on(&rules.spec, next, true);
         jobs.add(&rules.spec, &work, PubkeyHash::ZERO, Difficulty::MIN, now);
-        assert!(jobs.present.taken.is_empty());
+        assert!(jobs.current.seen.is_empty());
     }
 }

@@ -11,7 +11,7 @@ pub(super) const MAX_CONNECTIONS: usize = 512;
 pub(super) const MAX_PER_ADDRESS: usize = 128;
 /// When all slots are in use, connections of an IP group with more than this many can be evicted
 /// even if they submit shares, because an occasional share is cheap to produce.
-pub(super) const FAIR_PLACES: usize = 64;
+pub(super) const FAIR_SHARE_SLOTS: usize = 64;
 /// Maximum line length in bytes; a longer line closes the connection. Real miners send a few
 /// hundred bytes at most.
 pub(super) const MAX_LINE: usize = 4096;
@@ -20,25 +20,25 @@ pub(super) const MAX_LINE: usize = 4096;
 /// backpressure to the sender.
 pub(super) const LINES_PER_SECOND: f64 = 50.0;
 /// Burst size for [`LINES_PER_SECOND`].
-pub(super) const LINES_AT_ONCE: f64 = 1000.0;
+pub(super) const LINE_BURST: f64 = 1000.0;
 /// Consecutive rejected requests (malformed lines and invalid shares, but not stale shares) after
 /// which a connection is closed. Such a miner wastes server CPU and bandwidth, and may recover by
 /// reconnecting.
-pub(super) const MAX_REFUSALS: u32 = 64;
+pub(super) const MAX_REJECTIONS: u32 = 64;
 /// Time allowed to subscribe and authorize, which limits how long a passive connection holds a
 /// slot.
-pub(super) const UNAUTHORIZED_TIME: Duration = Duration::from_secs(20);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time without any input after which a mining connection is closed. It is long because a slow
 /// miner on a fixed difficulty rarely finds a share.
-pub(super) const IDLE_TIME: Duration = Duration::from_secs(30 * 60);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Time since its last share during which a connection is not evicted as idle: twelve times the
 /// target share interval.
-pub(super) const SHARE_PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const SHARE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time during which a new connection without a share is not evicted as idle. A CPU finds its first
 /// share in about two seconds.
-pub(super) const NEWCOMER_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const FIRST_SHARE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which a blocked write closes the connection.
-pub(super) const WRITE_PATIENCE: Duration = Duration::from_secs(15);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval at which a connection checks its timeouts and vardiff.
 pub(super) const TICK: Duration = Duration::from_secs(5);
 /// Jobs kept per connection and tip (current and previous), which bounds the templates held in

@@ -36,7 +36,7 @@ mod rehearsal;
 mod seat;
 mod server;
 mod session;
-mod shared;
+mod context;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -46,6 +46,6 @@ mod workers;
 
 pub use payout::Payouts;
 pub use protocol::check_line;
-pub use rehearsal::{Rehearsal, SessionReply};
+pub use rehearsal::{SessionHarness, SessionReply};
 pub use server::{StratumConfig, StratumHandle, serve};
 pub use workers::{StratumInfo, WorkerInfo};

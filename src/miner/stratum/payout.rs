@@ -32,7 +32,7 @@ pub(super) enum NameError {
     Address(AddressError),
     /// The name is not an address, and the node has no mining address to fall back on.
     #[error("this node has no mining address; use your payout address as the worker name")]
-    NobodyToPay,
+    NoMiningAddress,
 }
 
 impl Payouts {
@@ -57,10 +57,11 @@ impl Payouts {
                 error @ (AddressError::Character { .. }
                 | AddressError::Length { .. }
                 | AddressError::Bech32 { .. }),
-            ) => match looks_like_an_address(start) {
-                true => Err(NameError::Address(error)),
-                false => self.node.ok_or(NameError::NobodyToPay),
-            },
+            ) => if looks_like_an_address(start) {
+Err(NameError::Address(error))
+} else {
+self.node.ok_or(NameError::NoMiningAddress)
+},
         }
     }
 }
@@ -77,7 +78,7 @@ mod tests {
 
     // None of these names may silently mine to the node's address.
     #[test]
-    fn what_was_meant_to_be_an_address_is_refused() {
+    fn malformed_address_is_rejected() {
         let payouts = Payouts {
             address_version: 0,
             node: Some(PubkeyHash::ZERO),
@@ -97,22 +98,22 @@ mod tests {
         ];
         for name in truncated.chain(mistyped).chain(others) {
             for name in [format!("{name}.rig"), name] {
-                let refused = payouts.of(&name).unwrap_err();
-                assert!(matches!(refused, NameError::Address(_)), "{name}");
-                let told = refused.to_string();
+                let rejected = payouts.of(&name).unwrap_err();
+                assert!(matches!(rejected, NameError::Address(_)), "{name}");
+                let message = rejected.to_string();
                 let is_bech32 = name.starts_with("bc1");
                 let says = if is_bech32 {
                     "is a Bech32 address"
                 } else {
                     "is not an address"
                 };
-                assert!(told.contains(says), "{told}");
+                assert!(message.contains(says), "{message}");
             }
         }
     }
 
     #[test]
-    fn names_pay_their_address_or_the_node_and_never_a_mistyped_one() {
+    fn worker_name_selects_payout() {
         let (miner, node) = (PubkeyHash::from_bytes([5; 20]), PubkeyHash::ZERO);
         let payouts = Payouts {
             address_version: 0,
@@ -133,13 +134,13 @@ mod tests {
             assert_eq!(payouts.of(name), Ok(node), "{name}");
         }
         let other = Address::new(miner, 0x6f).to_string();
-        let told = payouts.of(&other).unwrap_err().to_string();
-        assert!(told.contains("another network"), "{told}");
+        let message = payouts.of(&other).unwrap_err().to_string();
+        assert!(message.contains("another network"), "{message}");
         let mut mistyped = address.clone();
         let last = if address.ends_with('2') { "3" } else { "2" };
         mistyped.replace_range(address.len() - 1.., last);
-        let told = payouts.of(&mistyped).unwrap_err().to_string();
-        assert!(told.contains("checksum"), "{told}");
+        let message = payouts.of(&mistyped).unwrap_err().to_string();
+        assert!(message.contains("checksum"), "{message}");
         for bad in ["", "a b", "ä", &"x".repeat(MAX_NAME + 1)] {
             assert_eq!(payouts.of(bad), Err(NameError::Form));
         }
@@ -147,7 +148,7 @@ mod tests {
             node: None,
             ..payouts
         };
-        assert_eq!(nobody.of("bitaxe"), Err(NameError::NobodyToPay));
+        assert_eq!(nobody.of("bitaxe"), Err(NameError::NoMiningAddress));
         assert_eq!(nobody.of(&address), Ok(miner));
     }
 }

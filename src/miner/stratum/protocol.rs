@@ -31,13 +31,13 @@ pub(super) enum Code {
 
 /// An error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     pub(super) code: Code,
     /// Human-readable description.
     pub(super) message: String,
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -108,7 +108,7 @@ pub(super) struct Request {
 pub(super) struct Malformed {
     /// The request ID, or null if none could be read.
     pub(super) id: Value,
-    pub(super) refusal: Refusal,
+    pub(super) rejection: Rejection,
 }
 
 /// Parses one line, given without its newline. Returns `None` for lines that need no response:
@@ -117,18 +117,18 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     if line.iter().all(u8::is_ascii_whitespace) {
         return Ok(None);
     }
-    let nameless = |message: &str| Malformed {
+    let without_id = |message: &str| Malformed {
         id: Value::Null,
-        refusal: Refusal::other(message),
+        rejection: Rejection::other(message),
     };
-    let value: Value = serde_json::from_slice(line).map_err(|_| nameless("invalid JSON"))?;
+    let value: Value = serde_json::from_slice(line).map_err(|_| without_id("invalid JSON"))?;
     let Value::Object(mut fields) = value else {
-        return Err(nameless("invalid request: expected a JSON object"));
+        return Err(without_id("invalid request: expected a JSON object"));
     };
     let id = match fields.remove("id").unwrap_or_default() {
         id @ (Value::Null | Value::Number(_) | Value::String(_)) => id,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(nameless(
+            return Err(without_id(
                 "invalid request: id must be a number, a string or null",
             ));
         }
@@ -137,8 +137,8 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         Some(Value::String(method)) => method,
         None if fields.contains_key("result") || fields.contains_key("error") => return Ok(None),
         _ => {
-            let refusal = Refusal::other("invalid request: no method");
-            return Err(Malformed { id, refusal });
+            let rejection = Rejection::other("invalid request: no method");
+            return Err(Malformed { id, rejection });
         }
     };
     let params = match fields.remove("params") {
@@ -148,7 +148,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     };
     match call(&method, &params) {
         Ok(call) => Ok(Some(Request { id, call })),
-        Err(refusal) => Err(Malformed { id, refusal }),
+        Err(rejection) => Err(Malformed { id, rejection }),
     }
 }
 
@@ -157,10 +157,10 @@ pub fn check_line(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Some(_)))
 }
 
-fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
+fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
     Ok(match method {
         "mining.subscribe" => Call::Subscribe {
-            agent: text(params, 0).map(plain).unwrap_or_default(),
+            agent: text(params, 0).map(sanitize).unwrap_or_default(),
         },
         "mining.authorize" => Call::Authorize {
             name: text(params, 0)
@@ -192,14 +192,14 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
         "mining.ping" => Call::Ping,
         "mining.get_version" => Call::GetVersion,
         other => {
-            let message = format!("unknown method '{}'", plain(other));
-            return Err(Refusal::other(message));
+            let message = format!("unknown method '{}'", sanitize(other));
+            return Err(Rejection::other(message));
         }
     })
 }
 
-fn expects(method: &str, form: &str) -> Refusal {
-    Refusal::other(format!("invalid parameters for {method}: expected {form}"))
+fn expects(method: &str, form: &str) -> Rejection {
+    Rejection::other(format!("invalid parameters for {method}: expected {form}"))
 }
 
 fn text(params: &[Value], index: usize) -> Option<&str> {
@@ -208,7 +208,7 @@ fn text(params: &[Value], index: usize) -> Option<&str> {
 
 /// Filters untrusted text to printable ASCII and truncates it, so that it is safe to display and
 /// log.
-fn plain(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     let shown = text.chars().filter(|c| c.is_ascii_graphic() || *c == ' ');
     shown.take(MAX_AGENT).collect()
 }
@@ -245,7 +245,7 @@ fn extensions(params: &[Value]) -> Option<Vec<Extension>> {
                 Extension::MinimumDifficulty(Difficulty::new(value)?)
             }
             "subscribe-extranonce" => Extension::SubscribeExtraNonce,
-            other => Extension::Unknown(plain(other)),
+            other => Extension::Unknown(sanitize(other)),
         })
     };
     names.iter().map(extension).collect()
@@ -274,13 +274,13 @@ fn target(text: &str) -> Option<Target> {
 }
 
 /// Encodes a success response.
-pub(super) fn answer(id: &Value, result: &Value) -> String {
+pub(super) fn response(id: &Value, result: &Value) -> String {
     json!({ "id": id, "result": result, "error": null }).to_string()
 }
 
 /// Encodes an error response.
-pub(super) fn refuse(id: &Value, refusal: &Refusal) -> String {
-    let error = json!([refusal.code as u8, refusal.message, null]);
+pub(super) fn error_response(id: &Value, rejection: &Rejection) -> String {
+    let error = json!([rejection.code as u8, rejection.message, null]);
     json!({ "id": id, "result": null, "error": error }).to_string()
 }
 
@@ -305,15 +305,15 @@ mod tests {
             .call
     }
 
-    fn refusal_of(line: &str) -> String {
-        let refusal = parse_text(line).expect_err("the line is malformed").refusal;
-        assert_eq!(refusal.code, Code::Other);
-        refusal.message
+    fn rejection_of(line: &str) -> String {
+        let rejection = parse_text(line).expect_err("the line is malformed").rejection;
+        assert_eq!(rejection.code, Code::Other);
+        rejection.message
     }
 
     // Messages as sent by cpuminer 2.5, ESP-Miner 2.4 (Bitaxe) and cgminer 4.12.
     #[test]
-    fn what_real_miners_send_is_understood() {
+    fn parses_requests_of_real_miners() {
         assert_eq!(
             call_of(r#"{"id": 1, "method": "mining.subscribe", "params": ["cpuminer/2.5.1"]}"#),
             Call::Subscribe {
@@ -376,13 +376,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_is_told_with_the_id_it_had() {
-        assert_eq!(refusal_of("GET / HTTP/1.1"), "invalid JSON");
-        assert_eq!(refusal_of("[1]"), "invalid request: expected a JSON object");
-        assert!(refusal_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
-        assert!(refusal_of(r#"{"id":1}"#).contains("no method"));
-        assert!(refusal_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));
-        assert!(refusal_of(r#"{"id":1,"method":"mining.authorize"}"#).contains("password"));
+    fn malformed_request_is_rejected_with_its_id() {
+        assert_eq!(rejection_of("GET / HTTP/1.1"), "invalid JSON");
+        assert_eq!(rejection_of("[1]"), "invalid request: expected a JSON object");
+        assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
+        assert!(rejection_of(r#"{"id":1}"#).contains("no method"));
+        assert!(rejection_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));
+        assert!(rejection_of(r#"{"id":1,"method":"mining.authorize"}"#).contains("password"));
         for bad in [
             r#"["w","1","0000000","6544e7c2","b2957c02"]"#,
             r#"["w","1","00000001","6544e7c2"]"#,
@@ -392,16 +392,16 @@ mod tests {
             let line = format!(r#"{{"id":5,"method":"mining.submit","params":{bad}}}"#);
             let malformed = parse_text(&line).unwrap_err();
             assert_eq!(malformed.id, json!(5));
-            assert!(malformed.refusal.message.contains("extranonce2"), "{bad}");
+            assert!(malformed.rejection.message.contains("extranonce2"), "{bad}");
         }
         for bad in ["[0]", "[-1]", "[\"x\"]", "[]"] {
             let line = format!(r#"{{"id":5,"method":"mining.suggest_difficulty","params":{bad}}}"#);
-            assert!(refusal_of(&line).contains("above 0"), "{bad}");
+            assert!(rejection_of(&line).contains("above 0"), "{bad}");
         }
     }
 
     #[test]
-    fn answers_to_what_we_sent_and_empty_lines_need_no_answer() {
+    fn responses_and_blank_lines_are_ignored() {
         for line in ["", " \r", r#"{"id":null,"result":true,"error":null}"#] {
             assert_eq!(parse_text(line), Ok(None));
         }
@@ -409,7 +409,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_that_is_sent_panics(line in ".{0,300}", bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(line in ".{0,300}", bytes: Vec<u8>) {
             let _ = parse(line.as_bytes());
             let _ = parse(&bytes);
             let id = json!(line);

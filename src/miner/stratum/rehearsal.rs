@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::jobs::Work;
 use super::payout::Payouts;
-use super::session::{Now, Reaction, Session};
+use super::session::{Now, SessionOutput, Session};
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{Block, BlockHash, CompactTarget, PubkeyHash};
 
 /// A Stratum session driven directly by a fuzz target.
 #[derive(Debug)]
-pub struct Rehearsal {
+pub struct SessionHarness {
     session: Session,
     spec: Arc<ChainSpec>,
     parent: ParentContext,
@@ -32,7 +32,7 @@ pub struct SessionReply {
     pub closed: Option<&'static str>,
 }
 
-impl Rehearsal {
+impl SessionHarness {
     /// Creates a session without work, on a chain whose next block has the target `base`.
     pub fn new(spec: ChainSpec, payouts: Payouts, base: CompactTarget) -> Self {
         let genesis = spec.genesis_block();
@@ -93,14 +93,14 @@ impl Rehearsal {
     }
 }
 
-impl From<Reaction> for SessionReply {
-    fn from(reaction: Reaction) -> Self {
-        let took_share = reaction.took_share();
+impl From<SessionOutput> for SessionReply {
+    fn from(output: SessionOutput) -> Self {
+        let took_share = output.took_share();
         Self {
-            lines: reaction.lines,
-            block: reaction.block.map(|found| found.block),
+            lines: output.lines,
+            block: output.block.map(|found| found.block),
             took_share,
-            closed: reaction.close,
+            closed: output.close,
         }
     }
 }

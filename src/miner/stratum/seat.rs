@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::limits::{NEWCOMER_PATIENCE, SHARE_PATIENCE};
+use super::limits::{FIRST_SHARE_TIMEOUT, SHARE_TIMEOUT};
 
 /// One connection's slot, which tracks its share activity.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct Slot {
     began: Duration,
     last_share: Mutex<Option<Duration>>,
     /// Cancelled to close the connection.
     pub(super) close: CancellationToken,
 }
 
-impl Seat {
+impl Slot {
     pub(super) const fn new(now: Duration, close: CancellationToken) -> Self {
         Self {
             began: now,
@@ -31,7 +31,7 @@ impl Seat {
     }
 
     /// Records an accepted share.
-    pub(super) fn brought_share(&self, now: Duration) {
+    pub(super) fn record_share(&self, now: Duration) {
         *self.last_share() = Some(now);
     }
 
@@ -40,9 +40,9 @@ impl Seat {
         let (is_new, since) = self.idleness(now);
         since
             > if is_new {
-                NEWCOMER_PATIENCE
+                FIRST_SHARE_TIMEOUT
             } else {
-                SHARE_PATIENCE
+                SHARE_TIMEOUT
             }
     }
 

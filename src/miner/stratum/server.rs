@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection;
 use super::jobs::Work;
-use super::limits::{FAIR_PLACES, MAX_CONNECTIONS, MAX_PER_ADDRESS};
+use super::limits::{FAIR_SHARE_SLOTS, MAX_CONNECTIONS, MAX_PER_ADDRESS};
 use super::payout::Payouts;
-use super::seat::Seat;
-use super::shared::Shared;
-use super::source::Source;
-use super::workers::{StratumInfo, WorkerInfo, Workers};
+use super::slot::Slot;
+use super::server::ServerContext;
+use super::job_source::JobSource;
+use super::stats::{StratumInfo, WorkerInfo, Stats};
 use crate::chain::{ChainHandle, Clock};
 use crate::http::turn_away;
 use crate::mempool::MempoolHandle;
@@ -29,7 +29,7 @@ use crate::mempool::MempoolHandle;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Capacity of the channel that reports parents of rejected blocks to the job source. Further
 /// reports would be redundant and are dropped.
-const REFUSED: usize = 8;
+const REJECTED_CAPACITY: usize = 8;
 /// Error sent, best effort, to a connection that exceeds a connection limit.
 const BUSY: &[u8] =
     b"{\"id\":null,\"result\":null,\"error\":[20,\"too many connections; try again later\",null]}\n";
@@ -49,19 +49,19 @@ pub struct StratumConfig {
 pub struct StratumHandle {
     listening: SocketAddr,
     started: Instant,
-    workers: Arc<Workers>,
+    stats: Arc<Stats>,
     enabled: Arc<watch::Sender<bool>>,
 }
 
 impl StratumHandle {
     /// Returns server-wide statistics.
     pub fn info(&self) -> StratumInfo {
-        self.workers.info(self.listening, self.started.elapsed())
+        self.stats.info(self.listening, self.started.elapsed())
     }
 
     /// Returns per-worker statistics, sorted by name.
     pub fn workers(&self) -> Vec<WorkerInfo> {
-        self.workers.list(self.started.elapsed())
+        self.stats.list(self.started.elapsed())
     }
 
     /// Enables or disables sending jobs, for example during initial block download.
@@ -85,25 +85,25 @@ pub fn serve(
 ) -> std::io::Result<(StratumHandle, JoinHandle<()>)> {
     let started = Instant::now();
     let (enabled, is_enabled) = watch::channel(true);
-    let (refused_sender, refused) = mpsc::channel(REFUSED);
+    let (rejected_sender, rejected) = mpsc::channel(REJECTED_CAPACITY);
     let (work_sender, work) = watch::channel(None);
     let handle = StratumHandle {
         listening: listener.local_addr()?,
         started,
-        workers: Arc::default(),
+        stats: Arc::default(),
         enabled: Arc::new(enabled),
     };
-    let source = Source {
+    let source = JobSource {
         chain: chain.clone(),
         mempool,
         clock: Arc::clone(&clock),
         enabled: is_enabled,
-        refused,
+        rejected,
         work: work_sender,
-        workers: Arc::clone(&handle.workers),
+        stats: Arc::clone(&handle.stats),
         started,
     };
-    let shared = Arc::new(Shared {
+    let context = Arc::new(ServerContext {
         chain,
         clock,
         started,
@@ -111,16 +111,16 @@ pub fn serve(
         // Start at a random value, so that nodes mining to the same address assign different extra
         // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
-        refused: refused_sender,
-        workers: Arc::clone(&handle.workers),
-        forked: Mutex::default(),
+        rejected: rejected_sender,
+        stats: Arc::clone(&handle.stats),
+        last_fork_tip: Mutex::default(),
     });
     let limit = config.connections.min(MAX_CONNECTIONS);
     // Run both in one task, so that a panic in either ends the task and the node notices.
     let task = tokio::spawn(async move {
         tokio::join!(
             source.run(cancel.clone()),
-            accept(listener, limit, shared, work, cancel.clone()),
+            accept(listener, limit, context, work, cancel.clone()),
         );
     });
     Ok((handle, task))
@@ -129,11 +129,11 @@ pub fn serve(
 async fn accept(
     listener: TcpListener,
     limit: usize,
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     work: watch::Receiver<Option<Arc<Work>>>,
     cancel: CancellationToken,
 ) {
-    let slots = Arc::new(Semaphore::new(limit));
+    let permits = Arc::new(Semaphore::new(limit));
     let mut connections = Connections::default();
     loop {
         let accepted = tokio::select! {
@@ -149,22 +149,22 @@ async fn accept(
                 continue;
             }
         };
-        let now = shared.started.elapsed();
-        let has_place = || slots.available_permits() > 0 || connections.make_way(from, now);
-        if !connections.admits(from) || !has_place() {
+        let now = context.started.elapsed();
+        let has_slot = || permits.available_permits() > 0 || connections.evict_for(from, now);
+        if !connections.admits(from) || !has_slot() {
             turn_away(stream, BUSY);
             continue;
         }
         // A permit is either free now or will be as soon as the evicted connection's task exits.
-        let Ok(slot) = Arc::clone(&slots).acquire_owned().await else {
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
             break;
         };
-        let seat = Arc::new(Seat::new(now, cancel.child_token()));
+        let slot = Arc::new(Slot::new(now, cancel.child_token()));
         let connection =
-            connection::run(stream, Arc::clone(&shared), work.clone(), Arc::clone(&seat));
-        connections.spawn(from, seat, async move {
+            connection::run(stream, Arc::clone(&context), work.clone(), Arc::clone(&slot));
+        connections.spawn(from, slot, async move {
             connection.await;
-            drop(slot);
+            drop(permit);
         });
     }
     drop(listener);
@@ -177,16 +177,16 @@ async fn accept(
 #[derive(Default)]
 struct Connections {
     tasks: JoinSet<()>,
-    of: HashMap<Id, (Owner, Arc<Seat>)>,
-    count: HashMap<Owner, usize>,
+    of: HashMap<Id, (IpGroup, Arc<Slot>)>,
+    count: HashMap<IpGroup, usize>,
 }
 
 /// The unit for per-host limits: one IP address, or one /64 for public IPv6, where that is the
 /// smallest allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Owner(IpAddr);
+struct IpGroup(IpAddr);
 
-impl Owner {
+impl IpGroup {
     fn of(from: IpAddr) -> Self {
         Self(match from.to_canonical() {
             IpAddr::V6(ip)
@@ -202,34 +202,35 @@ impl Owner {
 impl Connections {
     /// Returns whether the per-address limit allows another connection from `from`.
     fn admits(&self, from: IpAddr) -> bool {
-        let owner = Owner::of(from);
-        owner.0.is_loopback() || self.places(&owner) < MAX_PER_ADDRESS
+        let group = IpGroup::of(from);
+        group.0.is_loopback() || self.slot_count(&group) < MAX_PER_ADDRESS
     }
 
-    fn places(&self, owner: &Owner) -> usize {
-        self.count.get(owner).copied().unwrap_or(0)
+    fn slot_count(&self, group: &IpGroup) -> usize {
+        self.count.get(group).copied().unwrap_or(0)
     }
 
     /// Evicts the least useful connection to admit one from `from`: an idle connection, or else one
     /// from an IP group with more than its fair share of slots. Returns whether a connection was
     /// evicted.
-    fn make_way(&self, from: IpAddr, now: Duration) -> bool {
-        let fair = (self.places(&Owner::of(from)) + 1).max(FAIR_PLACES);
+    fn evict_for(&self, from: IpAddr, now: Duration) -> bool {
+        let fair = (self.slot_count(&IpGroup::of(from)) + 1).max(FAIR_SHARE_SLOTS);
         let open = self.of.values();
-        let open = open.filter(|(_, seat)| !seat.close.is_cancelled());
-        let ranked = open.map(|(owner, seat)| {
+        let open = open.filter(|(_, slot)| !slot.close.is_cancelled());
+        let ranked = open.map(|(group, slot)| {
             // Loopback has no fair-share limit, because it may be a proxy for many miners.
-            let places = match owner.0.is_loopback() {
-                true => 0,
-                false => self.places(owner),
-            };
-            ((seat.is_idle(now), places, seat.idleness(now)), seat)
+            let slot_count = if group.0.is_loopback() {
+0
+} else {
+self.slot_count(group)
+};
+            ((slot.is_idle(now), slot_count, slot.idleness(now)), slot)
         });
-        let spared = ranked
-            .filter(|((is_idle, places, _), _)| *is_idle || *places > fair)
+        let victim = ranked
+            .filter(|((is_idle, slot_count, _), _)| *is_idle || *slot_count > fair)
             .max_by_key(|(rank, _)| *rank);
-        spared.is_some_and(|(_, seat)| {
-            seat.close.cancel();
+        victim.is_some_and(|(_, slot)| {
+            slot.close.cancel();
             true
         })
     }
@@ -237,13 +238,13 @@ impl Connections {
     fn spawn(
         &mut self,
         from: IpAddr,
-        seat: Arc<Seat>,
+        slot: Arc<Slot>,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        let owner = Owner::of(from);
+        let group = IpGroup::of(from);
         let id = self.tasks.spawn(task).id();
-        self.of.insert(id, (owner, seat));
-        *self.count.entry(owner).or_default() += 1;
+        self.of.insert(id, (group, slot));
+        *self.count.entry(group).or_default() += 1;
     }
 
     /// Waits for one connection task to finish. A panic is logged as an error and affects only that
@@ -257,13 +258,13 @@ impl Connections {
                 JoinError::id(&error)
             }
         };
-        let Some((owner, _)) = self.of.remove(&id) else {
+        let Some((group, _)) = self.of.remove(&id) else {
             return;
         };
-        if let Some(count) = self.count.get_mut(&owner) {
+        if let Some(count) = self.count.get_mut(&group) {
             *count -= 1;
             if *count == 0 {
-                self.count.remove(&owner);
+                self.count.remove(&group);
             }
         }
     }
@@ -274,12 +275,12 @@ mod tests {
     use std::io::Read;
     use std::net::Ipv4Addr;
 
-    use super::super::limits::SHARE_PATIENCE;
+    use super::super::limits::SHARE_TIMEOUT;
     use super::*;
-    use crate::miner::tests::node::{Node, PATIENCE};
+    use crate::miner::tests::node::{Node, TEST_TIMEOUT};
 
-    fn seat(began: Duration) -> Arc<Seat> {
-        Arc::new(Seat::new(began, CancellationToken::new()))
+    fn slot(began: Duration) -> Arc<Slot> {
+        Arc::new(Slot::new(began, CancellationToken::new()))
     }
 
     fn v6(subnet: u16, host: u16) -> IpAddr {
@@ -287,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_address_takes_only_so_many_connections() {
+    async fn connections_per_ip_group_are_limited() {
         let mut connections = Connections::default();
         let (here, there) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 1]));
         let ends = CancellationToken::new();
@@ -299,8 +300,8 @@ mod tests {
         for from in hosts {
             for host in 0..MAX_PER_ADDRESS as u16 {
                 assert!(connections.admits(from(host)));
-                let seat = seat(Duration::ZERO);
-                connections.spawn(from(host), seat, ends.clone().cancelled_owned());
+                let slot = slot(Duration::ZERO);
+                connections.spawn(from(host), slot, ends.clone().cancelled_owned());
             }
         }
         assert!(!connections.admits(v6(1, 999)) && connections.admits(v6(2, 0)));
@@ -321,33 +322,33 @@ mod tests {
     // Sending an occasional line must not hold a slot forever, or 512 such connections would lock
     // out all miners.
     #[tokio::test]
-    async fn where_all_places_are_taken_the_one_without_shares_makes_way() {
+    async fn idle_connection_is_evicted_when_full() {
         let mut connections = Connections::default();
         let second = Duration::from_secs(1);
-        let seats: Vec<_> = (0..4_u32).map(|at| seat(at * second)).collect();
-        for seat in &seats {
-            let task = seat.close.clone().cancelled_owned();
-            connections.spawn(IpAddr::from([127, 0, 0, 1]), Arc::clone(seat), task);
+        let slots: Vec<_> = (0..4_u32).map(|at| slot(at * second)).collect();
+        for slot in &slots {
+            let task = slot.close.clone().cancelled_owned();
+            connections.spawn(IpAddr::from([127, 0, 0, 1]), Arc::clone(slot), task);
         }
-        seats[0].brought_share(10 * second);
-        seats[1].brought_share(5 * second);
+        slots[0].record_share(10 * second);
+        slots[1].record_share(5 * second);
         let closed = || -> Vec<bool> {
-            let closed = seats.iter().map(|seat| seat.close.is_cancelled());
+            let closed = slots.iter().map(|slot| slot.close.is_cancelled());
             closed.collect()
         };
         // Connections without any share are evicted first, oldest first, then those whose last
         // share is oldest.
-        let make_way = |now: Duration| connections.make_way([127, 0, 0, 1].into(), now);
+        let evict_for = |now: Duration| connections.evict_for([127, 0, 0, 1].into(), now);
         assert!(
-            !make_way(12 * second),
+            !evict_for(12 * second),
             "the third is still in its grace period"
         );
-        assert!(make_way(14 * second));
+        assert!(evict_for(14 * second));
         assert_eq!(closed(), [false, false, true, false]);
-        assert!(make_way(14 * second));
+        assert!(evict_for(14 * second));
         assert_eq!(closed(), [false, false, true, true]);
-        assert!(!make_way(14 * second), "the remaining two submit shares");
-        assert!(make_way(SHARE_PATIENCE + 6 * second));
+        assert!(!evict_for(14 * second), "the remaining two submit shares");
+        assert!(evict_for(SHARE_TIMEOUT + 6 * second));
         assert_eq!(closed(), [false, true, true, true]);
         while connections.tasks.len() > 1 {
             connections.ended().await;
@@ -357,38 +358,38 @@ mod tests {
     // Occasional shares are cheap, so without a fair-share limit four addresses could hold all 512
     // slots.
     #[tokio::test]
-    async fn who_has_many_places_makes_way_although_he_mines() {
+    async fn active_connection_above_fair_share_is_evicted() {
         let now = Duration::from_secs(1);
         let mining = |from: IpAddr| {
             let mut connections = Connections::default();
-            for at in 0..FAIR_PLACES as u64 + 2 {
-                let seat = seat(Duration::ZERO);
-                seat.brought_share(Duration::from_millis(at));
-                let task = seat.close.clone().cancelled_owned();
-                connections.spawn(from, seat, task);
+            for at in 0..FAIR_SHARE_SLOTS as u64 + 2 {
+                let slot = slot(Duration::ZERO);
+                slot.record_share(Duration::from_millis(at));
+                let task = slot.close.clone().cancelled_owned();
+                connections.spawn(from, slot, task);
             }
             connections
         };
         let [many, one] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]));
         let mut connections = mining(many);
-        assert!(!connections.make_way(many, now));
+        assert!(!connections.evict_for(many, now));
         for _ in 0..2 {
-            assert!(connections.make_way(one, now));
+            assert!(connections.evict_for(one, now));
             connections.ended().await;
         }
         assert!(
-            !connections.make_way(one, now),
+            !connections.evict_for(one, now),
             "the group is down to its fair share"
         );
-        assert!(!mining(Ipv4Addr::LOCALHOST.into()).make_way(one, now));
+        assert!(!mining(Ipv4Addr::LOCALHOST.into()).evict_for(one, now));
     }
 
     /// Connects and returns everything that the server sends before it closes the connection.
-    fn last_word(address: SocketAddr) -> String {
+    fn read_until_closed(address: SocketAddr) -> String {
         let mut text = String::new();
         let mut stream = std::net::TcpStream::connect(address).expect("the server is listening");
         stream
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TEST_TIMEOUT))
             .expect("a timeout above 0");
         stream
             .read_to_string(&mut text)
@@ -398,7 +399,7 @@ mod tests {
 
     // A non-blocking tokio write on a newly accepted socket would hardly ever deliver this error.
     #[test]
-    fn whoever_finds_no_place_is_told_so() {
+    fn connection_over_limit_receives_error() {
         let node = Node::new();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let cancel = CancellationToken::new();
@@ -416,7 +417,7 @@ mod tests {
             serve(listener, config, chain, mempool, clock, cancel.clone())
                 .expect("the server starts")
         });
-        assert_eq!(last_word(handle.info().listening).as_bytes(), BUSY);
+        assert_eq!(read_until_closed(handle.info().listening).as_bytes(), BUSY);
         cancel.cancel();
         runtime.block_on(task).expect("no panic");
     }

@@ -11,11 +11,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
-use super::jobs::{EXTRA_NONCE1_LEN, Jobs, Rules, Share, Work};
-use super::limits::{IDLE_TIME, MAX_NAMES, MAX_REFUSALS, UNAUTHORIZED_TIME};
+use super::jobs::{EXTRA_NONCE1_LEN, Jobs, ShareRules, Share, Work};
+use super::limits::{IDLE_TIMEOUT, MAX_NAMES, MAX_REJECTIONS, HANDSHAKE_TIMEOUT};
 use super::payout::Payouts;
 use super::protocol::{
-    self, Call, Code, EXTRA_NONCE2_LEN, Extension, Refusal, Request, Submission,
+    self, Call, Code, EXTRA_NONCE2_LEN, Extension, Rejection, Request, Submission,
 };
 use super::vardiff::Vardiff;
 use crate::consensus::ChainSpec;
@@ -68,16 +68,16 @@ pub(super) enum Event {
 
 /// A solved block to submit to the chain, and the worker that found it.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct FoundBlock {
     pub(super) block: Block,
     pub(super) worker: Arc<str>,
 }
 
 /// The actions that the connection must perform after a session has handled an input.
 #[derive(Debug, Default)]
-pub(super) struct Reaction {
+pub(super) struct SessionOutput {
     /// A block to submit to the chain.
-    pub(super) block: Option<Found>,
+    pub(super) block: Option<FoundBlock>,
     /// A worker name and an event to record for that worker.
     pub(super) event: Option<(Arc<str>, Event)>,
     /// Lines to send to the miner.
@@ -86,7 +86,7 @@ pub(super) struct Reaction {
     pub(super) close: Option<&'static str>,
 }
 
-impl Reaction {
+impl SessionOutput {
     /// Returns whether a share was accepted.
     pub(super) const fn took_share(&self) -> bool {
         matches!(self.event, Some((_, Event::Accepted { .. })))
@@ -98,7 +98,7 @@ impl Reaction {
     /// A fast miner sends thousands of shares before it switches to a suitable difficulty.
     /// Throttling them would delay its blocks by minutes and make vardiff underestimate its hash
     /// rate.
-    pub(super) fn was_worked_for(&self) -> bool {
+    pub(super) fn is_exempt_from_throttle(&self) -> bool {
         matches!(&self.event, Some((_, Event::Accepted { difficulty, .. })) if *difficulty >= Difficulty::SLOW_CPU)
     }
 }
@@ -107,7 +107,7 @@ impl Reaction {
 #[derive(Debug)]
 pub(super) struct Session {
     payouts: Payouts,
-    rules: Rules,
+    rules: ShareRules,
     stage: Stage,
     agent: String,
     vardiff: Vardiff,
@@ -116,9 +116,9 @@ pub(super) struct Session {
     jobs: Jobs,
     work: Option<Arc<Work>>,
     began: Duration,
-    heard: Duration,
+    last_input: Duration,
     /// Number of consecutive rejected requests.
-    refusals: u32,
+    rejections: u32,
 }
 
 impl Session {
@@ -133,7 +133,7 @@ impl Session {
     ) -> Self {
         Self {
             payouts,
-            rules: Rules {
+            rules: ShareRules {
                 spec,
                 extra_nonce1,
                 version_mask: 0,
@@ -145,8 +145,8 @@ impl Session {
             jobs: Jobs::default(),
             work,
             began: now.uptime,
-            heard: now.uptime,
-            refusals: 0,
+            last_input: now.uptime,
+            rejections: 0,
         }
     }
 
@@ -159,82 +159,82 @@ impl Session {
     }
 
     /// Handles one line from the miner.
-    pub(super) fn on_line(&mut self, line: &[u8], now: Now) -> Reaction {
-        self.heard = now.uptime;
-        let mut reaction = Reaction::default();
+    pub(super) fn on_line(&mut self, line: &[u8], now: Now) -> SessionOutput {
+        self.last_input = now.uptime;
+        let mut output = SessionOutput::default();
         let (id, result) = match protocol::parse(line) {
-            Ok(None) => return reaction,
+            Ok(None) => return output,
             Ok(Some(Request { id, call })) => {
-                let result = self.answer(call, &mut reaction, now);
+                let result = self.handle_call(call, &mut output, now);
                 (id, result)
             }
-            Err(malformed) => (malformed.id, Err(malformed.refusal)),
+            Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
         match result {
             Ok(result) => {
-                self.refusals = 0;
+                self.rejections = 0;
                 // Miners expect the response before any notifications that the request triggered.
-                reaction.lines.insert(0, protocol::answer(&id, &result));
+                output.lines.insert(0, protocol::response(&id, &result));
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 // Stale shares are not the miner's error, so they do not count towards
                 // disconnection.
-                self.refusals += u32::from(refusal.code != Code::Stale);
-                reaction.lines.insert(0, protocol::refuse(&id, &refusal));
-                if self.refusals >= MAX_REFUSALS {
-                    reaction.close = Some("too many consecutive rejected requests");
+                self.rejections += u32::from(rejection.code != Code::Stale);
+                output.lines.insert(0, protocol::error_response(&id, &rejection));
+                if self.rejections >= MAX_REJECTIONS {
+                    output.close = Some("too many consecutive rejected requests");
                 }
             }
         }
-        reaction
+        output
     }
 
     /// Handles new work, or its withdrawal (`None`). Jobs already sent stay valid, because their
     /// shares may still solve a block.
-    pub(super) fn on_work(&mut self, work: Option<Arc<Work>>, now: Now) -> Reaction {
+    pub(super) fn on_work(&mut self, work: Option<Arc<Work>>, now: Now) -> SessionOutput {
         if self.work.is_none() {
             // A lack of shares while there was no work says nothing about the miner's hash rate.
             self.vardiff.restart(now.uptime);
         }
         self.work = work;
-        let mut reaction = Reaction::default();
-        self.send_job(&mut reaction, now);
-        reaction
+        let mut output = SessionOutput::default();
+        self.send_job(&mut output, now);
+        output
     }
 
     /// Checks the timeouts and runs vardiff.
-    pub(super) fn on_tick(&mut self, now: Now) -> Reaction {
-        let mut reaction = Reaction::default();
+    pub(super) fn on_tick(&mut self, now: Now) -> SessionOutput {
+        let mut output = SessionOutput::default();
         let since = |then: Duration| now.uptime.saturating_sub(then);
         match self.stage {
-            Stage::Mining(_) if since(self.heard) > IDLE_TIME => {
-                reaction.close = Some("idle timeout");
+            Stage::Mining(_) if since(self.last_input) > IDLE_TIMEOUT => {
+                output.close = Some("idle timeout");
             }
-            Stage::Mining(_) => self.adjust(&mut reaction, now),
+            Stage::Mining(_) => self.adjust(&mut output, now),
             Stage::New | Stage::Subscribed | Stage::Authorized(_) => {
-                if since(self.began) > UNAUTHORIZED_TIME {
-                    reaction.close = Some("subscribe and authorize timeout");
+                if since(self.began) > HANDSHAKE_TIMEOUT {
+                    output.close = Some("subscribe and authorize timeout");
                 }
             }
         }
-        reaction
+        output
     }
 
-    fn answer(&mut self, call: Call, reaction: &mut Reaction, now: Now) -> Result<Value, Refusal> {
+    fn handle_call(&mut self, call: Call, output: &mut SessionOutput, now: Now) -> Result<Value, Rejection> {
         match call {
-            Call::Subscribe { agent } => Ok(self.subscribe(agent, reaction, now)),
+            Call::Subscribe { agent } => Ok(self.subscribe(agent, output, now)),
             Call::Authorize { name, password } => {
-                self.authorize(&name, &password, reaction, now)?;
+                self.authorize(&name, &password, output, now)?;
                 Ok(json!(true))
             }
             Call::Submit(submission) => {
-                self.submit(&submission, reaction, now)?;
+                self.submit(&submission, output, now)?;
                 Ok(json!(true))
             }
-            Call::Configure(extensions) => Ok(self.configure(extensions, reaction, now)),
+            Call::Configure(extensions) => Ok(self.configure(extensions, output, now)),
             Call::Suggest(difficulty) => {
                 self.vardiff.suggest(difficulty, now.uptime);
-                self.resend_job(reaction, now);
+                self.resend_job(output, now);
                 Ok(json!(true))
             }
             // A connection's `extranonce1` never changes, so `mining.set_extranonce` is never sent.
@@ -244,13 +244,13 @@ impl Session {
         }
     }
 
-    fn subscribe(&mut self, agent: String, reaction: &mut Reaction, now: Now) -> Value {
+    fn subscribe(&mut self, agent: String, output: &mut SessionOutput, now: Now) -> Value {
         self.agent = agent;
         self.stage = match mem::replace(&mut self.stage, Stage::New) {
             Stage::New | Stage::Subscribed => Stage::Subscribed,
             Stage::Authorized(account) | Stage::Mining(account) => Stage::Mining(account),
         };
-        self.send_job(reaction, now);
+        self.send_job(output, now);
         let id = hex::encode(self.rules.extra_nonce1);
         json!([
             [["mining.set_difficulty", id], ["mining.notify", id]],
@@ -263,10 +263,10 @@ impl Session {
         &mut self,
         name: &str,
         password: &str,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
-    ) -> Result<(), Refusal> {
-        let unauthorized = |message: String| Refusal::new(Code::Unauthorized, message);
+    ) -> Result<(), Rejection> {
+        let unauthorized = |message: String| Rejection::new(Code::Unauthorized, message);
         let payout = self
             .payouts
             .of(name)
@@ -286,18 +286,18 @@ impl Session {
             account.add(&new, payout).map_err(unauthorized)?;
         }
         if let Some(difficulty) = password_difficulty(password) {
-            self.vardiff.keep(difficulty, now.uptime);
+            self.vardiff.set_fixed(difficulty, now.uptime);
         }
         let agent = self.agent.clone();
-        reaction.event = Some((new, Event::Joined { payout, agent }));
-        self.resend_job(reaction, now);
+        output.event = Some((new, Event::Joined { payout, agent }));
+        self.resend_job(output, now);
         Ok(())
     }
 
     fn configure(
         &mut self,
         extensions: Vec<Extension>,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
     ) -> Value {
         let mut result = serde_json::Map::new();
@@ -310,7 +310,7 @@ impl Session {
                     result.insert("version-rolling.mask".into(), json!(mask));
                 }
                 Extension::MinimumDifficulty(floor) => {
-                    self.vardiff.at_least(floor);
+                    self.vardiff.set_minimum(floor);
                     result.insert("minimum-difficulty".into(), json!(true));
                 }
                 Extension::SubscribeExtraNonce => {
@@ -321,22 +321,22 @@ impl Session {
                 }
             }
         }
-        self.resend_job(reaction, now);
+        self.resend_job(output, now);
         Value::Object(result)
     }
 
     fn submit(
         &mut self,
         submission: &Submission,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let account = match &self.stage {
             Stage::New | Stage::Authorized(_) => {
-                return Err(Refusal::new(Code::NotSubscribed, "Not subscribed"));
+                return Err(Rejection::new(Code::NotSubscribed, "Not subscribed"));
             }
             Stage::Subscribed => {
-                return Err(Refusal::new(Code::Unauthorized, "Unauthorized worker"));
+                return Err(Rejection::new(Code::Unauthorized, "Unauthorized worker"));
             }
             Stage::Mining(account) => account,
         };
@@ -345,29 +345,29 @@ impl Session {
             .iter()
             .find(|known| ***known == *submission.worker);
         let worker = Arc::clone(
-            known.ok_or_else(|| Refusal::new(Code::Unauthorized, "Unauthorized worker"))?,
+            known.ok_or_else(|| Rejection::new(Code::Unauthorized, "Unauthorized worker"))?,
         );
-        let judged = self.jobs.judge(&self.rules, submission, now.unix);
-        reaction.event = Some((Arc::clone(&worker), event(&judged)));
-        let share = judged?;
-        reaction.block = share.block.map(|block| Found { block, worker });
+        let result = self.jobs.validate(&self.rules, submission, now.unix);
+        output.event = Some((Arc::clone(&worker), event(&result)));
+        let share = result?;
+        output.block = share.block.map(|block| FoundBlock { block, worker });
         self.vardiff.count(share.difficulty);
-        self.adjust(reaction, now);
+        self.adjust(output, now);
         Ok(())
     }
 
-    fn adjust(&mut self, reaction: &mut Reaction, now: Now) {
+    fn adjust(&mut self, output: &mut SessionOutput, now: Now) {
         if let (Some(sent), Some(_)) = (self.sent, &self.work) {
             self.vardiff.adjust(sent, now.uptime);
-            self.resend_job(reaction, now);
+            self.resend_job(output, now);
         }
     }
 
     /// Sends a job if none was sent yet or the difficulty has changed. A new difficulty takes
     /// effect only with the next job.
-    fn resend_job(&mut self, reaction: &mut Reaction, now: Now) {
+    fn resend_job(&mut self, output: &mut SessionOutput, now: Now) {
         if self.sent.is_none() || self.sent != self.difficulty() {
-            self.send_job(reaction, now);
+            self.send_job(output, now);
         }
     }
 
@@ -378,7 +378,7 @@ impl Session {
         Some(self.vardiff.for_block(block))
     }
 
-    fn send_job(&mut self, reaction: &mut Reaction, now: Now) {
+    fn send_job(&mut self, output: &mut SessionOutput, now: Now) {
         let (Stage::Mining(account), Some(work), Some(difficulty)) =
             (&self.stage, &self.work, self.difficulty())
         else {
@@ -388,12 +388,12 @@ impl Session {
             self.sent = Some(difficulty);
             let params = json!([number(difficulty)]);
             let line = protocol::notify("mining.set_difficulty", &params);
-            reaction.lines.push(line);
+            output.lines.push(line);
         }
         let params = self
             .jobs
             .add(&self.rules.spec, work, account.payout, difficulty, now.unix);
-        reaction
+        output
             .lines
             .push(protocol::notify("mining.notify", &params));
     }
@@ -432,20 +432,21 @@ impl Account {
 /// integers.
 fn number(difficulty: Difficulty) -> Value {
     let value = difficulty.value();
-    match value < 1.0 {
-        true => json!(value),
+    if value < 1.0 {
+json!(value)
+} else {
         // The cast is lossless: the value is an integer of at most 10^18.
-        false => json!(value as u64),
-    }
+json!(value as u64)
+}
 }
 
-fn event(judged: &Result<Share, Refusal>) -> Event {
-    match judged {
+fn event(result: &Result<Share, Rejection>) -> Event {
+    match result {
         Ok(share) => Event::Accepted {
             difficulty: share.difficulty,
             reached: share.reached,
         },
-        Err(refusal) if refusal.code == Code::Stale => Event::Stale,
+        Err(rejection) if rejection.code == Code::Stale => Event::Stale,
         Err(_) => Event::Rejected,
     }
 }

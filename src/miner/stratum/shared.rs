@@ -8,25 +8,25 @@ use tokio::sync::mpsc;
 
 use super::jobs::{EXTRA_NONCE1_LEN, Work};
 use super::payout::Payouts;
-use super::session::{Found, Now, Session};
-use super::workers::Workers;
+use super::session::{FoundBlock, Now, Session};
+use super::stats::Stats;
 use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::primitives::BlockHash;
 
 /// State shared by all connections: the clock, extra nonce allocation and block submission.
-pub(super) struct Shared {
+pub(super) struct ServerContext {
     pub(super) chain: ChainHandle,
     pub(super) clock: Clock,
     pub(super) started: Instant,
     pub(super) payouts: Payouts,
     pub(super) next_extra_nonce: AtomicU32,
-    pub(super) refused: mpsc::Sender<BlockHash>,
-    pub(super) workers: Arc<Workers>,
+    pub(super) rejected: mpsc::Sender<BlockHash>,
+    pub(super) stats: Arc<Stats>,
     /// The most recent tip during which a stale block was submitted.
-    pub(super) forked: Mutex<Option<BlockHash>>,
+    pub(super) last_fork_tip: Mutex<Option<BlockHash>>,
 }
 
-impl Shared {
+impl ServerContext {
     pub(super) fn now(&self) -> Now {
         Now {
             unix: (self.clock)(),
@@ -44,35 +44,35 @@ impl Shared {
     /// Returns whether a block on `parent` is stale and another stale block was already submitted
     /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
     /// all would let a miner fill the disk.
-    fn is_superfluous(&self, parent: &BlockHash) -> bool {
+    fn is_surplus_stale_block(&self, parent: &BlockHash) -> bool {
         let tip = self.chain.reader().tip().hash;
         // Ignoring poison is safe: each update is a single assignment.
-        let mut forked = self.forked.lock().unwrap_or_else(PoisonError::into_inner);
-        *parent != tip && forked.replace(tip) == Some(tip)
+        let mut last_fork_tip = self.last_fork_tip.lock().unwrap_or_else(PoisonError::into_inner);
+        *parent != tip && last_fork_tip.replace(tip) == Some(tip)
     }
 
     /// Submits a solved block to the chain, from where it is announced to peers.
-    pub(super) async fn submit(&self, found: Found) {
-        let Found { block, worker } = found;
+    pub(super) async fn submit(&self, found: FoundBlock) {
+        let FoundBlock { block, worker } = found;
         let (hash, parent) = (block.hash(), block.header.prev_block);
-        if self.is_superfluous(&parent) {
-            self.workers.missed_block(&worker);
+        if self.is_surplus_stale_block(&parent) {
+            self.stats.stale_block(&worker);
             return;
         }
         match self.chain.submit_block(block).await {
             Ok(BlockAccepted::NewTip { height }) => {
-                self.workers.found_block(&worker);
+                self.stats.found_block(&worker);
                 tracing::info!(height, %hash, worker = &*worker, "an external miner found a block");
             }
             Ok(BlockAccepted::SideBranch { height }) => {
-                self.workers.missed_block(&worker);
+                self.stats.stale_block(&worker);
                 tracing::info!(height, %hash, worker = &*worker, "an external miner found a stale block");
             }
             Ok(BlockAccepted::AlreadyKnown) => {}
             Err(error) if error.blames_block() => {
                 tracing::error!(%error, %hash, "external miner's block was rejected as invalid; sending empty templates until the tip changes");
                 // If the channel is full, the job source already has reports to act on.
-                let _ = self.refused.try_send(parent);
+                let _ = self.rejected.try_send(parent);
             }
             Err(error) => {
                 // The chain writer thread reports its own failure to the node.
@@ -98,10 +98,10 @@ mod tests {
 
     // On regtest every second hash solves a block, so unlimited stale blocks would fill the disk.
     #[test]
-    fn of_the_blocks_beside_a_tip_one_is_kept() {
+    fn one_stale_block_is_stored_per_tip() {
         let chain = TestChain::new();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let shared = Shared {
+        let context = ServerContext {
             chain: chain.handle().clone(),
             clock: chain.as_clock(),
             started: Instant::now(),
@@ -110,9 +110,9 @@ mod tests {
                 node: None,
             },
             next_extra_nonce: AtomicU32::new(0),
-            refused: mpsc::channel(1).0,
-            workers: Arc::default(),
-            forked: Mutex::default(),
+            rejected: mpsc::channel(1).0,
+            stats: Arc::default(),
+            last_fork_tip: Mutex::default(),
         };
         let parent = || chain.reader().tip().hash;
         let siblings = |parent: BlockHash| -> Vec<Block> {
@@ -124,7 +124,7 @@ mod tests {
         for height in 1..4 {
             for block in siblings(parent()) {
                 let worker = "worker".into();
-                runtime.block_on(shared.submit(Found { block, worker }));
+                runtime.block_on(context.submit(FoundBlock { block, worker }));
             }
             assert_eq!(chain.reader().tip().height, height);
             let headers = chain.reader().header_count();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn extra_nonces_differ_and_are_not_those_of_the_own_threads() {
+    fn extra_nonces_are_unique_and_disjoint_from_cpu_miner() {
         let all: std::collections::HashSet<_> = (0..70_000).map(extra_nonce1).collect();
         assert_eq!(all.len(), 70_000);
         assert!(all.iter().all(|one| one[2] == 0xff));

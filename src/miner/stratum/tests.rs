@@ -10,18 +10,18 @@ use serde_json::{Value, json};
 
 use self::rig::{MINER, NODE, Rig, Share, parent, work_on};
 use super::difficulty::Difficulty;
-use super::limits::{IDLE_TIME, MAX_JOBS, MAX_NAMES, MAX_REFUSALS, UNAUTHORIZED_TIME};
-use super::session::{Event, Reaction};
+use super::limits::{IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS, HANDSHAKE_TIMEOUT};
+use super::session::{Event, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext, check_block_in_isolation};
 use crate::keys::Address;
 use crate::primitives::{Block, BlockHash, CompactTarget, Script};
 
-fn block_of(reaction: &mut Reaction) -> Block {
-    reaction.block.take().expect("a block").block
+fn block_of(output: &mut SessionOutput) -> Block {
+    output.block.take().expect("a block").block
 }
 
 #[test]
-fn a_share_that_meets_the_target_is_the_block_that_its_miner_meant() {
+fn share_meeting_block_target_yields_valid_block() {
     let spec = ChainSpec::regtest();
     let mut rig = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
     let name = format!("{}.shed", Address::new(MINER, spec.address_version));
@@ -29,8 +29,8 @@ fn a_share_that_meets_the_target_is_the_block_that_its_miner_meant() {
     assert!(rig.job().clean);
     let share = rig.good();
     let expected = rig.job().hash(&rig.extra_nonce, &share);
-    let answer = rig.send_to(&name, &rig.job().id, share);
-    assert_eq!(answer["result"], true);
+    let response = rig.send_to(&name, &rig.job().id, share);
+    assert_eq!(response["result"], true);
     let (who, event) = rig.last.event.take().expect("an event");
     assert!(matches!(event, Event::Accepted { .. }) && *who == *name);
     let block = block_of(&mut rig.last);
@@ -43,7 +43,7 @@ fn a_share_that_meets_the_target_is_the_block_that_its_miner_meant() {
 }
 
 #[test]
-fn a_name_that_is_no_address_mines_for_the_node() {
+fn non_address_name_pays_the_node() {
     let mut rig = Rig::mining();
     let share = rig.good();
     rig.send(share);
@@ -53,7 +53,7 @@ fn a_name_that_is_no_address_mines_for_the_node() {
 }
 
 #[test]
-fn steps_out_of_order_are_refused_by_their_numbers() {
+fn out_of_order_requests_get_standard_error_codes() {
     let spec = ChainSpec::regtest();
     let mut rig = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
     let share = Share {
@@ -62,7 +62,7 @@ fn steps_out_of_order_are_refused_by_their_numbers() {
         nonce: 0,
         version_bits: 0,
     };
-    let code = |answer: &Value| answer["error"][0].as_u64();
+    let code = |response: &Value| response["error"][0].as_u64();
     assert_eq!(code(&rig.send_to("worker", "0", share)), Some(25));
     rig.ok("mining.authorize", json!(["worker", ""]));
     assert_eq!(code(&rig.send_to("worker", "0", share)), Some(25));
@@ -75,13 +75,13 @@ fn steps_out_of_order_are_refused_by_their_numbers() {
     assert_eq!(code(&other.send_to("worker", "0", share)), Some(24));
     assert!(other.jobs.is_empty());
     let foreign = Address::new(MINER, 0).to_string();
-    let refused = other.ask("mining.authorize", json!([foreign, "x"]));
-    assert_eq!(code(&refused), Some(24));
-    assert!(refused["error"][1].to_string().contains("another network"));
+    let rejected = other.request("mining.authorize", json!([foreign, "x"]));
+    assert_eq!(code(&rejected), Some(24));
+    assert!(rejected["error"][1].to_string().contains("another network"));
 }
 
 #[test]
-fn shares_are_refused_as_duplicate_stale_and_low() {
+fn duplicate_stale_and_low_difficulty_shares_are_rejected() {
     let mut rig = Rig::mining();
     let share = rig.good();
     assert_eq!(rig.code(share), 0);
@@ -108,7 +108,7 @@ fn shares_are_refused_as_duplicate_stale_and_low() {
 
 // The second of two sibling blocks must be submitted too, or no fork would ever be visible.
 #[test]
-fn a_block_on_the_tip_before_is_still_handed_in() {
+fn block_on_previous_tip_is_submitted() {
     let spec = ChainSpec::regtest();
     let on = |tip: u8| {
         let hash = BlockHash::from_bytes([tip; 32]);
@@ -131,7 +131,7 @@ fn a_block_on_the_tip_before_is_still_handed_in() {
 // A difficulty change resends the same work under a new job ID. A share must not be credited under
 // both IDs.
 #[test]
-fn a_share_counts_once_although_its_work_is_sent_again() {
+fn duplicate_share_is_detected_across_jobs() {
     let mut rig = Rig::mining();
     let (first, share) = (rig.job(), rig.good());
     assert_eq!(rig.code(share), 0);
@@ -153,7 +153,7 @@ fn a_share_counts_once_although_its_work_is_sent_again() {
 }
 
 #[test]
-fn nothing_is_sent_while_there_is_no_work_and_what_was_found_before_counts() {
+fn pause_sends_no_jobs_but_accepts_earlier_shares() {
     let mut rig = Rig::mining();
     let share = rig.good();
     rig.work(None);
@@ -169,7 +169,7 @@ fn nothing_is_sent_while_there_is_no_work_and_what_was_found_before_counts() {
 }
 
 #[test]
-fn older_jobs_of_the_same_tip_stay_good_up_to_a_number() {
+fn older_jobs_stay_valid_up_to_max_jobs() {
     let spec = ChainSpec::regtest();
     let mut rig = Rig::mining();
     let (first, share) = (rig.job().id, rig.good());
@@ -211,7 +211,7 @@ fn only_the_agreed_bits_of_the_version_are_rolled() {
 // With an emergency difficulty adjustment the target depends on `ntime`. A timestamp that requires
 // a different target is rejected.
 #[test]
-fn the_time_is_rolled_within_what_the_target_holds_for() {
+fn ntime_rolling_is_limited_to_same_target() {
     let spec = ChainSpec::dev();
     let hard = ParentContext {
         base: CompactTarget(0x1d00_ffff),
@@ -261,7 +261,7 @@ fn hard_chain() -> (ChainSpec, ParentContext) {
 }
 
 #[test]
-fn difficulty_comes_before_the_job_it_holds_for_and_never_exceeds_the_block() {
+fn difficulty_precedes_job_and_is_capped_at_block_difficulty() {
     let (spec, hard) = hard_chain();
     let mut rig = Rig::new(&work_on(&spec, hard, true), &spec);
     rig.join("worker");
@@ -334,10 +334,10 @@ fn a_proxy_has_many_workers_of_one_address() {
         rig.ok("mining.authorize", json!([format!("w{number}"), "x"]));
     }
     rig.ok("mining.authorize", json!(["w1", "x"]));
-    let more = rig.ask("mining.authorize", json!(["one more", "x"]));
+    let more = rig.request("mining.authorize", json!(["one more", "x"]));
     assert_eq!(more["error"][0], 24);
     let address = Address::new(MINER, ChainSpec::regtest().address_version);
-    let other = rig.ask("mining.authorize", json!([address.to_string(), "x"]));
+    let other = rig.request("mining.authorize", json!([address.to_string(), "x"]));
     assert!(other["error"][1].to_string().contains("another address"));
     let share = rig.good();
     assert_eq!(rig.send_to("w3", &rig.job().id, share)["result"], true);
@@ -345,25 +345,25 @@ fn a_proxy_has_many_workers_of_one_address() {
 }
 
 #[test]
-fn connections_that_do_nothing_or_nothing_right_are_closed() {
+fn idle_and_misbehaving_connections_are_closed() {
     let spec = ChainSpec::regtest();
-    let late = UNAUTHORIZED_TIME + Duration::from_secs(1);
+    let late = HANDSHAKE_TIMEOUT + Duration::from_secs(1);
     let mut silent = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
-    assert_eq!(silent.pass(UNAUTHORIZED_TIME), None);
+    assert_eq!(silent.pass(HANDSHAKE_TIMEOUT), None);
     assert!(silent.pass(Duration::from_secs(1)).is_some());
     let mut half = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
     half.ok("mining.subscribe", json!([]));
     assert!(half.pass(late).is_some());
     let mut idle = Rig::mining();
     assert_eq!(idle.pass(late), None);
-    assert!(idle.pass(IDLE_TIME).is_some());
+    assert!(idle.pass(IDLE_TIMEOUT).is_some());
     let mut wrong = Rig::mining();
     let (good, low) = (wrong.good(), wrong.find(|hash| hash.to_bytes()[31] > 0x80));
-    for round in 1..2 * MAX_REFUSALS - 1 {
+    for round in 1..2 * MAX_REJECTIONS - 1 {
         assert_eq!(wrong.code(low), 23);
         wrong.send_to("worker", "ff", low);
         assert_eq!(wrong.last.close, None, "stale shares do not count");
-        if round == MAX_REFUSALS - 1 {
+        if round == MAX_REJECTIONS - 1 {
             assert_eq!(wrong.code(good), 0, "a valid share resets the count");
         }
     }
@@ -372,12 +372,12 @@ fn connections_that_do_nothing_or_nothing_right_are_closed() {
 }
 
 #[test]
-fn small_questions_are_answered() {
+fn auxiliary_methods_get_responses() {
     let mut rig = Rig::mining();
     assert_eq!(rig.ok("mining.extranonce.subscribe", json!([])), true);
     assert_eq!(rig.ok("mining.ping", json!([])), "pong");
     let version = rig.ok("mining.get_version", json!([]));
     assert!(version.as_str().expect("a string").starts_with("Quarry/"));
-    let unknown = rig.ask("mining.get_transactions", json!([]));
+    let unknown = rig.request("mining.get_transactions", json!([]));
     assert_eq!(unknown["error"][0], 20);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::limits::{LINES_AT_ONCE, LINES_PER_SECOND};
+use super::limits::{LINE_BURST, LINES_PER_SECOND};
 
 /// One connection's token bucket.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ impl Throttle {
     /// Creates a full bucket.
     pub(super) const fn new(now: Duration) -> Self {
         Self {
-            permits: LINES_AT_ONCE,
+            permits: LINE_BURST,
             at: now,
         }
     }
@@ -24,7 +24,7 @@ impl Throttle {
     pub(super) fn take(&mut self, now: Duration) -> Duration {
         let filled = now.saturating_sub(self.at).as_secs_f64() * LINES_PER_SECOND;
         self.at = now;
-        self.permits = (self.permits + filled).min(LINES_AT_ONCE) - 1.0;
+        self.permits = (self.permits + filled).min(LINE_BURST) - 1.0;
         Duration::from_secs_f64((-self.permits).max(0.0) / LINES_PER_SECOND)
     }
 }
@@ -34,10 +34,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_passes_and_a_flood_waits() {
+    fn burst_is_allowed_and_flood_is_delayed() {
         let mut throttle = Throttle::new(Duration::ZERO);
         let mut now = Duration::ZERO;
-        for _ in 0..LINES_AT_ONCE as u32 {
+        for _ in 0..LINE_BURST as u32 {
             assert_eq!(throttle.take(now), Duration::ZERO);
         }
         for _ in 0..1000 {

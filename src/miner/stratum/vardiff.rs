@@ -9,32 +9,32 @@ use std::time::Duration;
 use super::difficulty::Difficulty;
 
 /// Target interval between shares, in seconds.
-const SECONDS_A_SHARE: f64 = 5.0;
+const TARGET_SHARE_SECONDS: f64 = 5.0;
 /// Number of shares that ends a sampling window; estimates the rate to about 30%.
-const ENOUGH_SHARES: u32 = 12;
+const WINDOW_SHARES: u32 = 12;
 /// Time that ends a sampling window with fewer shares.
-const LONG_ENOUGH: Duration = Duration::from_secs(60);
+const WINDOW_TIME: Duration = Duration::from_secs(60);
 /// Factor by which the share rate may miss its target without an adjustment, so that random
 /// variation alone triggers none.
 const TOLERANCE: f64 = 1.6;
 /// Largest factor by which one adjustment lowers the difficulty. It is small because a lack of
 /// shares may be bad luck.
-const MOST_EASING: f64 = 4.0;
+const MAX_DECREASE: f64 = 4.0;
 /// Largest factor by which one adjustment raises the difficulty. It is large because a very high
 /// share rate is never luck, and a farm starting at a CPU's difficulty must converge quickly.
-const MOST_RAISING: f64 = 1_000_000.0;
+const MAX_INCREASE: f64 = 1_000_000.0;
 /// Share rate above which useful shares would be delayed by the flood. The difficulty is raised to
 /// stay below it, even if the miner requested a fixed difficulty or blocks are easier.
-const FLOOD_A_SECOND: f64 = 5.0;
+const MAX_SHARES_PER_SECOND: f64 = 5.0;
 
 /// The vardiff state of one connection.
 #[derive(Debug)]
 pub(super) struct Vardiff {
     wanted: Difficulty,
     /// The minimum difficulty that the miner supports.
-    floor: Option<Difficulty>,
+    minimum: Option<Difficulty>,
     /// The fixed difficulty requested in the password.
-    kept: Option<Difficulty>,
+    fixed: Option<Difficulty>,
     /// Whether any share was accepted. From then on, suggested difficulties are ignored.
     has_shares: bool,
     /// Start of the current sampling window.
@@ -51,8 +51,8 @@ impl Vardiff {
     pub(super) const fn new(now: Duration) -> Self {
         Self {
             wanted: Difficulty::START,
-            floor: None,
-            kept: None,
+            minimum: None,
+            fixed: None,
             has_shares: false,
             since: now,
             shares: 0,
@@ -64,29 +64,29 @@ impl Vardiff {
     /// Sets the initial difficulty. Ignored after the first share: it restarts the sampling window,
     /// so a miner repeating it could flood the server indefinitely.
     pub(super) fn suggest(&mut self, difficulty: Difficulty, now: Duration) {
-        if self.kept.is_none() && !self.has_shares {
+        if self.fixed.is_none() && !self.has_shares {
             self.begin(difficulty, now);
         }
     }
 
     /// Fixes the difficulty. It is raised only while shares flood the server.
-    pub(super) fn keep(&mut self, difficulty: Difficulty, now: Duration) {
-        self.kept = Some(difficulty);
+    pub(super) fn set_fixed(&mut self, difficulty: Difficulty, now: Duration) {
+        self.fixed = Some(difficulty);
         self.begin(difficulty, now);
     }
 
     /// Sets the miner's minimum difficulty, which applies even if blocks are easier.
-    pub(super) fn at_least(&mut self, floor: Difficulty) {
+    pub(super) fn set_minimum(&mut self, minimum: Difficulty) {
         // Round up, because rounding down would go below the miner's minimum.
-        self.floor = Some(floor.whole_or_more());
+        self.minimum = Some(minimum.round_up());
     }
 
     /// Returns the share difficulty for work with block difficulty `block`. It is capped at `block`
     /// so that no blocks are missed, unless blocks alone would flood the server or the miner's
     /// minimum is higher.
     pub(super) fn for_block(&self, block: Difficulty) -> Difficulty {
-        let difficulty = self.wanted.min(block.max(self.flood)).whole();
-        self.floor.map_or(difficulty, |floor| difficulty.max(floor))
+        let difficulty = self.wanted.min(block.max(self.flood)).round_down();
+        self.minimum.map_or(difficulty, |minimum| difficulty.max(minimum))
     }
 
     /// Records an accepted share.
@@ -100,22 +100,22 @@ impl Vardiff {
     /// in effect.
     pub(super) fn adjust(&mut self, difficulty: Difficulty, now: Duration) {
         let elapsed = now.saturating_sub(self.since);
-        if self.shares < ENOUGH_SHARES && elapsed < LONG_ENOUGH {
+        if self.shares < WINDOW_SHARES && elapsed < WINDOW_TIME {
             return;
         }
         // Use at least 1 ms, so that simultaneous shares do not give an infinite rate.
         let rate = self.hashes / elapsed.as_secs_f64().max(0.001);
-        let one = Difficulty::of_hashes(rate / FLOOD_A_SECOND);
+        let one = Difficulty::of_hashes(rate / MAX_SHARES_PER_SECOND);
         self.flood = one.unwrap_or(Difficulty::MIN);
         self.restart(now);
-        let ratio = rate * SECONDS_A_SHARE / difficulty.hashes();
-        match self.kept {
+        let ratio = rate * TARGET_SHARE_SECONDS / difficulty.hashes();
+        match self.fixed {
             // This also restores a fixed difficulty after an apparent flood, because a burst of
             // twelve shares can be random.
             Some(asked) if asked >= self.flood => self.wanted = asked,
             _ if !(1.0 / TOLERANCE..=TOLERANCE).contains(&ratio) => {
-                let change = ratio.clamp(1.0 / MOST_EASING, MOST_RAISING);
-                self.wanted = difficulty.times(change).whole();
+                let change = ratio.clamp(1.0 / MAX_DECREASE, MAX_INCREASE);
+                self.wanted = difficulty.times(change).round_down();
             }
             _ => {}
         }
@@ -176,7 +176,7 @@ mod tests {
 
     // On regtest a CPU finds a block every microsecond, and would otherwise submit only stale ones.
     #[test]
-    fn blocks_that_are_a_flood_are_held_back() {
+    fn difficulty_exceeds_block_to_prevent_flood() {
         let block = Difficulty::new(1e-9).unwrap();
         let begin = Vardiff::new(Duration::ZERO).for_block(block);
         assert_eq!(begin, Difficulty::SLOW_CPU);
@@ -186,11 +186,11 @@ mod tests {
     }
 
     #[test]
-    fn a_difficulty_that_was_asked_for_is_kept_but_not_for_a_flood() {
+    fn fixed_difficulty_holds_unless_flooding() {
         let asked = Difficulty::new(0.5).unwrap();
         let keeping = || {
             let mut vardiff = Vardiff::new(Duration::ZERO);
-            vardiff.keep(asked, Duration::ZERO);
+            vardiff.set_fixed(asked, Duration::ZERO);
             vardiff.suggest(Difficulty::MAX, Duration::ZERO);
             vardiff
         };
@@ -201,11 +201,11 @@ mod tests {
     /// At three shares per second, a random burst soon looks like a flood. That must not discard
     /// the fixed difficulty permanently.
     #[test]
-    fn a_difficulty_that_was_asked_for_comes_back_after_a_flood() {
+    fn fixed_difficulty_is_restored_after_flood() {
         let asked = Difficulty::new(0.5).unwrap();
         let mut vardiff = Vardiff::new(Duration::ZERO);
-        vardiff.keep(asked, Duration::ZERO);
-        for _ in 0..ENOUGH_SHARES {
+        vardiff.set_fixed(asked, Duration::ZERO);
+        for _ in 0..WINDOW_SHARES {
             vardiff.count(asked);
         }
         vardiff.adjust(asked, Duration::from_secs(2));
@@ -217,11 +217,11 @@ mod tests {
     }
 
     #[test]
-    fn a_suggestion_counts_until_there_is_a_share() {
+    fn suggestions_are_ignored_after_first_share() {
         let mut vardiff = Vardiff::new(Duration::ZERO);
         vardiff.suggest(Difficulty::MIN, Duration::ZERO);
         assert_eq!(vardiff.for_block(Difficulty::MAX), Difficulty::MIN);
-        for _ in 0..2 * ENOUGH_SHARES {
+        for _ in 0..2 * WINDOW_SHARES {
             vardiff.count(Difficulty::MIN);
             vardiff.suggest(Difficulty::MIN, Duration::ZERO);
         }
@@ -230,16 +230,16 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_of_the_hardware_holds_even_below_the_block() {
+    fn minimum_difficulty_overrides_block_difficulty() {
         let mut vardiff = Vardiff::new(Duration::ZERO);
-        let floor = Difficulty::new(256.0).unwrap();
-        vardiff.at_least(floor);
-        assert_eq!(vardiff.for_block(Difficulty::MIN), floor);
+        let minimum = Difficulty::new(256.0).unwrap();
+        vardiff.set_minimum(minimum);
+        assert_eq!(vardiff.for_block(Difficulty::MIN), minimum);
         for (asked, given) in [(1.5, 2.0), (1.0, 1.0), (0.75, 0.75), (2047.001, 2048.0)] {
-            vardiff.at_least(Difficulty::new(asked).unwrap());
+            vardiff.set_minimum(Difficulty::new(asked).unwrap());
             assert_eq!(vardiff.for_block(Difficulty::MIN).value(), given);
         }
-        vardiff.keep(Difficulty::new(3000.9).unwrap(), Duration::ZERO);
+        vardiff.set_fixed(Difficulty::new(3000.9).unwrap(), Duration::ZERO);
         assert_eq!(vardiff.for_block(Difficulty::MAX).value(), 3000.0);
     }
 }

@@ -124,51 +124,51 @@ struct Totals {
 }
 
 #[derive(Debug, Default)]
-struct Book {
+struct StatsTable {
     workers: BTreeMap<Arc<str>, Worker>,
     totals: Totals,
 }
 
 /// The server's statistics, shared between connections.
 #[derive(Debug, Default)]
-pub(super) struct Workers(Mutex<Book>);
+pub(super) struct Stats(Mutex<StatsTable>);
 
-impl Workers {
-    fn book(&self) -> MutexGuard<'_, Book> {
+impl Stats {
+    fn table(&self) -> MutexGuard<'_, StatsTable> {
         // Ignoring poison is safe: after a panic a counter is at most one behind.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a new connection.
     pub(super) fn connected(&self) {
-        self.book().totals.connections += 1;
+        self.table().totals.connections += 1;
     }
 
     /// Records the closing of a connection on which the workers in `names` were authorized.
     pub(super) fn disconnected(&self, names: &[Arc<str>]) {
-        let mut book = self.book();
-        book.totals.connections = book.totals.connections.saturating_sub(1);
+        let mut table = self.table();
+        table.totals.connections = table.totals.connections.saturating_sub(1);
         for name in names {
-            if let Some(worker) = book.workers.get_mut(name) {
+            if let Some(worker) = table.workers.get_mut(name) {
                 worker.info.connections = worker.info.connections.saturating_sub(1);
             }
         }
-        book.forget_surplus();
+        table.prune();
     }
 
     /// Records an event for the worker called `name`.
-    pub(super) fn note(&self, name: &Arc<str>, event: Event, now: Now) {
-        let mut book = self.book();
+    pub(super) fn record(&self, name: &Arc<str>, event: Event, now: Now) {
+        let mut table = self.table();
         if let Event::Joined { payout, agent } = event {
-            return book.join(name, payout, agent, now);
+            return table.join(name, payout, agent, now);
         }
         match event {
             Event::Joined { .. } => {}
-            Event::Accepted { .. } => book.totals.accepted += 1,
-            Event::Stale => book.totals.stale += 1,
-            Event::Rejected => book.totals.rejected += 1,
+            Event::Accepted { .. } => table.totals.accepted += 1,
+            Event::Stale => table.totals.stale += 1,
+            Event::Rejected => table.totals.rejected += 1,
         }
-        let Some(worker) = book.workers.get_mut(name) else {
+        let Some(worker) = table.workers.get_mut(name) else {
             return;
         };
         match event {
@@ -191,56 +191,56 @@ impl Workers {
 
     /// Records a block that became the tip.
     pub(super) fn found_block(&self, name: &Arc<str>) {
-        let mut book = self.book();
-        book.totals.blocks_found += 1;
-        if let Some(worker) = book.workers.get_mut(name) {
+        let mut table = self.table();
+        table.totals.blocks_found += 1;
+        if let Some(worker) = table.workers.get_mut(name) {
             worker.info.blocks_found += 1;
         }
     }
 
     /// Records a block found too late to become the tip.
-    pub(super) fn missed_block(&self, name: &Arc<str>) {
-        let mut book = self.book();
-        book.totals.stale_blocks += 1;
-        if let Some(worker) = book.workers.get_mut(name) {
+    pub(super) fn stale_block(&self, name: &Arc<str>) {
+        let mut table = self.table();
+        table.totals.stale_blocks += 1;
+        if let Some(worker) = table.workers.get_mut(name) {
             worker.info.stale_blocks += 1;
         }
     }
 
     /// Returns the total hashes per second of all workers.
     pub(super) fn hash_rate(&self, now: Duration) -> f64 {
-        self.book().hash_rate(now)
+        self.table().hash_rate(now)
     }
 
     /// Returns the statistics of all workers, sorted by name.
     pub(super) fn list(&self, now: Duration) -> Vec<WorkerInfo> {
-        let book = self.book();
+        let table = self.table();
         let shown = |worker: &Worker| WorkerInfo {
             hash_rate: worker.rate.per_second(now),
             ..worker.info.clone()
         };
-        book.workers.values().map(shown).collect()
+        table.workers.values().map(shown).collect()
     }
 
     /// Returns the server-wide statistics.
     pub(super) fn info(&self, listening: SocketAddr, now: Duration) -> StratumInfo {
-        let book = self.book();
+        let table = self.table();
         let is_active = |worker: &&Worker| worker.info.connections > 0;
         StratumInfo {
             listening,
-            connections: book.totals.connections,
-            active_workers: book.workers.values().filter(is_active).count(),
-            hash_rate: book.hash_rate(now),
-            accepted: book.totals.accepted,
-            stale: book.totals.stale,
-            rejected: book.totals.rejected,
-            blocks_found: book.totals.blocks_found,
-            stale_blocks: book.totals.stale_blocks,
+            connections: table.totals.connections,
+            active_workers: table.workers.values().filter(is_active).count(),
+            hash_rate: table.hash_rate(now),
+            accepted: table.totals.accepted,
+            stale: table.totals.stale,
+            rejected: table.totals.rejected,
+            blocks_found: table.totals.blocks_found,
+            stale_blocks: table.totals.stale_blocks,
         }
     }
 }
 
-impl Book {
+impl StatsTable {
     fn hash_rate(&self, now: Duration) -> f64 {
         let workers = self.workers.values();
         // `sum` would return -0.0 for an empty iterator.
@@ -271,12 +271,12 @@ impl Book {
         worker.info.connections += 1;
         worker.info.agent = agent;
         worker.seen = now.uptime;
-        self.forget_surplus();
+        self.prune();
     }
 
     /// Drops the least recently seen disconnected workers while there are more than
     /// [`MAX_WORKERS`].
-    fn forget_surplus(&mut self) {
+    fn prune(&mut self) {
         let surplus = self.workers.len().saturating_sub(MAX_WORKERS);
         if surplus == 0 {
             return;
@@ -312,9 +312,9 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_is_that_of_the_shares_from_the_first_minute_on_and_fades() {
-        let (workers, name) = (Workers::default(), Arc::from("w"));
-        workers.note(&name, join(), at(0));
+    fn hash_rate_converges_quickly_and_decays() {
+        let (workers, name) = (Stats::default(), Arc::from("w"));
+        workers.record(&name, join(), at(0));
         let difficulty = Difficulty::new(1.0).unwrap();
         let share = Event::Accepted {
             difficulty,
@@ -322,7 +322,7 @@ mod tests {
         };
         let expected = difficulty.hashes() / 5.0;
         for second in (5..=600).step_by(5) {
-            workers.note(&name, share.clone(), at(second));
+            workers.record(&name, share.clone(), at(second));
             let rate = workers.list(at(second).uptime)[0].hash_rate;
             assert!(second < 30 || (rate / expected - 1.0).abs() < 0.2, "{rate}");
         }
@@ -335,12 +335,12 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_counted_by_what_became_of_them() {
-        let (workers, name) = (Workers::default(), Arc::from("w"));
-        workers.note(&name, join(), at(0));
+    fn found_and_stale_blocks_are_counted_separately() {
+        let (workers, name) = (Stats::default(), Arc::from("w"));
+        workers.record(&name, join(), at(0));
         workers.found_block(&name);
-        workers.missed_block(&name);
-        workers.missed_block(&name);
+        workers.stale_block(&name);
+        workers.stale_block(&name);
         let worker = &workers.list(at(1).uptime)[0];
         assert_eq!((worker.blocks_found, worker.stale_blocks), (1, 2));
         let address = SocketAddr::from(([127, 0, 0, 1], 3333));
@@ -349,14 +349,14 @@ mod tests {
     }
 
     #[test]
-    fn workers_are_bounded_and_those_that_left_go_first() {
-        let workers = Workers::default();
+    fn disconnected_workers_are_pruned_at_limit() {
+        let workers = Stats::default();
         let stays: Arc<str> = Arc::from("stays");
-        workers.note(&stays, join(), at(0));
+        workers.record(&stays, join(), at(0));
         for number in 0..2 * MAX_WORKERS as u64 {
             let name: Arc<str> = Arc::from(format!("w{number}"));
             workers.connected();
-            workers.note(&name, join(), at(1 + number));
+            workers.record(&name, join(), at(1 + number));
             workers.disconnected(&[name]);
         }
         let list = workers.list(at(9999).uptime);
@@ -369,17 +369,17 @@ mod tests {
 
     // Connected workers and their shares must be counted even above `MAX_WORKERS`.
     #[test]
-    fn whoever_mines_is_counted_however_many_they_are() {
-        let workers = Workers::default();
+    fn connected_workers_are_never_pruned() {
+        let workers = Stats::default();
         let names: Vec<Arc<str>> = (0..MAX_WORKERS + 100)
             .map(|number| Arc::from(format!("w{number}")))
             .collect();
         for name in &names {
             workers.connected();
-            workers.note(name, join(), at(0));
+            workers.record(name, join(), at(0));
         }
         for name in &names {
-            workers.note(name, Event::Stale, at(1));
+            workers.record(name, Event::Stale, at(1));
         }
         let address = SocketAddr::from(([127, 0, 0, 1], 3333));
         let info = workers.info(address, at(1).uptime);
@@ -389,7 +389,7 @@ mod tests {
             workers.disconnected(std::slice::from_ref(name));
         }
         assert_eq!(workers.list(at(2).uptime).len(), MAX_WORKERS);
-        workers.note(&names[0], Event::Rejected, at(2));
+        workers.record(&names[0], Event::Rejected, at(2));
         assert_eq!(workers.info(address, at(2).uptime).rejected, 1);
     }
 }

@@ -46,7 +46,7 @@ fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
     const EACH: usize = 300;
     let (node, coins) = with_coins(1_000_000, 12 * EACH);
     for coins in coins.chunks(EACH) {
-        node.take(&largest(coins));
+        node.submit_tx(&largest(coins));
     }
     let mut left = 12;
     while left > 0 {
@@ -63,7 +63,7 @@ fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
 // up near that boundary must be valid, and may leave at most one transaction's size plus the
 // count's reserve unused.
 #[test]
-fn b26_blocks_around_the_length_of_the_count_are_valid() {
+fn b26_blocks_at_compact_size_boundary_are_valid() {
     let sizes = {
         let (_, coins) = with_coins(1_000_000, 1);
         pay(1, &coins, &[(2, 1_000)]).encoded_len()
@@ -79,7 +79,7 @@ fn b26_blocks_around_the_length_of_the_count_are_valid() {
         let limit = 80 + 3 + 100 + around * sizes + more;
         let (node, coins) = with_coins(u32::try_from(limit).unwrap(), 260);
         for (fee, coin) in (0..).zip(&coins) {
-            node.take(&pay(1, &[*coin], &[(2, COIN / 1_000 - fee)]));
+            node.submit_tx(&pay(1, &[*coin], &[(2, COIN / 1_000 - fee)]));
         }
         let block = node.mine_template();
         let size = block.encoded_len();

@@ -12,20 +12,20 @@ use crate::consensus::{ChainSpec, GenesisPayout};
 use crate::mempool::testing::Running;
 use crate::mempool::{MempoolHandle, TxSource};
 use crate::miner::{
-    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, Search, SearchRange,
+    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, NonceScanner, NonceRange,
     ThreadCount, build_template_blocking, generate_blocking, spawn,
 };
 use crate::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
-pub(in crate::miner) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a miner configuration without a payout address, so the miner builds no templates.
-pub(in crate::miner) fn config(threads: usize) -> MinerConfig {
+pub(crate) fn config(threads: usize) -> MinerConfig {
     MinerConfig {
         threads: ThreadCount::new(threads).unwrap(),
         kernel: None,
-        share: CpuShare::WHOLE,
+        share: CpuShare::FULL,
         niceness: Niceness::default(),
         payout: None,
         enabled: true,
@@ -33,21 +33,21 @@ pub(in crate::miner) fn config(threads: usize) -> MinerConfig {
 }
 
 /// Returns a miner configuration with a payout address.
-pub(in crate::miner) fn paid(threads: usize) -> MinerConfig {
+pub(crate) fn paid(threads: usize) -> MinerConfig {
     MinerConfig {
         payout: Some(key_hash(9)),
         ..config(threads)
     }
 }
 
-pub(in crate::miner) struct Node {
+pub(crate) struct Node {
     mempool: Running,
-    pub(in crate::miner) clock: Clock,
-    pub(in crate::miner) chain: TestChain,
+    pub(crate) clock: Clock,
+    pub(crate) chain: TestChain,
 }
 
 impl Node {
-    pub(in crate::miner) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::with_spec(ChainSpec {
             name: "unit".into(),
             coinbase_maturity: 1,
@@ -55,7 +55,7 @@ impl Node {
         })
     }
 
-    pub(in crate::miner) fn with_spec(spec: ChainSpec) -> Self {
+    pub(crate) fn with_spec(spec: ChainSpec) -> Self {
         let chain = TestChain::with_spec(spec);
         Self {
             mempool: Running::over(&chain),
@@ -64,22 +64,22 @@ impl Node {
         }
     }
 
-    pub(in crate::miner) fn mempool(&self) -> &MempoolHandle {
+    pub(crate) fn mempool(&self) -> &MempoolHandle {
         self.mempool.handle()
     }
 
     /// Replaces the node's clock with one that counts its reads, and returns the counter.
-    pub(in crate::miner) fn count_looks_at_the_clock(&mut self) -> Arc<AtomicU64> {
-        let looks = Arc::new(AtomicU64::new(0));
-        let (counted, clock) = (Arc::clone(&looks), Arc::clone(&self.clock));
+    pub(crate) fn count_clock_reads(&mut self) -> Arc<AtomicU64> {
+        let reads = Arc::new(AtomicU64::new(0));
+        let (counted, clock) = (Arc::clone(&reads), Arc::clone(&self.clock));
         self.clock = Arc::new(move || {
             counted.fetch_add(1, Ordering::Relaxed);
             clock()
         });
-        looks
+        reads
     }
 
-    pub(in crate::miner) fn generate(&self, count: u32) -> Vec<Block> {
+    pub(crate) fn generate(&self, count: u32) -> Vec<Block> {
         let cancel = AtomicBool::new(false);
         let mempool = Some(self.mempool());
         let hashes = generate_blocking(
@@ -97,27 +97,27 @@ impl Node {
             .collect()
     }
 
-    pub(in crate::miner) fn take(&self, tx: &Transaction) {
+    pub(crate) fn submit_tx(&self, tx: &Transaction) {
         self.mempool()
             .submit_blocking(tx.clone(), TxSource::Local)
             .unwrap();
     }
 
     /// Mines a block and returns a transaction that spends its coinbase.
-    pub(in crate::miner) fn payment(&self) -> Transaction {
+    pub(crate) fn spendable_tx(&self) -> Transaction {
         let blocks = self.generate(1);
         pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)])
     }
 
     /// Builds a template on the tip, solves it and submits the block.
-    pub(in crate::miner) fn mine_template(&self) -> Block {
+    pub(crate) fn mine_template(&self) -> Block {
         let now = (self.clock)();
         let template =
             build_template_blocking(self.chain.reader(), Some(self.mempool()), key_hash(4), now)
                 .unwrap();
-        let search = Search::new(&template.header(7), template.target());
+        let search = NonceScanner::new(&template.header(7), template.target());
         let header = search
-            .run(SearchRange {
+            .run(NonceRange {
                 first: 0,
                 count: u32::MAX,
             })
@@ -134,11 +134,11 @@ impl Node {
 
 /// Returns a node whose blocks need 2^72 hashes each, so the tip and the block counters never
 /// change.
-pub(in crate::miner) fn hopeless() -> Node {
-    Node::with_spec(hopeless_spec())
+pub(crate) fn unminable() -> Node {
+    Node::with_spec(unminable_spec())
 }
 
-fn hopeless_spec() -> ChainSpec {
+fn unminable_spec() -> ChainSpec {
     ChainSpec {
         name: "unit".into(),
         pow_limit: CompactTarget(0x1800_ffff),
@@ -148,8 +148,8 @@ fn hopeless_spec() -> ChainSpec {
 }
 
 /// Like [`unminable`], with a spendable genesis output and a transaction that spends it.
-pub(in crate::miner) fn payable() -> (Node, Transaction) {
-    let mut spec = hopeless_spec();
+pub(crate) fn unminable_with_tx() -> (Node, Transaction) {
+    let mut spec = unminable_spec();
     spec.genesis.payout = GenesisPayout::KeyHash(key_hash(1));
     let coin = OutPoint {
         txid: spec.genesis_block().transactions[0].txid(),
@@ -158,31 +158,31 @@ pub(in crate::miner) fn payable() -> (Node, Transaction) {
     (Node::with_spec(spec), pay(1, &[coin], &[(2, 49 * COIN)]))
 }
 
-pub(in crate::miner) fn wait_until(what: &str, done: impl Fn() -> bool) {
+pub(crate) fn wait_until(what: &str, done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !done() {
-        assert!(begin.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(begin.elapsed() < TEST_TIMEOUT, "timed out waiting for {what}");
         thread::sleep(Duration::from_millis(5));
     }
 }
 
 /// Sleeps briefly before asserting that something has not happened. A slow machine may hide a bug
 /// this way, but cannot fail the test.
-pub(in crate::miner) fn a_while() {
+pub(crate) fn sleep_briefly() {
     thread::sleep(Duration::from_millis(50));
 }
 
 /// Joins a miner with a timeout, so that a stuck miner fails the test instead of hanging it.
-pub(in crate::miner) fn join(task: MinerTask) -> Result<(), MinerError> {
-    let (tell, told) = channel();
+pub(crate) fn join(task: MinerTask) -> Result<(), MinerError> {
+    let (sender, receiver) = channel();
     // The send fails if the receiver has already timed out.
-    thread::spawn(move || drop(tell.send(task.join())));
-    told.recv_timeout(PATIENCE)
+    thread::spawn(move || drop(sender.send(task.join())));
+    receiver.recv_timeout(TEST_TIMEOUT)
         .expect("the miner exits before the timeout")
 }
 
 /// Starts a CPU miner on `node`.
-pub(in crate::miner) fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
+pub(crate) fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
     let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
     spawn(config, chain, mempool, Arc::clone(&node.clock)).unwrap()
 }

@@ -27,7 +27,7 @@ fn now(spec: &ChainSpec) -> u64 {
     spec.genesis.time.into()
 }
 
-fn waiting(count: u32) -> Vec<TemplateTx> {
+fn template_txs(count: u32) -> Vec<TemplateTx> {
     let spec = ChainSpec::dev();
     let numbered = (0..count).map(|number| {
         let mut tx = spec.genesis_block().transactions.remove(0);
@@ -44,7 +44,7 @@ fn waiting(count: u32) -> Vec<TemplateTx> {
 }
 
 #[test]
-fn the_time_follows_the_clock_but_stays_after_the_median() {
+fn timestamp_follows_clock_but_exceeds_median_time_past() {
     let spec = ChainSpec::dev();
     let at = |now| Template::assemble(&spec, parent(&spec), Vec::new(), PubkeyHash::ZERO, now);
     let genesis = spec.genesis.time;
@@ -66,7 +66,7 @@ fn the_time_follows_the_clock_but_stays_after_the_median() {
 
 // Under the emergency difficulty adjustment, a later timestamp gives an easier target.
 #[test]
-fn an_overdue_block_asks_for_an_easier_target() {
+fn overdue_block_has_easier_target() {
     let spec = ChainSpec::dev();
     let hard = ParentContext {
         base: CompactTarget(0x1d00_ffff),
@@ -84,7 +84,7 @@ fn an_overdue_block_asks_for_an_easier_target() {
 
 // Miners that roll `nTime` must stay within the range for which the target is valid.
 #[test]
-fn the_times_of_a_template_are_those_with_its_target() {
+fn time_range_keeps_template_target() {
     let spec = ChainSpec::dev();
     let hard = ParentContext {
         base: CompactTarget(0x1d00_ffff),
@@ -123,7 +123,7 @@ proptest! {
     fn the_header_commits_to_the_block(count in 0_u32..40, extra: u64, nonce: u32, height in 0_u32..100_000) {
         let spec = ChainSpec::regtest();
         let parent = ParentContext { height, ..parent(&spec) };
-        let template = Template::assemble(&spec, parent, waiting(count), PubkeyHash::ZERO, now(&spec)).unwrap();
+        let template = Template::assemble(&spec, parent, template_txs(count), PubkeyHash::ZERO, now(&spec)).unwrap();
         let header = BlockHeader { nonce, ..template.header(extra) };
         let block = template.block(extra, header);
         prop_assert_eq!(header, block.header);
@@ -137,7 +137,7 @@ proptest! {
     fn extra_nonces_give_different_headers(one: u64, other: u64) {
         prop_assume!(one != other);
         let spec = ChainSpec::regtest();
-        let template = Template::assemble(&spec, parent(&spec), waiting(3), PubkeyHash::ZERO, now(&spec)).unwrap();
+        let template = Template::assemble(&spec, parent(&spec), template_txs(3), PubkeyHash::ZERO, now(&spec)).unwrap();
         prop_assert_ne!(template.header(one).merkle_root, template.header(other).merkle_root);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::node::{Node, a_while, config, hopeless, join, mine, paid, payable, wait_until};
+use super::node::{Node, sleep_briefly, config, unminable, join, mine, paid, unminable_with_tx, wait_until};
 use crate::chain::testing::key_hash;
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
@@ -13,7 +13,7 @@ use crate::os::threads::BUSY;
 use crate::primitives::{BlockHash, PubkeyHash};
 
 #[test]
-fn threads_mine_pause_and_end() {
+fn threads_mine_pause_and_stop() {
     let node = Node::new();
     let config = MinerConfig {
         enabled: false,
@@ -39,18 +39,18 @@ fn threads_mine_pause_and_end() {
 // When the clock advances, the threads get a header with the new timestamp and so a fresh nonce
 // space.
 #[test]
-fn work_follows_the_clock_and_tells_how_long_a_block_takes() {
-    let node = hopeless();
+fn template_follows_clock_and_status_reports_expected_time() {
+    let node = unminable();
     let config = MinerConfig {
         share: CpuShare::new(0.5).unwrap(),
         ..paid(2)
     };
     let (miner, task) = mine(&node, config);
-    let first = miner.board.wait(None).unwrap();
+    let first = miner.shared.wait(None).unwrap();
     let now = (node.clock)();
     assert_eq!(u64::from(first.template.time()), now);
     node.chain.clock.store(now + 7, Ordering::Relaxed);
-    let latest = || miner.board.wait(None).unwrap().template;
+    let latest = || miner.shared.wait(None).unwrap().template;
     wait_until("the new time", || u64::from(latest().time()) == now + 7);
     assert_eq!(latest().parent(), first.template.parent());
 
@@ -70,7 +70,7 @@ fn work_follows_the_clock_and_tells_how_long_a_block_takes() {
 // A block that lost the race to another miner is still submitted, because the network may build on
 // either.
 #[test]
-fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
+fn stale_block_is_stored_as_side_branch() {
     let node = Node::new();
     let (miner, task) = mine(&node, config(1));
     let reader = node.chain.reader();
@@ -78,7 +78,7 @@ fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
     node.generate(1);
     // Without a payout address the controller builds no templates, so the thread mines the one
     // published here.
-    miner.board.post(Arc::new(stale));
+    miner.shared.publish(Arc::new(stale));
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     assert_eq!(miner.status().blocks_found, 0);
     assert_eq!(reader.tip().height, 1);
@@ -90,7 +90,7 @@ fn a_block_for_a_tip_that_has_passed_makes_a_branch() {
 // At a low difficulty all threads find a block at once. These siblings are not network forks, so
 // only the first is submitted.
 #[test]
-fn a_miner_makes_no_branch_beside_its_own_block() {
+fn sibling_of_own_block_is_not_submitted() {
     let node = Node::new();
     let (miner, task) = mine(&node, config(1));
     let reader = node.chain.reader();
@@ -99,16 +99,16 @@ fn a_miner_makes_no_branch_beside_its_own_block() {
         Arc::new(template.unwrap())
     };
     let (first, second) = (work(1), work(2));
-    miner.board.post(first);
+    miner.shared.publish(first);
     wait_until("a block", || miner.status().blocks_found == 1);
-    miner.board.post(second);
+    miner.shared.publish(second);
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     assert_eq!(reader.header_count(), 2);
     // Once the miner's block is invalidated, a new block on the same parent is submitted again.
     let own = reader.tip().hash;
     let chain = node.chain.handle();
     chain.invalidate_block_blocking(own).unwrap();
-    miner.board.post(work(3));
+    miner.shared.publish(work(3));
     wait_until("another block", || miner.status().blocks_found == 2);
     miner.stop();
     join(task).unwrap();
@@ -116,8 +116,8 @@ fn a_miner_makes_no_branch_beside_its_own_block() {
 
 // A stale block must not make the controller republish the template that is already current.
 #[test]
-fn a_stale_block_leaves_the_present_work_alone() {
-    let node = hopeless();
+fn stale_block_does_not_republish_current_template() {
+    let node = unminable();
     let (miner, task) = mine(&node, paid(1));
     wait_until("work", || miner.template().is_some());
     let spec = ChainSpec::regtest();
@@ -132,12 +132,12 @@ fn a_stale_block_leaves_the_present_work_alone() {
     let now = (node.clock)();
     let easy = Template::assemble(&spec, parent, Vec::new(), PubkeyHash::ZERO, now).unwrap();
     let easy = Arc::new(easy);
-    let generation = || miner.board.wait(None).unwrap().generation;
-    miner.board.post(Arc::clone(&easy));
+    let generation = || miner.shared.wait(None).unwrap().generation;
+    miner.shared.publish(Arc::clone(&easy));
     let first = generation();
     wait_until("a stale block", || miner.status().stale_blocks == 1);
     // Once the second stale block is counted, the controller has finished handling the first.
-    miner.board.post(easy);
+    miner.shared.publish(easy);
     wait_until("a second stale block", || miner.status().stale_blocks == 2);
     assert_eq!(generation(), first + 1);
     miner.stop();
@@ -146,9 +146,9 @@ fn a_stale_block_leaves_the_present_work_alone() {
 
 // The threads must not keep mining on the old tip while the mempool is busy.
 #[test]
-fn the_work_of_a_tip_does_not_wait_for_the_mempool() {
-    let (node, payment) = payable();
-    node.take(&payment);
+fn empty_template_is_mined_while_mempool_is_busy() {
+    let (node, tx) = unminable_with_tx();
+    node.submit_tx(&tx);
     let held = node.mempool().hold_blocking();
     let (miner, task) = mine(&node, paid(1));
     let count = || Some(miner.template()?.transactions().len());
@@ -162,12 +162,12 @@ fn the_work_of_a_tip_does_not_wait_for_the_mempool() {
 
 // Starting with an empty template would leave most blocks empty on a network such as regtest.
 #[test]
-fn where_blocks_are_fast_the_first_work_has_the_fees() {
+fn fast_blocks_wait_for_mempool_selection() {
     let node = Node::new();
-    node.take(&node.payment());
+    node.submit_tx(&node.spendable_tx());
     let held = node.mempool().hold_blocking();
     let (miner, task) = mine(&node, paid(1));
-    a_while();
+    sleep_briefly();
     assert!(miner.template().is_none());
     drop(held);
     wait_until("a block", || miner.status().blocks_found > 0);
@@ -180,8 +180,8 @@ fn where_blocks_are_fast_the_first_work_has_the_fees() {
 
 // If no template can be built, the threads must not keep mining the previous one.
 #[test]
-fn where_there_is_no_work_the_threads_rest() {
-    let node = hopeless();
+fn threads_idle_without_template() {
+    let node = unminable();
     let (miner, task) = mine(&node, paid(1));
     wait_until("mining to start", || miner.status().running);
     // Header timestamps overflow in 2106.
@@ -200,7 +200,7 @@ fn where_there_is_no_work_the_threads_rest() {
 
 // The threads must not mine blocks that the chain would reject as too far in the future.
 #[test]
-fn where_the_chain_is_as_far_ahead_as_it_may_be_the_threads_wait() {
+fn threads_idle_at_future_time_limit() {
     let node = Node::with_spec(ChainSpec {
         name: "unit".into(),
         max_future_drift: 2,
@@ -240,8 +240,8 @@ fn niceness_of_threads() -> Vec<(String, i32)> {
 // The configured nice value must not apply to the controller or to any other thread.
 #[cfg(target_os = "linux")]
 #[test]
-fn only_the_searching_threads_are_nice() {
-    let node = hopeless();
+fn nice_value_applies_only_to_mining_threads() {
+    let node = unminable();
     let config = MinerConfig {
         niceness: Niceness::new(13).unwrap(),
         ..paid(2)
@@ -262,7 +262,7 @@ fn only_the_searching_threads_are_nice() {
 // Block validation runs at a lower priority, so that it does not delay requests to the node.
 #[cfg(target_os = "linux")]
 #[test]
-fn the_threads_that_work_through_blocks_yield() {
+fn block_validation_threads_have_lower_priority() {
     let _node = Node::new();
     wait_until("the validation threads to start", || {
         let mut threads = niceness_of_threads();
@@ -274,7 +274,7 @@ fn the_threads_that_work_through_blocks_yield() {
 
 // Two miners on one chain hash different headers even if they pay the same key.
 #[test]
-fn a_block_of_another_miner_moves_the_search_on() {
+fn competing_miners_both_find_blocks() {
     let node = Node::new();
     let miners = [mine(&node, paid(1)), mine(&node, paid(1))];
     wait_until("two blocks from each miner", || {
@@ -289,11 +289,11 @@ fn a_block_of_another_miner_moves_the_search_on() {
 
 // S2: a panic in one mining thread stops the others and is returned by `MinerTask::join`.
 #[test]
-fn s02_a_panic_reaches_whoever_joins() {
+fn s02_mining_thread_panic_is_returned_by_join() {
     let node = Node::new();
     let (miner, task) = mine(&node, config(2));
     let now = (node.clock)();
     let template = build_template_blocking(node.chain.reader(), None, key_hash(1), now).unwrap();
-    miner.board.post(Arc::new(template.broken()));
+    miner.shared.publish(Arc::new(template.broken()));
     assert_eq!(join(task), Err(MinerError::WorkerPanicked));
 }

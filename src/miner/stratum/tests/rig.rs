@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::jobs::Work;
 use super::super::payout::Payouts;
-use super::super::session::{Now, Reaction, Session};
+use super::super::session::{Now, SessionOutput, Session};
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{BlockHash, PubkeyHash, sha256d};
@@ -107,7 +107,7 @@ pub(super) struct Rig {
     pub(super) extra_nonce: String,
     pub(super) difficulty: Option<f64>,
     pub(super) jobs: Vec<Job>,
-    pub(super) last: Reaction,
+    pub(super) last: SessionOutput,
 }
 
 impl Rig {
@@ -127,7 +127,7 @@ impl Rig {
             extra_nonce: String::new(),
             difficulty: None,
             jobs: Vec::new(),
-            last: Reaction::default(),
+            last: SessionOutput::default(),
         }
     }
 
@@ -146,9 +146,9 @@ impl Rig {
     }
 
     /// Applies the notifications in the session's output and returns the response, if any.
-    pub(super) fn learn(&mut self, reaction: Reaction) -> Option<Value> {
-        let mut answer = None;
-        for line in &reaction.lines {
+    pub(super) fn receive(&mut self, output: SessionOutput) -> Option<Value> {
+        let mut response = None;
+        for line in &output.lines {
             let message: Value = serde_json::from_str(line).expect("JSON");
             match message["method"].as_str() {
                 Some("mining.set_difficulty") => {
@@ -157,36 +157,36 @@ impl Rig {
                 Some("mining.notify") => self.jobs.push(Job::of(&message["params"])),
                 Some(other) => panic!("{other}"),
                 None => {
-                    assert!(answer.is_none(), "at most one response");
-                    answer = Some(message);
+                    assert!(response.is_none(), "at most one response");
+                    response = Some(message);
                 }
             }
         }
-        self.last = reaction;
-        answer
+        self.last = output;
+        response
     }
 
     /// Publishes new work to the session, or withdraws it.
     pub(super) fn work(&mut self, work: Option<Arc<Work>>) {
-        let reaction = self.session.on_work(work, self.now);
-        self.learn(reaction);
+        let output = self.session.on_work(work, self.now);
+        self.receive(output);
     }
 
-    pub(super) fn ask(&mut self, method: &str, params: Value) -> Value {
+    pub(super) fn request(&mut self, method: &str, params: Value) -> Value {
         let line = json!({ "id": 9, "method": method, "params": params }).to_string();
-        let reaction = self.session.on_line(line.as_bytes(), self.now);
-        self.learn(reaction).expect("a response")
+        let output = self.session.on_line(line.as_bytes(), self.now);
+        self.receive(output).expect("a response")
     }
 
     #[track_caller]
     pub(super) fn ok(&mut self, method: &str, params: Value) -> Value {
-        let mut answer = self.ask(method, params);
-        assert_eq!(answer["error"], Value::Null, "{method}: {answer}");
+        let mut response = self.request(method, params);
+        assert_eq!(response["error"], Value::Null, "{method}: {response}");
         if method == "mining.subscribe" {
-            self.extra_nonce = answer["result"][1].as_str().expect("hex").to_owned();
-            assert_eq!(answer["result"][2], 4);
+            self.extra_nonce = response["result"][1].as_str().expect("hex").to_owned();
+            assert_eq!(response["result"][2], 4);
         }
-        answer["result"].take()
+        response["result"].take()
     }
 
     pub(super) fn job(&self) -> Job {
@@ -226,7 +226,7 @@ impl Rig {
         if let (true, Some(list)) = (share.version_bits != 0, params.as_array_mut()) {
             list.push(json!(hex(share.version_bits)));
         }
-        self.ask("mining.submit", params)
+        self.request("mining.submit", params)
     }
 
     pub(super) fn send(&mut self, share: Share) -> Value {
@@ -241,8 +241,8 @@ impl Rig {
     pub(super) fn pass(&mut self, time: Duration) -> Option<&'static str> {
         self.now.uptime += time;
         self.now.unix += time.as_secs();
-        let reaction = self.session.on_tick(self.now);
-        self.learn(reaction);
+        let output = self.session.on_tick(self.now);
+        self.receive(output);
         self.last.close
     }
 }

@@ -10,28 +10,28 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::super::jobs::Work;
-use super::super::source::Source;
-use crate::miner::tests::node::{Node, PATIENCE, a_while, hopeless, payable, wait_until};
+use super::super::job_source::JobSource;
+use crate::miner::tests::node::{Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until};
 
 /// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
 pub(in super::super) fn source_of(
     node: &Node,
 ) -> (
-    Source,
+    JobSource,
     watch::Sender<bool>,
     watch::Receiver<Option<Arc<Work>>>,
 ) {
     let (enabled, is_enabled) = watch::channel(true);
-    let (_, refused) = mpsc::channel(1);
+    let (_, rejected) = mpsc::channel(1);
     let (sender, work) = watch::channel(None);
-    let source = Source {
+    let source = JobSource {
         chain: node.chain.handle().clone(),
         mempool: node.mempool().clone(),
         clock: Arc::clone(&node.clock),
         enabled: is_enabled,
-        refused,
+        rejected,
         work: sender,
-        workers: Arc::default(),
+        stats: Arc::default(),
         started: Instant::now(),
     };
     (source, enabled, work)
@@ -61,7 +61,7 @@ impl Running {
 
     /// Waits for the next update: new work, or `None` if the work was withdrawn.
     fn next(&mut self) -> Option<Arc<Work>> {
-        let changed = async { timeout(PATIENCE, self.work.changed()).await };
+        let changed = async { timeout(TEST_TIMEOUT, self.work.changed()).await };
         self.runtime.block_on(changed).unwrap().unwrap();
         self.work.borrow_and_update().clone()
     }
@@ -75,45 +75,45 @@ impl Drop for Running {
 
 // Miners must not stay on the old tip while the mempool is busy.
 #[test]
-fn a_new_tip_has_work_before_the_mempool_has_chosen() {
-    let (node, payment) = payable();
-    node.take(&payment);
+fn new_tip_gets_empty_template_while_mempool_is_busy() {
+    let (node, tx) = unminable_with_tx();
+    node.submit_tx(&tx);
     let held = node.mempool().hold_blocking();
     let mut running = Running::start(&node);
-    let stopgap = running.next().unwrap();
-    assert!(stopgap.urgent && stopgap.template.transactions().is_empty());
+    let provisional = running.next().unwrap();
+    assert!(provisional.urgent && provisional.template.transactions().is_empty());
     drop(held);
     let full = running.next().unwrap();
-    assert_eq!(full.template.parent(), stopgap.template.parent());
-    assert_eq!(full.template.transactions()[0].txid, payment.txid());
+    assert_eq!(full.template.parent(), provisional.template.parent());
+    assert_eq!(full.template.transactions()[0].txid, tx.txid());
     assert!(full.urgent, "miners must abandon the empty template");
 }
 
 // Starting with an empty template would leave most blocks empty on a network such as regtest.
 #[test]
-fn the_first_work_has_the_fees_where_blocks_are_fast() {
+fn fast_blocks_wait_for_mempool_selection() {
     let node = Node::new();
-    let payment = node.payment();
-    node.take(&payment);
+    let tx = node.spendable_tx();
+    node.submit_tx(&tx);
     let held = node.mempool().hold_blocking();
     let mut running = Running::start(&node);
-    a_while();
+    sleep_briefly();
     assert!(!running.work.has_changed().unwrap());
     drop(held);
     let full = running.next().unwrap();
-    assert_eq!(full.template.transactions()[0].txid, payment.txid());
+    assert_eq!(full.template.transactions()[0].txid, tx.txid());
 }
 
 // A miner that connects during initial block download must not get work on an outdated tip.
 #[test]
-fn work_is_taken_back_while_the_node_catches_up() {
+fn work_is_withdrawn_during_ibd() {
     let node = Node::new();
     let mut running = Running::start(&node);
     assert!(running.next().is_some());
     running.enabled.send_replace(false);
     assert!(running.next().is_none());
     node.generate(1);
-    a_while();
+    sleep_briefly();
     assert!(
         !running.work.has_changed().unwrap(),
         "no work is published while paused"
@@ -125,18 +125,18 @@ fn work_is_taken_back_while_the_node_catches_up() {
 
 // Retrying a stopped mempool must not become a busy loop.
 #[test]
-fn a_mempool_that_has_stopped_is_asked_once_a_tick() {
-    let mut node = hopeless();
+fn stopped_mempool_is_retried_once_per_tick() {
+    let mut node = unminable();
     node.mempool().stop_blocking();
     wait_until("the mempool to stop", || {
         node.mempool().info_blocking().is_none()
     });
-    let looks = node.count_looks_at_the_clock();
+    let reads = node.count_clock_reads();
     let running = Running::start(&node);
-    let looks = || looks.load(Ordering::Relaxed);
-    wait_until("the first attempt", || looks() > 0);
-    a_while();
+    let reads = || reads.load(Ordering::Relaxed);
+    wait_until("the first attempt", || reads() > 0);
+    sleep_briefly();
     // There is one attempt per tick (each second) and per node event (none here).
-    assert!(looks() < 100, "{} attempts", looks());
+    assert!(reads() < 100, "{} attempts", reads());
     drop(running);
 }
