@@ -70,10 +70,10 @@ impl BlockCost {
     /// time as the reference.
     fn at_speed_of(&self, other: &Self) -> f64 {
         if self.signatures > 0.0 {
-self.all * other.signatures / self.signatures
-} else {
-self.all
-}
+            self.all * other.signatures / self.signatures
+        } else {
+            self.all
+        }
     }
 }
 
@@ -189,10 +189,10 @@ fn read_all(dir: &Path) {
     for entry in fs::read_dir(dir).expect("the directory is readable") {
         let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
-read_all(&path)
-} else {
-drop(fs::read(&path).expect("the file is readable"))
-}
+            read_all(&path)
+        } else {
+            drop(fs::read(&path).expect("the file is readable"))
+        }
     }
 }
 

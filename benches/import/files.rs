@@ -341,9 +341,15 @@ impl Files {
 
     /// Returns two files. The first creates `coins` coins; the second has `blocks` blocks of
     /// `txs_per_block` transactions that spend random coins from that set.
-    pub fn large_set(&self, coins: usize, blocks: usize, txs_per_block: usize) -> (PathBuf, PathBuf) {
+    pub fn large_set(
+        &self,
+        coins: usize,
+        blocks: usize,
+        txs_per_block: usize,
+    ) -> (PathBuf, PathBuf) {
         let (base, base_missing) = self.cached_path(&format!("coins-{coins}"));
-        let (tail, tail_missing) = self.cached_path(&format!("coins-{coins}-then-{blocks}x{txs_per_block}"));
+        let (tail, tail_missing) =
+            self.cached_path(&format!("coins-{coins}-then-{blocks}x{txs_per_block}"));
         if !base_missing && !tail_missing {
             return (base, tail);
         }

@@ -72,7 +72,8 @@ fn block_rate() {
         }
         singly.push(begin.elapsed());
     }
-    let rate = |times: Vec<Duration>| f64::from(BLOCKS) / LatencyStats::of(times).median.as_secs_f64();
+    let rate =
+        |times: Vec<Duration>| f64::from(BLOCKS) / LatencyStats::of(times).median.as_secs_f64();
     let (at_once, singly) = (rate(at_once), rate(singly));
     println!(
         "empty blocks per second: {at_once:.0} in one call, {singly:.0} with one call per block, ratio {:.1}",

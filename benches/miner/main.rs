@@ -12,7 +12,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use quarry::miner::{
-    CpuShare, Kernel, MinerConfig, Niceness, LatencyStats, ThreadCount, measure_latency,
+    CpuShare, Kernel, LatencyStats, MinerConfig, Niceness, ThreadCount, measure_latency,
 };
 
 /// Number of latency rounds per configuration.

@@ -19,8 +19,8 @@ use quarry::consensus::{ChainSpec, GenesisPayout};
 use quarry::keys::{SecretKey, sign_input};
 use quarry::mempool::TxSource;
 use quarry::miner::{
-    CpuShare, MinerConfig, MinerHandle, Niceness, Payouts, LatencyStats, StratumConfig, StratumHandle,
-    ThreadCount, generate_block_blocking, serve_stratum, spawn,
+    CpuShare, LatencyStats, MinerConfig, MinerHandle, Niceness, Payouts, StratumConfig,
+    StratumHandle, ThreadCount, generate_block_blocking, serve_stratum, spawn,
 };
 use quarry::primitives::{
     Amount, BlockHash, CompactTarget, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,

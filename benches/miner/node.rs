@@ -18,8 +18,8 @@ pub struct Node {
 
 impl Node {
     pub fn new(dir: &Path, spec: ChainSpec) -> Self {
-        let (chain, writer) = open(dir, spec, ChainOptions::default())
-            .expect("the directory is empty and writable");
+        let (chain, writer) =
+            open(dir, spec, ChainOptions::default()).expect("the directory is empty and writable");
         let (mempool, task) =
             mempool::spawn(chain.clone(), Policy::default(), system_clock()).expect("a thread");
         Self {

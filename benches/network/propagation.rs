@@ -20,12 +20,12 @@ use quarry::{
     primitives::{Encode, Transaction},
 };
 
+mod full_block_gossip;
 #[path = "../../tests/network/namespace.rs"]
 mod namespace;
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/network/node.rs"]
 mod node;
-mod full_block_gossip;
 
 use node::{Node, OwnCoin, agree, all_hold, pay, spec};
 

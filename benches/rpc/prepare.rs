@@ -59,11 +59,13 @@ impl Prepared {
         chain.coins(COINS, &hashes);
         let coins = chain.coins(BLOCKS * TX_COUNT, &[owner()]);
         let old = chain.blocks.len();
-        let to = |number: usize| if number.is_multiple_of(TO_WALLET) {
-[hashes[number / TO_WALLET % hashes.len()], owner()]
-} else {
-[owner(), owner()]
-};
+        let to = |number: usize| {
+            if number.is_multiple_of(TO_WALLET) {
+                [hashes[number / TO_WALLET % hashes.len()], owner()]
+            } else {
+                [owner(), owner()]
+            }
+        };
         let mut txs = chain::pay_all(&coins, &to, FEE);
         let mut txids = Vec::new();
         while !txs.is_empty() {

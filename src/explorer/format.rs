@@ -59,10 +59,10 @@ pub(super) fn hash_rate(rate: f64) -> String {
 /// on `regtest`.
 pub(super) fn difficulty(difficulty: f64) -> String {
     if difficulty < 1e-4 {
-format!("{difficulty:.3e}")
-} else {
-format!("{difficulty:.6}")
-}
+        format!("{difficulty:.3e}")
+    } else {
+        format!("{difficulty:.6}")
+    }
 }
 
 /// Renders miner-chosen bytes as printable ASCII, with a dot for every other byte. This removes

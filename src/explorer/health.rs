@@ -34,10 +34,14 @@ pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     }
     let status = site.network()?;
     match status.sync {
-        SyncState::Headers { height, target } if target > height.saturating_add(MAX_BLOCKS_BEHIND) => {
+        SyncState::Headers { height, target }
+            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
+        {
             return Some(format!("syncing headers, {height} of {target}"));
         }
-        SyncState::Blocks { height, target } if target > height.saturating_add(MAX_BLOCKS_BEHIND) => {
+        SyncState::Blocks { height, target }
+            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
+        {
             return Some(format!("syncing blocks, {height} of {target}"));
         }
         SyncState::Headers { .. }

@@ -20,10 +20,8 @@ mod health;
 mod metrics;
 mod pages;
 mod server;
-mod site;
 
 #[cfg(test)]
 mod tests;
 
-pub use server::{ExplorerConfig, serve};
-pub use site::ExplorerContext;
+pub use server::{ExplorerConfig, ExplorerContext, serve};

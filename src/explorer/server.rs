@@ -1,7 +1,7 @@
 //! The explorer's HTTP server: routes, limits, security headers and the state shared by handlers.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -13,15 +13,19 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::chain::{ChainHandle, ChainReader};
 use crate::http::{self, HostPolicy, Limits, Places};
+use crate::mempool::MempoolHandle;
+use crate::miner::{MinerHandle, StratumHandle};
+use crate::network::NetworkStatus;
 use crate::primitives::unix_now;
 
 use super::counters::{self, Counters};
-use super::server::{ExplorerContext, Site};
+use super::pages::PageError;
 use super::{events, health, metrics, pages};
 
 /// Maximum concurrent connections, including event stream subscribers.
@@ -57,6 +61,65 @@ pub struct ExplorerConfig {
     /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
     /// configured.
     pub expects_peers: bool,
+}
+
+/// Handles to the node's components, from which the explorer reads.
+#[derive(Clone)]
+pub struct ExplorerContext {
+    /// The chain and the event stream.
+    pub chain: ChainHandle,
+    /// The mempool.
+    pub mempool: MempoolHandle,
+    /// The CPU miner, if running.
+    pub miner: Option<MinerHandle>,
+    /// The Stratum server, if running.
+    pub stratum: Option<StratumHandle>,
+    /// The P2P network status, if networking is running.
+    pub network: Option<watch::Receiver<NetworkStatus>>,
+    /// When the node started.
+    pub started: Instant,
+}
+
+/// State shared by all request handlers.
+pub(crate) struct Site {
+    pub(super) context: ExplorerContext,
+    pub(super) counters: Arc<Counters>,
+    pub(super) subscribers: Arc<Semaphore>,
+    pub(super) expects_peers: bool,
+    pub(super) cancel: CancellationToken,
+    /// Random ID of this run of the node, used in event IDs.
+    pub(super) run: u64,
+    pub(super) hosts: HostPolicy,
+    /// Concurrency limit for pages that read from disk.
+    pub(super) permits: Places,
+}
+
+impl Site {
+    pub(super) fn reader(&self) -> &ChainReader {
+        self.context.chain.reader()
+    }
+
+    /// Returns the current P2P network status.
+    pub(super) fn network(&self) -> Option<NetworkStatus> {
+        self.context
+            .network
+            .as_ref()
+            .map(|status| status.borrow().clone())
+    }
+
+    /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool
+    /// queries.
+    pub(super) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,
+    ) -> Result<T, PageError> {
+        let permit = self.permits.take().await.ok_or_else(PageError::busy)?;
+        let site = Arc::clone(self);
+        match permit.run(move || work(&site)).await {
+            Ok(result) => result,
+            Err(error) => Err(PageError::internal(&error)),
+        }
+    }
 }
 
 /// Serves the explorer on `listener` until `cancel` is triggered. The caller must join the returned

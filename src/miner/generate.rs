@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use super::duty_cycle::{ChunkSize, NonceCursor};
+use super::cpu::{ChunkSize, NonceCursor};
 use super::sha256d::NonceScanner;
 use super::template::{Template, TemplateError, build_template_blocking};
 use crate::chain::{BlockAccepted, ChainHandle, ChainReader, Clock, ProposalError, SubmitError};

@@ -12,38 +12,36 @@
 //! | `cpu` | the mining threads and their controller |
 //! | `stratum` | the Stratum v1 server |
 
-mod shared_work;
-mod pending_template;
 mod coinbase;
-mod config;
+mod compat;
+mod cpu;
 mod generate;
-mod handle;
-mod latency;
-mod measure;
-mod pace;
-mod rate;
-mod search;
+mod pending_template;
+mod sha256d;
 mod stratum;
-mod task;
 mod template;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
-mod workers;
 
-pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
-pub use generate::{
-    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking, generate_with_options_blocking,
+#[allow(deprecated)]
+pub use compat::*;
+pub use cpu::{
+    CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
+    MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
+    measure_kernels, measure_latency, spawn,
 };
-pub use handle::{MinerHandle, MinerStatus};
-pub use latency::{Latency, LatencyStats, measure_latency};
-pub use measure::{KernelSpeed, TimeBase, measure_kernels};
-pub use search::{Kernel, KernelError, NonceScanner, NonceRange};
+pub use generate::{
+    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
+    generate_with_options_blocking,
+};
+pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,
 };
-pub use task::{MinerError, MinerTask, spawn};
 pub use template::{
-    CoinbaseReserve, Template, TemplateError, build_template_with_reserve_blocking, build_template,
-    build_template_blocking,
+    CoinbaseReserve, Template, TemplateError, build_template, build_template_blocking,
+    build_template_with_reserve_blocking,
 };

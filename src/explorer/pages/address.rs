@@ -140,7 +140,9 @@ fn balance_changes(
             continue;
         };
         let hash = reader.hash_at(*height);
-        let with_undo = hash.map(|hash| BlockWithUndo::read(reader, &hash)).transpose()?;
+        let with_undo = hash
+            .map(|hash| BlockWithUndo::read(reader, &hash))
+            .transpose()?;
         let Some(with_undo) = with_undo.flatten() else {
             continue;
         };

@@ -157,10 +157,10 @@ fn transactions(
 /// because the transaction may exist nowhere else.
 fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
     if info.in_active_chain {
-tx_link(txid)
-} else {
-html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } }
-}
+        tx_link(txid)
+    } else {
+        html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } }
+    }
 }
 
 /// Renders a transaction's first few outputs; the transaction page lists more.

@@ -23,9 +23,7 @@ const RECENT: u32 = 15;
 /// Number of mempool transactions listed.
 const MAX_UNCONFIRMED: usize = 10;
 
-pub(crate) async fn home(
-    State(site): State<Arc<Site>>,
-) -> Result<Html<String>, PageError> {
+pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, PageError> {
     let body = site
         .blocking(|site| {
             let mempool = site.context.mempool.info_blocking();

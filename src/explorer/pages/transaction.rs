@@ -124,7 +124,11 @@ fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<TxDetails>, PageErr
     }))
 }
 
-fn on_side_branch(site: &Site, txid: &Txid, hash: &BlockHash) -> Result<Option<TxDetails>, PageError> {
+fn on_side_branch(
+    site: &Site,
+    txid: &Txid,
+    hash: &BlockHash,
+) -> Result<Option<TxDetails>, PageError> {
     let reader = site.reader();
     let block = stored(reader.block(hash))?;
     let transactions = block.into_iter().flat_map(|block| block.transactions);
@@ -183,13 +187,20 @@ fn statuses(site: &Site, txid: &Txid, found: &TxDetails) -> Result<Vec<SpendStat
         _ if matches!(found.location, Location::SideBranch(..)) => SpendStatus::SideBranch,
         Some(spender) => SpendStatus::SpentInMempool(spender),
         None if output.script_pubkey.as_p2pkh().is_none() => SpendStatus::Unspendable,
-        None if matches!(found.location, Location::Chain(..)) && coin.is_none() => SpendStatus::Spent,
+        None if matches!(found.location, Location::Chain(..)) && coin.is_none() => {
+            SpendStatus::Spent
+        }
         None => SpendStatus::Unspent,
     });
     Ok(statuses.collect())
 }
 
-fn describe(reader: &ChainReader, txid: &Txid, found: &TxDetails, statuses: &[SpendStatus]) -> Markup {
+fn describe(
+    reader: &ChainReader,
+    txid: &Txid,
+    found: &TxDetails,
+    statuses: &[SpendStatus],
+) -> Markup {
     let tx = &found.tx;
     let tip = reader.tip().height;
     html! {

@@ -10,11 +10,11 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::jobs::Work;
 use super::limits::{MAX_LINE, TICK, WRITE_TIMEOUT};
-use super::slot::Slot;
-use super::session::{SessionOutput, Session};
 use super::server::ServerContext;
-use super::throttle::Throttle;
+use super::session::{Session, SessionOutput};
+use super::slot::Slot;
 use super::stats::Stats;
+use super::throttle::Throttle;
 
 /// Reads newline-terminated lines of bounded length from a stream.
 pub(super) struct Lines<R> {

@@ -241,10 +241,10 @@ impl Job {
         let is_block = template.target().is_met_by(&hash);
         // A block that misses the share target is credited at the lower block difficulty.
         let difficulty = if self.difficulty.target().is_met_by(&hash) {
-self.difficulty
-} else {
-Difficulty::of(template.target())
-};
+            self.difficulty
+        } else {
+            Difficulty::of(template.target())
+        };
         let block =
             is_block.then(|| template.block_with(header, self.coinbase.transaction(extra_nonce)));
         let share = Share {

@@ -28,24 +28,23 @@
 
 mod connection;
 mod difficulty;
+mod fuzzing;
+mod job_source;
 mod jobs;
 mod limits;
 mod payout;
 mod protocol;
-mod rehearsal;
-mod seat;
 mod server;
 mod session;
-mod context;
-mod source;
+mod slot;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod throttle;
 mod vardiff;
-mod workers;
 
+pub use fuzzing::{SessionHarness, SessionReply};
 pub use payout::Payouts;
 pub use protocol::check_line;
-pub use rehearsal::{SessionHarness, SessionReply};
 pub use server::{StratumConfig, StratumHandle, serve};
-pub use workers::{StratumInfo, WorkerInfo};
+pub use stats::{StratumInfo, WorkerInfo};

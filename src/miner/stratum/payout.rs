@@ -57,11 +57,13 @@ impl Payouts {
                 error @ (AddressError::Character { .. }
                 | AddressError::Length { .. }
                 | AddressError::Bech32 { .. }),
-            ) => if looks_like_an_address(start) {
-Err(NameError::Address(error))
-} else {
-self.node.ok_or(NameError::NoMiningAddress)
-},
+            ) => {
+                if looks_like_an_address(start) {
+                    Err(NameError::Address(error))
+                } else {
+                    self.node.ok_or(NameError::NoMiningAddress)
+                }
+            }
         }
     }
 }

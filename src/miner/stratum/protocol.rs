@@ -306,7 +306,9 @@ mod tests {
     }
 
     fn rejection_of(line: &str) -> String {
-        let rejection = parse_text(line).expect_err("the line is malformed").rejection;
+        let rejection = parse_text(line)
+            .expect_err("the line is malformed")
+            .rejection;
         assert_eq!(rejection.code, Code::Other);
         rejection.message
     }
@@ -378,7 +380,10 @@ mod tests {
     #[test]
     fn malformed_request_is_rejected_with_its_id() {
         assert_eq!(rejection_of("GET / HTTP/1.1"), "invalid JSON");
-        assert_eq!(rejection_of("[1]"), "invalid request: expected a JSON object");
+        assert_eq!(
+            rejection_of("[1]"),
+            "invalid request: expected a JSON object"
+        );
         assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
         assert!(rejection_of(r#"{"id":1}"#).contains("no method"));
         assert!(rejection_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));

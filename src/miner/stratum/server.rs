@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
@@ -14,16 +14,17 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::connection;
-use super::jobs::Work;
+use super::job_source::JobSource;
+use super::jobs::{EXTRA_NONCE1_LEN, Work};
 use super::limits::{FAIR_SHARE_SLOTS, MAX_CONNECTIONS, MAX_PER_ADDRESS};
 use super::payout::Payouts;
+use super::session::{FoundBlock, Now, Session};
 use super::slot::Slot;
-use super::server::ServerContext;
-use super::job_source::JobSource;
-use super::stats::{StratumInfo, WorkerInfo, Stats};
-use crate::chain::{ChainHandle, Clock};
+use super::stats::{Stats, StratumInfo, WorkerInfo};
+use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::http::turn_away;
 use crate::mempool::MempoolHandle;
+use crate::primitives::BlockHash;
 
 /// Backoff after a failed `accept` (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -160,8 +161,12 @@ async fn accept(
             break;
         };
         let slot = Arc::new(Slot::new(now, cancel.child_token()));
-        let connection =
-            connection::run(stream, Arc::clone(&context), work.clone(), Arc::clone(&slot));
+        let connection = connection::run(
+            stream,
+            Arc::clone(&context),
+            work.clone(),
+            Arc::clone(&slot),
+        );
         connections.spawn(from, slot, async move {
             connection.await;
             drop(permit);
@@ -220,10 +225,10 @@ impl Connections {
         let ranked = open.map(|(group, slot)| {
             // Loopback has no fair-share limit, because it may be a proxy for many miners.
             let slot_count = if group.0.is_loopback() {
-0
-} else {
-self.slot_count(group)
-};
+                0
+            } else {
+                self.slot_count(group)
+            };
             ((slot.is_idle(now), slot_count, slot.idleness(now)), slot)
         });
         let victim = ranked
@@ -270,6 +275,86 @@ self.slot_count(group)
     }
 }
 
+/// State shared by all connections: the clock, extra nonce allocation and block submission.
+pub(super) struct ServerContext {
+    pub(super) chain: ChainHandle,
+    pub(super) clock: Clock,
+    pub(super) started: Instant,
+    pub(super) payouts: Payouts,
+    pub(super) next_extra_nonce: AtomicU32,
+    pub(super) rejected: mpsc::Sender<BlockHash>,
+    pub(super) stats: Arc<Stats>,
+    /// The most recent tip during which a stale block was submitted.
+    pub(super) last_fork_tip: Mutex<Option<BlockHash>>,
+}
+
+impl ServerContext {
+    pub(super) fn now(&self) -> Now {
+        Now {
+            unix: (self.clock)(),
+            uptime: self.started.elapsed(),
+        }
+    }
+
+    /// Creates the session for a new connection, with a unique `extranonce1`.
+    pub(super) fn session(&self, work: Option<Arc<Work>>) -> Session {
+        let spec = Arc::clone(self.chain.reader().spec());
+        let number = self.next_extra_nonce.fetch_add(1, Ordering::Relaxed);
+        Session::new(spec, self.payouts, extra_nonce1(number), work, self.now())
+    }
+
+    /// Returns whether a block on `parent` is stale and another stale block was already submitted
+    /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
+    /// all would let a miner fill the disk.
+    fn is_surplus_stale_block(&self, parent: &BlockHash) -> bool {
+        let tip = self.chain.reader().tip().hash;
+        // Ignoring poison is safe: each update is a single assignment.
+        let mut last_fork_tip = self
+            .last_fork_tip
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *parent != tip && last_fork_tip.replace(tip) == Some(tip)
+    }
+
+    /// Submits a solved block to the chain, from where it is announced to peers.
+    pub(super) async fn submit(&self, found: FoundBlock) {
+        let FoundBlock { block, worker } = found;
+        let (hash, parent) = (block.hash(), block.header.prev_block);
+        if self.is_surplus_stale_block(&parent) {
+            self.stats.stale_block(&worker);
+            return;
+        }
+        match self.chain.submit_block(block).await {
+            Ok(BlockAccepted::NewTip { height }) => {
+                self.stats.found_block(&worker);
+                tracing::info!(height, %hash, worker = &*worker, "an external miner found a block");
+            }
+            Ok(BlockAccepted::SideBranch { height }) => {
+                self.stats.stale_block(&worker);
+                tracing::info!(height, %hash, worker = &*worker, "an external miner found a stale block");
+            }
+            Ok(BlockAccepted::AlreadyKnown) => {}
+            Err(error) if error.blames_block() => {
+                tracing::error!(%error, %hash, "external miner's block was rejected as invalid; sending empty templates until the tip changes");
+                // If the channel is full, the job source already has reports to act on.
+                let _ = self.rejected.try_send(parent);
+            }
+            Err(error) => {
+                // The chain writer thread reports its own failure to the node.
+                tracing::debug!(%error, "cannot submit external miner's block");
+            }
+        }
+    }
+}
+
+/// Derives `extranonce1` from a connection number. The third byte is 0xff, which the CPU miner's
+/// counters never reach, so external miners and CPU threads paying the same address hash different
+/// headers.
+const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
+    let [_, a, b, c] = number.to_be_bytes();
+    [a, b, 0xff, c]
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Read;
@@ -277,7 +362,9 @@ mod tests {
 
     use super::super::limits::SHARE_TIMEOUT;
     use super::*;
-    use crate::miner::tests::node::{Node, TEST_TIMEOUT};
+    use crate::chain::testing::TestChain;
+    use crate::miner::testing::{Node, TEST_TIMEOUT};
+    use crate::primitives::Block;
 
     fn slot(began: Duration) -> Arc<Slot> {
         Arc::new(Slot::new(began, CancellationToken::new()))
@@ -420,5 +507,48 @@ mod tests {
         assert_eq!(read_until_closed(handle.info().listening).as_bytes(), BUSY);
         cancel.cancel();
         runtime.block_on(task).expect("no panic");
+    }
+
+    // On regtest every second hash solves a block, so unlimited stale blocks would fill the disk.
+    #[test]
+    fn one_stale_block_is_stored_per_tip() {
+        let chain = TestChain::new();
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let context = ServerContext {
+            chain: chain.handle().clone(),
+            clock: chain.as_clock(),
+            started: Instant::now(),
+            payouts: Payouts {
+                address_version: 0,
+                node: None,
+            },
+            next_extra_nonce: AtomicU32::new(0),
+            rejected: mpsc::channel(1).0,
+            stats: Arc::default(),
+            last_fork_tip: Mutex::default(),
+        };
+        let parent = || chain.reader().tip().hash;
+        let siblings = |parent: BlockHash| -> Vec<Block> {
+            let salts = 0..5;
+            salts
+                .map(|salt| chain.block_on(parent, Vec::new(), salt))
+                .collect()
+        };
+        for height in 1..4 {
+            for block in siblings(parent()) {
+                let worker = "worker".into();
+                runtime.block_on(context.submit(FoundBlock { block, worker }));
+            }
+            assert_eq!(chain.reader().tip().height, height);
+            let headers = chain.reader().header_count();
+            assert_eq!(headers, 1 + 2 * height as usize, "one stale block per tip");
+        }
+    }
+
+    #[test]
+    fn extra_nonces_are_unique_and_disjoint_from_cpu_miner() {
+        let all: std::collections::HashSet<_> = (0..70_000).map(extra_nonce1).collect();
+        assert_eq!(all.len(), 70_000);
+        assert!(all.iter().all(|one| one[2] == 0xff));
     }
 }

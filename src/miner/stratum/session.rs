@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
-use super::jobs::{EXTRA_NONCE1_LEN, Jobs, ShareRules, Share, Work};
-use super::limits::{IDLE_TIMEOUT, MAX_NAMES, MAX_REJECTIONS, HANDSHAKE_TIMEOUT};
+use super::jobs::{EXTRA_NONCE1_LEN, Jobs, Share, ShareRules, Work};
+use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_NAMES, MAX_REJECTIONS};
 use super::payout::Payouts;
 use super::protocol::{
     self, Call, Code, EXTRA_NONCE2_LEN, Extension, Rejection, Request, Submission,
@@ -180,7 +180,9 @@ impl Session {
                 // Stale shares are not the miner's error, so they do not count towards
                 // disconnection.
                 self.rejections += u32::from(rejection.code != Code::Stale);
-                output.lines.insert(0, protocol::error_response(&id, &rejection));
+                output
+                    .lines
+                    .insert(0, protocol::error_response(&id, &rejection));
                 if self.rejections >= MAX_REJECTIONS {
                     output.close = Some("too many consecutive rejected requests");
                 }
@@ -220,7 +222,12 @@ impl Session {
         output
     }
 
-    fn handle_call(&mut self, call: Call, output: &mut SessionOutput, now: Now) -> Result<Value, Rejection> {
+    fn handle_call(
+        &mut self,
+        call: Call,
+        output: &mut SessionOutput,
+        now: Now,
+    ) -> Result<Value, Rejection> {
         match call {
             Call::Subscribe { agent } => Ok(self.subscribe(agent, output, now)),
             Call::Authorize { name, password } => {
@@ -433,11 +440,11 @@ impl Account {
 fn number(difficulty: Difficulty) -> Value {
     let value = difficulty.value();
     if value < 1.0 {
-json!(value)
-} else {
+        json!(value)
+    } else {
         // The cast is lossless: the value is an integer of at most 10^18.
-json!(value as u64)
-}
+        json!(value as u64)
+    }
 }
 
 fn event(result: &Result<Share, Rejection>) -> Event {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::jobs::Work;
 use super::super::payout::Payouts;
-use super::super::session::{Now, SessionOutput, Session};
+use super::super::session::{Now, Session, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{BlockHash, PubkeyHash, sha256d};

@@ -6,13 +6,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::shared_work::SharedWork;
 use super::config::MinerConfig;
-use super::duty_cycle::{NonceCursor, DutyCycle};
-use super::sha256d::Kernel;
-use super::template::{Template, TemplateError};
+use super::duty_cycle::{DutyCycle, NonceCursor};
+use super::shared_work::SharedWork;
 use super::workers::Worker;
 use crate::consensus::{ChainSpec, ParentContext};
+use crate::miner::sha256d::Kernel;
+use crate::miner::template::{Template, TemplateError};
 use crate::os::threads::yield_to_others;
 use crate::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
@@ -76,7 +76,11 @@ pub fn measure_latency(
     thread::scope(|scope| {
         for index in (0..=u16::MAX).take(threads) {
             let (shared, start_tx, stop_tx) = (&shared, start_tx.clone(), stop_tx.clone());
-            let worker = Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::new(0, index));
+            let worker = Worker::new(
+                kernel,
+                DutyCycle::new(config.share),
+                NonceCursor::new(0, index),
+            );
             scope.spawn(move || {
                 yield_to_others(config.niceness.get());
                 run_worker(shared, worker, &start_tx, &stop_tx);
@@ -125,7 +129,9 @@ fn run_worker(
 /// Receives one timestamp per thread and returns each one's delay after `begin`.
 fn delays_since(begin: Instant, threads: usize, timestamps: &Receiver<Instant>) -> Vec<Duration> {
     let timestamps = timestamps.iter().take(threads);
-    timestamps.map(|at| at.saturating_duration_since(begin)).collect()
+    timestamps
+        .map(|at| at.saturating_duration_since(begin))
+        .collect()
 }
 
 fn unsolvable() -> Result<Template, TemplateError> {

@@ -1,7 +1,7 @@
 //! Session tests, driven by the independent Stratum client in `rig`.
 
+pub(super) mod job_source;
 pub(super) mod rig;
-pub(super) mod source;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use self::rig::{MINER, NODE, Rig, Share, parent, work_on};
 use super::difficulty::Difficulty;
-use super::limits::{IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS, HANDSHAKE_TIMEOUT};
+use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS};
 use super::session::{Event, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext, check_block_in_isolation};
 use crate::keys::Address;

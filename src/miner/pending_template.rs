@@ -64,7 +64,9 @@ impl PendingTemplate {
 
 impl fmt::Debug for PendingTemplate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingTemplate").field("tip", &self.tip).finish()
+        f.debug_struct("PendingTemplate")
+            .field("tip", &self.tip)
+            .finish()
     }
 }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::shared_work::SharedWork;
 use super::config::MinerConfig;
-use super::template::Template;
+use super::shared_work::SharedWork;
+use crate::miner::template::Template;
 use crate::primitives::PubkeyHash;
 
 /// A snapshot of the CPU miner's state.
@@ -77,7 +77,7 @@ impl MinerHandle {
     pub(crate) fn panic_on_its_threads(&self, chain: &crate::chain::ChainReader) {
         let payout = crate::primitives::PubkeyHash::ZERO;
         let now = chain.parent_context().latest_time.into();
-        let template = super::build_template_blocking(chain, None, payout, now);
+        let template = crate::miner::build_template_blocking(chain, None, payout, now);
         let template = Arc::new(
             template
                 .expect("an empty template can be built on the tip")

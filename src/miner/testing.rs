@@ -12,7 +12,7 @@ use crate::consensus::{ChainSpec, GenesisPayout};
 use crate::mempool::testing::Running;
 use crate::mempool::{MempoolHandle, TxSource};
 use crate::miner::{
-    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, NonceScanner, NonceRange,
+    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, NonceRange, NonceScanner,
     ThreadCount, build_template_blocking, generate_blocking, spawn,
 };
 use crate::primitives::{Block, COIN, CompactTarget, OutPoint, Transaction};
@@ -161,7 +161,10 @@ pub(crate) fn unminable_with_tx() -> (Node, Transaction) {
 pub(crate) fn wait_until(what: &str, done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !done() {
-        assert!(begin.elapsed() < TEST_TIMEOUT, "timed out waiting for {what}");
+        assert!(
+            begin.elapsed() < TEST_TIMEOUT,
+            "timed out waiting for {what}"
+        );
         thread::sleep(Duration::from_millis(5));
     }
 }
@@ -177,7 +180,8 @@ pub(crate) fn join(task: MinerTask) -> Result<(), MinerError> {
     let (sender, receiver) = channel();
     // The send fails if the receiver has already timed out.
     thread::spawn(move || drop(sender.send(task.join())));
-    receiver.recv_timeout(TEST_TIMEOUT)
+    receiver
+        .recv_timeout(TEST_TIMEOUT)
         .expect("the miner exits before the timeout")
 }
 

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::node::{Node, sleep_briefly, config, unminable, join, mine, paid, unminable_with_tx, wait_until};
 use crate::chain::testing::key_hash;
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
+use crate::miner::testing::{
+    Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
+};
 use crate::miner::{CpuShare, MinerConfig, MinerError, Niceness, build_template_blocking};
 use crate::os::threads::BUSY;
 use crate::primitives::{BlockHash, PubkeyHash};

@@ -11,11 +11,11 @@ use std::time::Instant;
 
 use tokio::sync::mpsc;
 
-use super::shared_work::{SharedWork, Work};
 use super::config::MinerConfig;
-use super::duty_cycle::{ChunkSize, NonceCursor, DutyCycle};
-use super::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
-use super::template::Template;
+use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
+use super::shared_work::{SharedWork, Work};
+use crate::miner::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
+use crate::miner::template::Template;
 use crate::os::threads::yield_to_others;
 use crate::primitives::BlockHeader;
 

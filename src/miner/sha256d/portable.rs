@@ -39,6 +39,10 @@ fn at_most(word: V, top: V) -> u32 {
 define_scan_batches!();
 
 /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
-pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
+pub(super) fn scan(
+    prepared: &Prepared,
+    range: NonceRange,
+    on_candidate: &mut OnCandidate<'_>,
+) -> ScanFlow {
     scan_batches(prepared, range, on_candidate)
 }

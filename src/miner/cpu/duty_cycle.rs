@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::config::CpuShare;
-use super::sha256d::NonceRange;
+use crate::miner::sha256d::NonceRange;
 
 /// Target upper bound on the time between two checks for new work. It bounds the latency of
 /// switching work and of stopping; a check costs tens of nanoseconds.
@@ -17,21 +17,21 @@ const MAX_SLEEP_DEBT: Duration = Duration::from_secs(1);
 
 /// Number of nonces hashed between checks for new work, adapted to stay below [`CHUNK_TIME`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ChunkSize(u32);
+pub(crate) struct ChunkSize(u32);
 
 impl ChunkSize {
     /// Starts small, so that even a slow thread responds quickly.
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self(1 << 6)
     }
 
     /// Returns the number of nonces in the next chunk.
-    pub(super) const fn count(self) -> u32 {
+    pub(crate) const fn count(self) -> u32 {
         self.0
     }
 
     /// Adjusts the size according to how long a full chunk took.
-    pub(super) fn adapt(&mut self, took: Duration) {
+    pub(crate) fn adapt(&mut self, took: Duration) {
         if took > CHUNK_TIME {
             self.0 = (self.0 / 2).max(*CHUNK_SIZES.start());
         } else if took < CHUNK_TIME / 4 {
@@ -82,7 +82,7 @@ const WORKER_BITS: u32 = 16;
 /// The extra nonce keeps counting across templates, so no header is hashed twice even if two
 /// templates are identical.
 #[derive(Debug, Clone)]
-pub(super) struct NonceCursor {
+pub(crate) struct NonceCursor {
     /// First extra nonce of the thread's range.
     first: u64,
     /// Index of the next header within the range.
@@ -94,7 +94,7 @@ pub(super) struct NonceCursor {
 impl NonceCursor {
     /// Creates the cursor for thread `worker`. The low 24 bits of `salt` must differ between nodes,
     /// so that two nodes mining to the same address do not hash the same headers.
-    pub(super) const fn new(salt: u32, worker: u16) -> Self {
+    pub(crate) const fn new(salt: u32, worker: u16) -> Self {
         Self {
             first: (salt as u64) << (COUNTER_BITS + WORKER_BITS) | (worker as u64) << COUNTER_BITS,
             counter: 0,
@@ -104,7 +104,7 @@ impl NonceCursor {
 
     /// Advances to the next header and returns its extra nonce. The counter wraps around; by then
     /// the header has a different timestamp.
-    pub(super) const fn next_header(&mut self) -> u64 {
+    pub(crate) const fn next_header(&mut self) -> u64 {
         let extra_nonce = self.first | self.counter;
         self.counter = (self.counter + 1) % (1 << COUNTER_BITS);
         self.nonce = Some(0);
@@ -112,7 +112,7 @@ impl NonceCursor {
     }
 
     /// Returns up to `count` further nonces of the current header, or `None` if it is exhausted.
-    pub(super) fn take(&mut self, count: u32) -> Option<NonceRange> {
+    pub(crate) fn take(&mut self, count: u32) -> Option<NonceRange> {
         let first = self.nonce?;
         // Use an inclusive end, because the exclusive end 2^32 does not fit in a `u32`.
         let last = first.saturating_add(count - 1);

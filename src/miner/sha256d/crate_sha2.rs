@@ -11,7 +11,11 @@ use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, PAD, Prepared};
 
 /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
-pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
+pub(super) fn scan(
+    prepared: &Prepared,
+    range: NonceRange,
+    on_candidate: &mut OnCandidate<'_>,
+) -> ScanFlow {
     let mut inner = [0; 64];
     let [a, b, c] = prepared.tail;
     write(&[a, b, c, 0, PAD], &mut inner);

@@ -131,7 +131,8 @@ fn kernels_match_header_hash() {
             let passes = |top| {
                 let mut prepared = scanner.prepared;
                 prepared.top = top;
-                candidates(scanner.kernel, &prepared, range).contains(&(header.nonce, header.version))
+                candidates(scanner.kernel, &prepared, range)
+                    .contains(&(header.nonce, header.version))
             };
             let top = scanner.prepared.top;
             assert!(passes(top), "{:?}", scanner.kernel);

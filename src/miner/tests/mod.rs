@@ -1,14 +1,12 @@
 //! Tests of templates and block generation against a real chain and mempool.
 
 mod full_blocks;
-pub(super) mod node;
 mod template;
-mod threads;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use self::node::Node;
+use super::testing::Node;
 use super::*;
 use crate::chain::BlockAccepted;
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};

@@ -12,7 +12,9 @@ use super::jobs::Work;
 use super::stats::Stats;
 use crate::chain::{ChainHandle, Clock, EventReader};
 use crate::mempool::MempoolHandle;
-use crate::miner::pending_template::{PendingTemplate, ErrorLog, is_redundant, empty_template, is_slow_block};
+use crate::miner::pending_template::{
+    ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,
+};
 use crate::miner::template::{Template, TemplateError};
 use crate::primitives::{BlockHash, PubkeyHash};
 
@@ -144,7 +146,10 @@ impl JobSource {
         }
         let current = state.current.as_mut();
         let current = current.filter(|current| current.work.template.parent() == tip);
-        if is_redundant(&full, current.as_ref().map(|current| &current.work.template)) {
+        if is_redundant(
+            &full,
+            current.as_ref().map(|current| &current.work.template),
+        ) {
             // The mempool selected nothing, so the published empty template is final.
             if let Some(current) = current {
                 current.is_provisional = false;
@@ -157,7 +162,9 @@ impl JobSource {
 
     /// Refreshes the template if the mempool or the time has changed.
     fn refresh(&self, state: &mut TemplateState, mempool_changed: &mut watch::Receiver<u64>) {
-        let Some(current) = &state.current else { return };
+        let Some(current) = &state.current else {
+            return;
+        };
         let reader = self.chain.reader();
         let template = &current.work.template;
         let trusts_mempool = state.rejected_tip != Some(template.parent());
@@ -167,7 +174,12 @@ impl JobSource {
             && mempool_changed.has_changed().unwrap_or(false)
         {
             mempool_changed.mark_unchanged();
-            state.pending = Some(PendingTemplate::request(reader, &self.mempool, UNUSED_PAYOUT, now));
+            state.pending = Some(PendingTemplate::request(
+                reader,
+                &self.mempool,
+                UNUSED_PAYOUT,
+                now,
+            ));
             return;
         }
         let is_easier = now > u64::from(*template.times(reader.spec()).end());
@@ -181,7 +193,13 @@ impl JobSource {
         }
     }
 
-    fn publish(&self, state: &mut TemplateState, template: Template, urgent: bool, is_provisional: bool) {
+    fn publish(
+        &self,
+        state: &mut TemplateState,
+        template: Template,
+        urgent: bool,
+        is_provisional: bool,
+    ) {
         let work = Arc::new(Work { template, urgent });
         state.current = Some(CurrentTemplate {
             work: Arc::clone(&work),
@@ -214,7 +232,9 @@ impl TemplateState {
 /// provisional one, or has an easier target. Without that flag some miners stay on the old job for
 /// a minute.
 fn is_urgent(full: &Template, current: Option<&CurrentTemplate>) -> bool {
-    current.is_none_or(|current| current.is_provisional || full.target() > current.work.template.target())
+    current.is_none_or(|current| {
+        current.is_provisional || full.target() > current.work.template.target()
+    })
 }
 
 /// Waits for a node event and discards all queued ones. Events are only wakeups: the tip is read
@@ -226,11 +246,11 @@ async fn next_event(events: &mut EventReader) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::rig::parent;
     use super::super::tests::job_source::source_of;
+    use super::super::tests::rig::parent;
     use super::*;
     use crate::consensus::{ChainSpec, ParentContext};
-    use crate::miner::tests::node::unminable_with_tx;
+    use crate::miner::testing::unminable_with_tx;
     use crate::primitives::CompactTarget;
 
     /// Waits for the pending template.
@@ -258,7 +278,12 @@ mod tests {
 
         node.submit_tx(&tx);
         let (reader, now) = (node.chain.reader(), (node.clock)());
-        state.pending = Some(PendingTemplate::request(reader, node.mempool(), UNUSED_PAYOUT, now));
+        state.pending = Some(PendingTemplate::request(
+            reader,
+            node.mempool(),
+            UNUSED_PAYOUT,
+            now,
+        ));
         let full = selection(&mut state);
         assert_eq!(full.transactions().len(), 1);
         source.on_template(&mut state, full);

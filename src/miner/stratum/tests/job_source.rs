@@ -9,9 +9,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::super::jobs::Work;
 use super::super::job_source::JobSource;
-use crate::miner::tests::node::{Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until};
+use super::super::jobs::Work;
+use crate::miner::testing::{
+    Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until,
+};
 
 /// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
 pub(in super::super) fn source_of(

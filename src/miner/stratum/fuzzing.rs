@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::jobs::Work;
 use super::payout::Payouts;
-use super::session::{Now, SessionOutput, Session};
+use super::session::{Now, Session, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{Block, BlockHash, CompactTarget, PubkeyHash};

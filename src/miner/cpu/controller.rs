@@ -16,15 +16,17 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-use super::shared_work::SharedWork;
-use super::pending_template::{PendingTemplate, ErrorLog, is_redundant, empty_template, is_slow_block};
 use super::config::MinerConfig;
 use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
-use super::template::{Template, TemplateError};
+use super::shared_work::SharedWork;
 use super::workers::{self, Report};
 use crate::chain::{BlockAccepted, ChainHandle, Clock, EventReader};
 use crate::mempool::MempoolHandle;
+use crate::miner::pending_template::{
+    ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,
+};
+use crate::miner::template::{Template, TemplateError};
 use crate::primitives::{BlockHash, BlockHeader, PubkeyHash};
 
 /// Interval at which the mempool and the clock are polled.

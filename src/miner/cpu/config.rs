@@ -7,7 +7,7 @@ use std::thread;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::sha256d::Kernel;
+use crate::miner::sha256d::Kernel;
 use crate::primitives::PubkeyHash;
 
 /// Maximum number of mining threads, more than any CPU runs in parallel. Without a limit, a

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::template::Template;
+use crate::miner::template::Template;
 
 /// The current instruction to all mining threads.
 #[derive(Debug)]

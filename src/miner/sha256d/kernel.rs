@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, de};
 #[cfg(target_arch = "aarch64")]
 use super::armv8;
 use super::prepared::Prepared;
-use super::{NonceScanner, NonceRange, crate_sha2, portable};
+use super::{NonceRange, NonceScanner, crate_sha2, portable};
 #[cfg(target_arch = "x86_64")]
 use super::{avx2, avx512, sha_ni};
 use crate::primitives::BlockHeader;

@@ -78,7 +78,11 @@ pub(super) fn is_available() -> bool {
 /// # Panics
 /// Panics if [`is_available`] returns false.
 #[expect(unsafe_code, reason = "calls a `#[target_feature]` function")]
-pub(super) fn scan(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
+pub(super) fn scan(
+    prepared: &Prepared,
+    range: NonceRange,
+    on_candidate: &mut OnCandidate<'_>,
+) -> ScanFlow {
     assert!(is_available(), "the CPU must support NEON and SHA-2");
     // SAFETY: `scan_batches` requires only the NEON and SHA-2 target features, which the assertion
     // above has checked.

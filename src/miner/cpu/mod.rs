@@ -1,0 +1,31 @@
+//! The built-in CPU miner: a controller thread that builds templates, and OS threads that hash.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `config` | validated settings |
+//! | `controller` | the thread that publishes templates and submits solved blocks |
+//! | `handle` | control and status from other threads |
+//! | `workers` | the mining threads |
+//! | `shared_work` | the current template and statistics, shared by all threads |
+//! | `duty_cycle` | a thread's chunk size, sleep schedule and nonce position |
+//! | `hash_rate` | moving average of the hash rate |
+//! | `benchmark`, `latency` | measurement of kernel hash rates and thread reaction times |
+
+mod benchmark;
+mod config;
+mod controller;
+mod duty_cycle;
+mod handle;
+mod hash_rate;
+mod latency;
+mod shared_work;
+#[cfg(test)]
+mod tests;
+mod workers;
+
+pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
+pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
+pub use controller::{MinerError, MinerTask, spawn};
+pub(super) use duty_cycle::{ChunkSize, NonceCursor};
+pub use handle::{MinerHandle, MinerStatus};
+pub use latency::{Latency, LatencyStats, measure_latency};
