@@ -142,15 +142,14 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).expect("the directory is readable") {
         let entry = entry.expect("the directory is readable");
         let destination = to.join(entry.file_name());
-        match entry
+        if entry
             .file_type()
             .expect("the directory is readable")
             .is_dir()
         {
-            true => copy(&entry.path(), &destination),
-            false => {
-                fs::copy(entry.path(), destination).expect("the directory is writable");
-            }
+            copy(&entry.path(), &destination);
+        } else {
+            fs::copy(entry.path(), destination).expect("the directory is writable");
         }
     }
 }

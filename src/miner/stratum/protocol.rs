@@ -384,7 +384,7 @@ mod tests {
             rejection_of("[1]"),
             "invalid request: expected a JSON object"
         );
-        assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
+        assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id must be"));
         assert!(rejection_of(r#"{"id":1}"#).contains("no method"));
         assert!(rejection_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));
         assert!(rejection_of(r#"{"id":1,"method":"mining.authorize"}"#).contains("password"));
