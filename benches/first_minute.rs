@@ -1,7 +1,8 @@
-//! The first minute of a node, measured on the real binary: `cargo bench --profile release --bench first_minute`.
+//! Startup benchmark of the `quarry` binary: `cargo bench --profile release --bench first_minute`.
 //!
-//! From an empty data folder: how long until the RPC answers, how long until the first block is mined, and how much memory an
-//! idle node has. Each is measured several times; medians and extremes are printed.
+//! Starting from an empty data directory, measures the time until the RPC server responds, the time
+//! until the first block is mined, and the memory of an idle node. Prints the median, minimum and
+//! maximum of several runs.
 
 #[path = "shared/node.rs"]
 mod node;
@@ -14,9 +15,9 @@ use node::Running;
 use tempfile::TempDir;
 
 const CHAIN: &str = "dev";
-/// Starts that are measured.
+/// Number of measured starts.
 const RUNS: usize = 5;
-/// How long an idle node runs before its memory is read.
+/// Time that the idle node runs before its memory is sampled.
 const IDLE: Duration = Duration::from_secs(20);
 
 fn main() {
@@ -30,8 +31,8 @@ fn main() {
         block.push(start.elapsed().as_secs_f64());
         drop(node);
     }
-    report("RPC answers after", "s", &mut rpc);
-    report("first block after", "s", &mut block);
+    report("time to RPC", "s", &mut rpc);
+    report("time to first block", "s", &mut block);
 
     let (dir, node, _) = start(&["--no-mine"]);
     node::wait(|| node::height(dir.path(), CHAIN));
@@ -42,16 +43,16 @@ fn main() {
 }
 
 fn start(flags: &[&str]) -> (TempDir, Running, Instant) {
-    let dir = TempDir::new().expect("a folder");
+    let dir = TempDir::new().expect("a temporary directory");
     let begin = Instant::now();
     let node = node::start(dir.path(), CHAIN, flags);
     (dir, node, begin)
 }
 
-/// Resident memory of a process (`VmRSS` of `/proc/<pid>/status`).
+/// Returns a process's resident memory in MiB (`VmRSS` in `/proc/<pid>/status`).
 fn resident_mib(pid: u32) -> f64 {
     let status =
-        fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux tells a process's memory");
+        fs::read_to_string(format!("/proc/{pid}/status")).expect("/proc/<pid>/status is readable");
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
     let kib = line
         .and_then(|line| line.split_whitespace().nth(1))
@@ -67,7 +68,7 @@ fn report(what: &str, unit: &str, values: &mut [f64]) {
         values[values.len() - 1],
     );
     println!(
-        "{what:<24} {median:8.2} {unit:<4} (least {least:.2}, most {most:.2}, of {})",
+        "{what:<24} {median:8.2} {unit:<4} (min {least:.2}, max {most:.2}, {} runs)",
         values.len()
     );
 }

@@ -1,13 +1,14 @@
-//! How many payments a second the mempool takes, with every signature verified, and how soon a mempool of 300 MB answers:
-//! `make bench-mempool`.
+//! Mempool benchmarks: `make bench-mempool`. Measures accepted transactions per second with full
+//! signature verification, and the latency of operations on a 300 MB mempool.
 //!
-//! Payments have one input and two outputs. By RPC they come to a node in batches of 500 `sendrawtransaction`; by gossip in
-//! messages of 256, from the bytes to the verdict. Client and node share the machine's cores.
+//! Transactions have one input and two outputs. The RPC part sends batches of 500
+//! `sendrawtransaction` calls to a node. The gossip part times messages of 256 transactions from
+//! decoding to the validation result. Client and node share the machine's cores.
 
 #[path = "shared/chain.rs"]
 mod chain;
-#[path = "shared/folder.rs"]
-mod folder;
+#[path = "shared/datadir.rs"]
+mod datadir;
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "shared/http.rs"]
 mod http;
@@ -29,24 +30,24 @@ use chain::{Chain, owner, pay, pay_all};
 use http::Client;
 use tempfile::TempDir;
 
-/// The name of the network.
+/// Name of the benchmark's chain.
 const CHAIN: &str = "bench-mempool";
 const EASY: CompactTarget = CompactTarget(0x207f_ffff);
-/// Payments of each way and number of senders.
-const PAYMENTS: usize = 20_000;
-/// Payments of an HTTP request.
+/// Transactions per measurement (each combination of transport and sender count).
+const TX_COUNT: usize = 20_000;
+/// Transactions per HTTP request.
 const BATCH: usize = 500;
-/// Payments of a gossiped message.
+/// Transactions per gossip message.
 const MESSAGE: usize = 256;
 const FEE: u64 = 1_000;
-/// What the large mempool may take, in bytes.
+/// Memory limit of the large mempool, in bytes.
 const LARGE: u64 = 300_000_000;
-/// Coins for it.
+/// Number of coins, and so of transactions, used to fill the large mempool.
 const MANY: usize = 120_000;
-/// How often each of its answers is timed.
+/// Number of samples per operation on the large mempool.
 const ROUNDS: usize = 200;
-/// Payments of a block that comes and goes, and how often one does.
-const IN_BLOCK: usize = 2_000;
+/// Transactions in each of the `BLOCKS` blocks that are connected and then disconnected.
+const TXS_PER_BLOCK: usize = 2_000;
 const BLOCKS: usize = 15;
 
 fn main() {
@@ -70,11 +71,11 @@ fn to_us(_: usize) -> [quarry::primitives::PubkeyHash; 2] {
     [owner(), owner()]
 }
 
-/// Shares out work to so many threads; payments a second.
+/// Distributes `work` over `senders` threads and returns the throughput in transactions per second.
 fn rate<T: Send>(
     senders: usize,
     work: Vec<T>,
-    payments: usize,
+    tx_count: usize,
     send: impl Fn(usize, T) + Sync,
 ) -> f64 {
     let work = Mutex::new(work.into_iter());
@@ -83,47 +84,50 @@ fn rate<T: Send>(
         for sender in 0..senders {
             let (work, send) = (&work, &send);
             scope.spawn(move || {
-                let next = || work.lock().expect("nobody panics").next();
+                let next = || work.lock().expect("no thread panicked").next();
                 while let Some(piece) = next() {
                     send(sender, piece);
                 }
             });
         }
     });
-    payments as f64 / start.elapsed().as_secs_f64()
+    tx_count as f64 / start.elapsed().as_secs_f64()
 }
 
 fn by_rpc() {
     let spec = chain::spec(CHAIN, EASY);
     let mut chain = Chain::new(spec.clone());
-    let coins = chain.coins(2 * PAYMENTS, &[owner()]);
-    let folder = TempDir::new().expect("a folder");
-    folder::fill(folder.path(), &spec, &chain.blocks);
-    let path = folder.path().join("spec.toml");
+    let coins = chain.coins(2 * TX_COUNT, &[owner()]);
+    let dir = TempDir::new().expect("a temporary directory");
+    datadir::fill(dir.path(), &spec, &chain.blocks);
+    let path = dir.path().join("spec.toml");
     let _node = node::start(
-        folder.path(),
-        path.to_str().expect("letters"),
+        dir.path(),
+        path.to_str().expect("a UTF-8 path"),
         &["--no-mine"],
     );
-    node::wait(|| node::height(folder.path(), CHAIN));
-    let payments = pay_all(&coins, &to_us, FEE);
-    for (senders, payments) in [1, 2].into_iter().zip(payments.chunks(PAYMENTS)) {
-        let bodies: Vec<String> = payments.chunks(BATCH).map(body).collect();
-        let clients = (0..senders).map(|_| Mutex::new(Client::connect(folder.path(), CHAIN)));
+    node::wait(|| node::height(dir.path(), CHAIN));
+    let txs = pay_all(&coins, &to_us, FEE);
+    for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
+        let bodies: Vec<String> = txs.chunks(BATCH).map(body).collect();
+        let clients = (0..senders).map(|_| Mutex::new(Client::connect(dir.path(), CHAIN)));
         let clients: Vec<_> = clients.collect();
-        let rate = rate(senders, bodies, payments.len(), |sender, body| {
-            let answer = clients[sender].lock().expect("nobody panics").post(&body);
-            let answer = String::from_utf8(answer).expect("text");
-            assert!(!answer.contains(r#""error":{"#), "{answer}");
+        let rate = rate(senders, bodies, txs.len(), |sender, body| {
+            let response = clients[sender]
+                .lock()
+                .expect("no thread panicked")
+                .post(&body);
+            let response = String::from_utf8(response).expect("a UTF-8 response");
+            assert!(!response.contains(r#""error":{"#), "{response}");
         });
         println!(
-            "sendrawtransaction, {BATCH} a request, {senders} connection(s): {rate:.0} payments a second"
+            "sendrawtransaction, {BATCH} per request, {senders} connection(s): {rate:.0} tx/s"
         );
     }
 }
 
-fn body(payments: &[Transaction]) -> String {
-    let calls = payments.iter().map(|tx| {
+fn body(txs: &[Transaction]) -> String {
+    let calls = txs.iter().map(|tx| {
         http::request(
             "sendrawtransaction",
             &format!(r#"["{}"]"#, hex::encode(tx.to_bytes())),
@@ -132,7 +136,7 @@ fn body(payments: &[Transaction]) -> String {
     format!("[{}]", calls.collect::<Vec<_>>().join(","))
 }
 
-/// A mempool over a chain.
+/// A running mempool, stopped on drop.
 struct Pool {
     handle: MempoolHandle,
     task: Option<MempoolTask>,
@@ -153,34 +157,34 @@ impl Drop for Pool {
     fn drop(&mut self) {
         self.handle.stop_blocking();
         if let Some(task) = self.task.take() {
-            task.join().expect("the mempool ends in order");
+            task.join().expect("the mempool shuts down cleanly");
         }
     }
 }
 
 fn by_gossip() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    let coins = chain.coins(2 * PAYMENTS, &[owner()]);
+    let coins = chain.coins(2 * TX_COUNT, &[owner()]);
     let pool = Pool::new(&chain, Policy::default());
-    let payments = pay_all(&coins, &to_us, FEE);
-    for (senders, payments) in [1, 2].into_iter().zip(payments.chunks(PAYMENTS)) {
-        let messages = payments.chunks(MESSAGE);
+    let txs = pay_all(&coins, &to_us, FEE);
+    for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
+        let messages = txs.chunks(MESSAGE);
         let messages: Vec<Vec<u8>> = messages
-            .map(|payments| encode_transaction_batch(payments, 0))
+            .map(|txs| encode_transaction_batch(txs, 0))
             .collect();
-        let rate = rate(senders, messages, payments.len(), |sender, message| {
-            let batch = decode_transaction_batch(&message).expect("our own message");
+        let rate = rate(senders, messages, txs.len(), |sender, message| {
+            let batch = decode_transaction_batch(&message).expect("the message round-trips");
             let from = TxSource::Peer(format!("peer {sender}").into());
-            let answers = pool.handle.submit_many_blocking(batch, from);
-            assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+            let results = pool.handle.submit_many_blocking(batch, from);
+            assert!(results.iter().all(Result::is_ok), "{results:?}");
         });
-        println!("gossip, {MESSAGE} a message, {senders} peer(s): {rate:.0} payments a second");
+        println!("gossip, {MESSAGE} per message, {senders} peer(s): {rate:.0} tx/s");
     }
 }
 
 fn large() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    eprintln!("making {MANY} coins and payments");
+    eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY + 3 * ROUNDS + 10 * BATCH, &[owner()]);
     let (many, rest) = coins.split_at(MANY);
     let policy = Policy {
@@ -188,32 +192,34 @@ fn large() {
         ..Policy::default()
     };
     let pool = Pool::new(&chain, policy);
-    let payments = pay_all(many, &to_us, FEE);
+    let txs = pay_all(many, &to_us, FEE);
     let mut rest = rest.iter().copied();
     let mut next = |fee| {
         pay(
-            rest.next().expect("there are enough"),
+            rest.next().expect("enough coins were created"),
             [owner(), owner()],
             fee,
         )
     };
-    // Almost full, so that what is measured first pushes nothing out.
+    // Stay just below the limit, so that the first measurements involve no eviction.
     let filled = MANY - 5_000;
     let start = Instant::now();
-    fill(&pool, &payments[..filled]);
+    fill(&pool, &txs[..filled]);
     let took = start.elapsed().as_secs_f64();
-    tell(
+    print_usage(
         &pool,
-        &format!("filled at {:.0} payments a second", filled as f64 / took),
+        &format!("filled at {:.0} tx/s", filled as f64 / took),
     );
-    report("one more is taken", (0..ROUNDS).map(|_| next(FEE)), |tx| {
-        submit(&pool, tx)
-    });
-    templates(&pool, &chain);
-    fill(&pool, &payments[filled..]);
-    tell(&pool, "full");
     report(
-        "one that pays more pushes one out",
+        "accept one transaction",
+        (0..ROUNDS).map(|_| next(FEE)),
+        |tx| submit(&pool, tx),
+    );
+    templates(&pool, &chain);
+    fill(&pool, &txs[filled..]);
+    print_usage(&pool, "full");
+    report(
+        "accept one, evicting one",
         (0..ROUNDS).map(|_| next(2 * FEE)),
         |tx| {
             submit(&pool, tx);
@@ -221,51 +227,48 @@ fn large() {
     );
     let batches = (0..10).map(|_| (0..BATCH).map(|_| next(2 * FEE)).collect::<Vec<_>>());
     let batches: Vec<_> = batches.collect();
-    report(
-        "500 that pay more push 500 out",
-        batches.into_iter(),
-        |batch| {
-            fill(&pool, &batch);
-        },
-    );
+    report("accept 500, evicting 500", batches.into_iter(), |batch| {
+        fill(&pool, &batch);
+    });
     templates(&pool, &chain);
 }
 
-/// How long a mempool of 300 MB is busy with a block that comes, and with one that is taken back; and what it says of an address.
+/// Measures how long a 300 MB mempool takes to process a connected block, a disconnected block and
+/// an address query.
 fn reorg() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
-    eprintln!("making {MANY} coins and payments");
+    eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY, &[owner()]);
     let policy = Policy {
         max_usage: LARGE,
         ..Policy::default()
     };
     let pool = Pool::new(&chain, policy);
-    let payments = pay_all(&coins, &to_us, FEE);
+    let txs = pay_all(&coins, &to_us, FEE);
     let before = resident();
-    fill(&pool, &payments[..MANY - 5_000]);
+    fill(&pool, &txs[..MANY - 5_000]);
     let taken = (resident() - before) / 1e6;
-    tell(&pool, &format!("the process takes {taken:.0} MB for them"));
+    print_usage(&pool, &format!("resident memory grew by {taken:.0} MB"));
     let (mut coming, mut going) = (Vec::new(), Vec::new());
     let until_it_answers = || {
         let begin = Instant::now();
-        pool.handle.info_blocking().expect("it runs");
+        pool.handle.info_blocking().expect("the mempool is running");
         begin.elapsed()
     };
-    for payments in payments.chunks(IN_BLOCK).take(BLOCKS) {
-        chain.block(payments.to_vec());
+    for txs in txs.chunks(TXS_PER_BLOCK).take(BLOCKS) {
+        chain.block(txs.to_vec());
         coming.push(until_it_answers());
-        let hash = chain.blocks.last().expect("one was made").hash();
+        let hash = chain.blocks.last().expect("a block was mined").hash();
         let gone = chain.handle.invalidate_block_blocking(hash);
-        gone.expect("it is the tip");
+        gone.expect("the tip can be invalidated");
         going.push(until_it_answers());
     }
-    summarise("a block of 2,000 of its payments", coming);
-    summarise("that block is taken back", going);
+    summarise("connect a block of 2,000 txs", coming);
+    summarise("disconnect that block", going);
     let nobody = quarry::primitives::PubkeyHash::ZERO;
     for (what, key) in [
-        ("an address without payments", nobody),
-        ("the address of all", owner()),
+        ("query an unused address", nobody),
+        ("query an address used by all txs", owner()),
     ] {
         report(what, 0..ROUNDS / 4, |_| {
             pool.handle.address_delta_blocking(key);
@@ -274,11 +277,11 @@ fn reorg() {
 }
 
 fn submit(pool: &Pool, tx: Transaction) {
-    let answer = pool.handle.submit_blocking(tx, TxSource::Local);
-    answer.expect("it pays enough");
+    let response = pool.handle.submit_blocking(tx, TxSource::Local);
+    response.expect("the fee is sufficient");
 }
 
-/// Resident memory of this process in bytes; none where the system does not tell.
+/// Returns this process's resident memory in bytes, or 0 if it is unavailable.
 fn resident() -> f64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
@@ -286,16 +289,17 @@ fn resident() -> f64 {
     1024.0 * kib.unwrap_or_default()
 }
 
-/// What is worth least may be pushed out by what comes after it, so refusals of a full pool count as taken.
-fn fill(pool: &Pool, payments: &[Transaction]) {
-    for batch in payments.chunks(BATCH) {
+/// Submits transactions and ignores the results, because a full mempool may reject or evict those
+/// with the lowest fee rate.
+fn fill(pool: &Pool, txs: &[Transaction]) {
+    for batch in txs.chunks(BATCH) {
         pool.handle
             .submit_many_blocking(batch.to_vec(), TxSource::Local);
     }
 }
 
-fn tell(pool: &Pool, what: &str) {
-    let info = pool.handle.info_blocking().expect("it runs");
+fn print_usage(pool: &Pool, what: &str) {
+    let info = pool.handle.info_blocking().expect("the mempool is running");
     println!(
         "a mempool of {:.0} MB, {} transactions: {what}",
         info.usage as f64 / 1e6,
@@ -309,13 +313,18 @@ fn templates(pool: &Pool, chain: &Chain) {
         u64::from(spec.max_block_size) - 1_000,
         u64::from(spec.max_block_sigops) - 1,
     );
-    report("a template of 1 MB", 0..ROUNDS / 4, |_| {
+    report("build a 1 MB template", 0..ROUNDS / 4, |_| {
         let template = pool.handle.template_blocking(bytes, sigops);
-        assert!(!template.expect("it runs").transactions.is_empty());
+        assert!(
+            !template
+                .expect("the mempool is running")
+                .transactions
+                .is_empty()
+        );
     });
 }
 
-/// Times something again and again.
+/// Times `run` on each input and prints a summary.
 fn report<T>(what: &str, rounds: impl Iterator<Item = T>, mut run: impl FnMut(T)) {
     let rounds: Vec<T> = rounds.collect();
     let times = rounds.into_iter().map(|round| {
@@ -330,7 +339,7 @@ fn summarise(what: &str, mut times: Vec<Duration>) {
     times.sort();
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     println!(
-        "  {what:<36} median {:6.2}  most {:6.2} ms  ({})",
+        "  {what:<36} median {:6.2}  max {:6.2} ms  ({})",
         milliseconds(times[times.len() / 2]),
         milliseconds(times[times.len() - 1]),
         times.len()

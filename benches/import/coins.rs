@@ -1,12 +1,15 @@
-//! What a block costs where there are few and many coins.
+//! Measures how the CPU cost of connecting a block grows with the size of the UTXO set.
 //!
-//! Every size has as many blocks, of payments that spend from all over its coins, and is imported in turns with the others, each
-//! time into a copy of the same folder. The importer reads them from a pipe, and is timed over the second half: by then its caches
-//! are full, and neither start nor stop is in it. The system has the folder in its memory, as it has the files of the other parts: a
-//! run is repeated whose database was read from the disk.
+//! Each UTXO set size gets the same number of blocks, whose transactions spend coins from all over
+//! the set. The sizes are imported alternately, each run into a fresh copy of that size's data
+//! directory. The importer reads the blocks from a pipe and is timed over the second half only,
+//! which excludes startup, shutdown and cache warm-up. The data directory is in the page cache,
+//! like the files of the other benchmark parts; a run that reads its database from disk is
+//! repeated.
 //!
-//! Each size has as many signatures, too. What they take on Quarry's threads for them says how quick the machine is at that moment,
-//! and costs are compared in it; the kernel's are compared as they are.
+//! All sizes also have the same number of signatures. Quarry's costs are normalized by the CPU time
+//! of its script verification threads, which cancels variations in machine speed. The costs of
+//! `bitcoinkernel` are not normalized.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -21,56 +24,62 @@ use crate::files::Files;
 use crate::run::{Cost, Importer, disk_reads, peak_mib, process_cpu, thread_cpu};
 use crate::{median, node};
 
-/// Sizes of the set of coins.
+/// UTXO set sizes, in coins.
 const SIZES: [usize; 3] = [100_000, 1_000_000, 10_000_000];
-/// Blocks that spend from the set, the first half to fill the caches, and payments a block: together they spend the smallest set.
+/// Number of spending blocks; the first half warms the caches. With `TXS_PER_BLOCK` transactions
+/// each, they spend as many coins as the smallest set has.
 const BLOCKS: usize = 40;
-const IN_BLOCK: usize = 2_000;
-/// How often a process is looked at that is to come to rest, and in how many looks in a row it must do next to nothing.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-const QUIET_LOOKS: usize = 3;
-/// The same while files are merged: it does little, too, while the disk writes them.
-const MERGED_LOOKS: usize = 20;
-/// What an importer may read from the disk over the second half, in bytes, and how often a run is repeated at most.
-const MOST_READ: u64 = 1 << 20;
+const TXS_PER_BLOCK: usize = 2_000;
+/// Interval at which a process's CPU time is polled. The process counts as idle after `IDLE_POLLS`
+/// consecutive polls with almost no CPU use.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const IDLE_POLLS: usize = 3;
+/// Consecutive idle polls required after compaction, which also uses little CPU while it waits for
+/// disk writes.
+const COMPACTION_IDLE_POLLS: usize = 20;
+/// Maximum bytes that an importer may read from disk during the timed half. A run that reads more
+/// is repeated, up to `TRIES` attempts.
+const MAX_DISK_READ: u64 = 1 << 20;
 const TRIES: usize = 10;
 
-/// A folder with a set of coins.
+/// A data directory with a UTXO set of one size, and its measurements.
 struct Set {
     size: usize,
     importer: Importer,
-    folder: TempDir,
-    /// The blocks that spend from it.
+    dir: TempDir,
+    /// File with the blocks that spend from the set.
     tail: PathBuf,
-    /// What a block costs, run by run.
+    /// Cost per block in each run.
     each: Vec<BlockCost>,
     peak: f64,
 }
 
-/// Milliseconds of all cores.
+/// CPU time per block in milliseconds, summed over all cores.
 #[derive(Clone, Copy)]
 struct BlockCost {
-    /// Without the merging of files.
+    /// Total, excluding compaction.
     all: f64,
-    /// Of it, what Quarry's threads for signatures took.
+    /// The part of `all` spent in Quarry's script verification threads.
     signatures: f64,
-    /// RocksDB merges files now and then, for many blocks at once.
-    merging: f64,
+    /// RocksDB compaction, which runs occasionally and covers many blocks at once.
+    compaction: f64,
 }
 
 impl BlockCost {
-    /// The cost of a block at the speed that the machine has where a block's signatures take as long as `other`'s.
+    /// Returns this cost scaled to the machine speed of run `other`, using signature verification
+    /// time as the reference.
     fn at_speed_of(&self, other: &Self) -> f64 {
-        match self.signatures > 0.0 {
-            true => self.all * other.signatures / self.signatures,
-            false => self.all,
+        if self.signatures > 0.0 {
+            self.all * other.signatures / self.signatures
+        } else {
+            self.all
         }
     }
 }
 
-pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
-    println!("\nblocks of {IN_BLOCK} payments that spend from all over a set of coins");
-    for (name, importer) in sides {
+pub fn measure(files: &Files, importers: &[(&'static str, Importer)], runs: usize) {
+    println!("\nblocks of {TXS_PER_BLOCK} transactions that spend random coins, by UTXO set size");
+    for (name, importer) in importers {
         let mut sets = SIZES.map(|size| Set::make(name, importer, files, size));
         for _ in 0..runs {
             for set in &mut sets {
@@ -83,10 +92,10 @@ pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
             let ratios = turns.map(|(one, other)| one.at_speed_of(other) / other.all);
             let (ratio, ratios) = median(ratios.collect());
             let (cpu, _) = median(set.each.iter().map(|cost| cost.all).collect());
-            let merging: f64 = set.each.iter().map(|cost| cost.merging).sum();
-            let merging = merging / runs as f64;
+            let compaction: f64 = set.each.iter().map(|cost| cost.compaction).sum();
+            let compaction = compaction / runs as f64;
             println!(
-                "  {name:<8} {:>8} coins: {cpu:5.0} ms of CPU a block, {ratio:.2} {ratios} of the smallest set's, and {merging:.0} ms for merging files; peak {:4.0} MiB",
+                "  {name:<8} {:>8} coins: {cpu:5.0} ms CPU per block, {ratio:.2} {ratios} relative to the smallest set, plus {compaction:.0} ms compaction; peak {:4.0} MiB",
                 set.size, set.peak
             );
         }
@@ -94,91 +103,95 @@ pub fn measure(files: &Files, sides: &[(&'static str, Importer)], runs: usize) {
 }
 
 impl Set {
-    /// Makes the coins, and waits until the database has merged what that left: RocksDB goes on with it whenever it is open.
+    /// Creates the UTXO set and waits for pending compactions, which RocksDB would otherwise resume
+    /// during the measurement.
     fn make(name: &str, importer: &Importer, files: &Files, size: usize) -> Self {
-        let (base, tail) = files.large_set(size, BLOCKS, IN_BLOCK);
-        let folder = TempDir::new().expect("a folder");
-        let Cost { wall, peak, .. } = importer.run(folder.path(), &base);
-        println!("  {name:<8} makes {size:>8} coins in {wall:6.2} s, peak {peak:4.0} MiB");
+        let (base, tail) = files.large_set(size, BLOCKS, TXS_PER_BLOCK);
+        let dir = TempDir::new().expect("a temporary directory");
+        let Cost { wall, peak, .. } = importer.run(dir.path(), &base);
+        println!("  {name:<8} creates {size:>8} coins in {wall:6.2} s, peak {peak:4.0} MiB");
         if let Importer::Quarry(_) = importer {
             const CHAIN: &str = "regtest";
-            let node = node::start(folder.path(), CHAIN, &["--no-mine"]);
-            node::wait(|| node::height(folder.path(), CHAIN));
-            rest(node.0.id(), MERGED_LOOKS);
+            let node = node::start(dir.path(), CHAIN, &["--no-mine"]);
+            node::wait(|| node::height(dir.path(), CHAIN));
+            wait_until_idle(node.0.id(), COMPACTION_IDLE_POLLS);
         }
         Self {
             size,
             importer: importer.clone(),
-            folder,
+            dir,
             tail,
             each: Vec::new(),
             peak: 0.0,
         }
     }
 
-    /// Imports the blocks into a copy of the folder, until the system keeps what it has read meanwhile.
+    /// Measures one run, repeating it until the database is served from the page cache.
     fn spend(&mut self) {
         for _ in 0..TRIES {
             let (cost, read) = self.spend_once();
-            if read <= MOST_READ {
+            if read <= MAX_DISK_READ {
                 return self.each.push(cost);
             }
-            println!(
-                "  a run is repeated: {} MiB were read from the disk",
-                read >> 20
-            );
+            println!("  repeating run: {} MiB were read from disk", read >> 20);
         }
-        panic!("the system does not keep {} coins in its memory", self.size);
+        panic!(
+            "a UTXO set of {} coins does not stay in the page cache",
+            self.size
+        );
     }
 
-    /// What a block costs, and what was read from the disk for them.
+    /// Imports the blocks into a copy of the data directory. Returns the cost per block and the
+    /// bytes read from disk.
     fn spend_once(&mut self) -> (BlockCost, u64) {
-        let copy = TempDir::new().expect("a folder");
+        let copy = TempDir::new().expect("a temporary directory");
         system(
             "cp",
             &["--archive", "--no-target-directory"],
-            &[self.folder.path(), copy.path()],
+            &[self.dir.path(), copy.path()],
         );
         read_all(copy.path());
         let pipe = copy.path().join("pipe");
         system("mkfifo", &[], &[&pipe]);
-        let blocks = fs::read(&self.tail).expect("the file was made");
+        let blocks = fs::read(&self.tail).expect("the block file exists");
         let mut importer = self.importer.start(copy.path(), &pipe);
-        let mut input = File::create(&pipe).expect("the importer reads it");
+        let mut input = File::create(&pipe).expect("the importer opens the pipe");
         let mut half = |blocks: &[u8]| {
-            input.write_all(blocks).expect("the importer reads on");
-            rest(importer.id(), QUIET_LOOKS);
+            input.write_all(blocks).expect("the importer keeps reading");
+            wait_until_idle(importer.id(), IDLE_POLLS);
             [
                 process_cpu(importer.id()),
                 thread_cpu(importer.id(), "scripts"),
                 thread_cpu(importer.id(), "rocksdb:low"),
             ]
         };
-        // The blocks have the same size, more or less; what is cut there is finished with the second half.
+        // The blocks are about equal in size. A block split by the midpoint completes in the second
+        // half.
         let (first, second) = blocks.split_at(blocks.len() / 2);
         let (before, read_before) = (half(first), disk_reads(importer.id()));
         let (after, read_after) = (half(second), disk_reads(importer.id()));
         self.peak = self.peak.max(peak_mib(&importer).unwrap_or_default());
         drop(input);
-        assert!(importer.wait().expect("it ends").success());
-        let [all, signatures, merging] =
+        assert!(importer.wait().expect("the importer exits").success());
+        let [all, signatures, compaction] =
             [0, 1, 2].map(|part| 1e3 * (after[part] - before[part]) / (BLOCKS / 2) as f64);
         let cost = BlockCost {
-            all: all - merging,
+            all: all - compaction,
             signatures,
-            merging,
+            compaction,
         };
         (cost, read_after - read_before)
     }
 }
 
-/// Has the system take every file of a folder into its memory.
-fn read_all(folder: &Path) {
-    for entry in fs::read_dir(folder).expect("it can be listed") {
-        let path = entry.expect("it can be listed").path();
-        match path.is_dir() {
-            true => read_all(&path),
-            false => drop(fs::read(&path).expect("it can be read")),
+/// Reads every file under `dir`, to load it into the page cache.
+fn read_all(dir: &Path) {
+    for entry in fs::read_dir(dir).expect("the directory is readable") {
+        let path = entry.expect("the directory is readable").path();
+        if path.is_dir() {
+            read_all(&path)
+        } else {
+            drop(fs::read(&path).expect("the file is readable"))
         }
     }
 }
@@ -188,13 +201,13 @@ fn system(program: &str, flags: &[&str], paths: &[&Path]) {
     assert!(status.is_ok_and(|status| status.success()), "{program}");
 }
 
-/// Waits until a process does nothing any more, so many looks in a row.
-fn rest(pid: u32, looks: usize) {
+/// Waits until a process has been idle for `polls` consecutive polls.
+fn wait_until_idle(pid: u32, polls: usize) {
     let (mut quiet, mut now) = (0, process_cpu(pid));
-    while quiet < looks {
-        sleep(LOOK_EVERY);
+    while quiet < polls {
+        sleep(POLL_INTERVAL);
         let before = std::mem::replace(&mut now, process_cpu(pid));
-        let is_quiet = now - before < LOOK_EVERY.as_secs_f64() / 10.0;
+        let is_quiet = now - before < POLL_INTERVAL.as_secs_f64() / 10.0;
         quiet = if is_quiet { quiet + 1 } else { 0 };
     }
 }

@@ -1,4 +1,4 @@
-//! How many bytes reach the disk for each byte of a block that is stored.
+//! Measures write amplification: bytes written to disk per byte of stored block data.
 
 use std::fs;
 
@@ -6,42 +6,44 @@ use quarry::primitives::{BlockHash, ChainId, sha256};
 use quarry::storage::{Durability, Store};
 use tempfile::TempDir;
 
-/// Blocks, and the length of each.
+/// Number of blocks, each `LENGTH` bytes long.
 const BLOCKS: u32 = 2_000;
 const LENGTH: usize = 1_000_000;
-/// Blocks that are written at once, as in an import.
-const AT_ONCE: u32 = 8;
+/// Blocks per write batch, as in an import.
+const BLOCKS_PER_BATCH: u32 = 8;
 
 pub fn measure() {
-    println!("\n{BLOCKS} bodies of {LENGTH} bytes, written per byte stored (log, tables, merges)");
+    println!(
+        "\n{BLOCKS} blocks of {LENGTH} bytes: bytes written per byte stored (WAL, flushes, compaction)"
+    );
     let by_height: fn(u32, &BlockHash) -> u32 = |number, _| number;
-    // As if keys began with the hash.
+    // Simulates database keys that start with the block hash instead of the height.
     let by_hash: fn(u32, &BlockHash) -> u32 = |_, hash| {
         let [a, b, c, d, ..] = *hash.as_bytes();
         u32::from_be_bytes([a, b, c, d])
     };
-    for (name, place) in [("by height", by_height), ("by hash", by_hash)] {
-        let folder = TempDir::new().expect("a folder");
-        let store = Store::open(folder.path(), &ChainId::ZERO, "").expect("a new database");
+    for (name, key_prefix) in [("by height", by_height), ("by hash", by_hash)] {
+        let dir = TempDir::new().expect("a temporary directory");
+        let store = Store::open(dir.path(), &ChainId::ZERO, "").expect("a new database");
         let before = written();
-        for first in (0..BLOCKS).step_by(AT_ONCE as usize) {
+        for first in (0..BLOCKS).step_by(BLOCKS_PER_BATCH as usize) {
             let mut batch = store.batch();
-            for number in first..first + AT_ONCE {
+            for number in first..first + BLOCKS_PER_BATCH {
                 let hash = BlockHash::from_bytes(sha256(&number.to_le_bytes()));
-                batch.put_body(&hash, place(number, &hash), &noise(number));
+                batch.put_body(&hash, key_prefix(number, &hash), &noise(number));
             }
             store
                 .commit(batch, Durability::Buffered)
-                .expect("the disk has room");
+                .expect("the write succeeds");
         }
-        store.flush().expect("the disk has room");
+        store.flush().expect("the write succeeds");
         drop(store);
         let stored = f64::from(BLOCKS) * LENGTH as f64;
         println!("  {name:<9} {:5.2}", (written() - before) / stored);
     }
 }
 
-/// Bytes that cannot be compressed.
+/// Returns incompressible pseudo-random bytes.
 fn noise(seed: u32) -> Vec<u8> {
     let mut state = u64::from(seed) + 1;
     let numbers = std::iter::from_fn(|| {
@@ -53,9 +55,9 @@ fn noise(seed: u32) -> Vec<u8> {
     numbers.flatten().take(LENGTH).collect()
 }
 
-/// `write_bytes` of `/proc/self/io`.
+/// Returns the bytes that this process has written to disk (`write_bytes` in `/proc/self/io`).
 fn written() -> f64 {
-    let io = fs::read_to_string("/proc/self/io").expect("Linux tells what a process writes");
+    let io = fs::read_to_string("/proc/self/io").expect("/proc/self/io is readable");
     let line = io
         .lines()
         .find_map(|line| line.strip_prefix("write_bytes: "));

@@ -1,4 +1,5 @@
-//! The block files that imports are timed with: made from a seed, kept in a folder by their parameters, valid on regtest.
+//! Generates the regtest block files for the import benchmarks. Files are deterministic, and are
+//! cached in a directory under names that encode their parameters.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -15,18 +16,20 @@ use quarry::primitives::{
 
 use crate::block;
 
-/// A change of what the files hold makes new names.
+/// Part of each file name. Increment it when the generated content changes, to invalidate cached
+/// files.
 const VERSION: u32 = 1;
-/// Keys that coins belong to; each is used about as often as an active address is.
+/// Number of keys that own coins, chosen so that each is reused about as often as an active
+/// address.
 const KEYS: usize = 100_000;
-/// Outputs of a transaction that makes coins: one below the limit of a block's signature operations, which its coinbase takes.
+/// Outputs per fan-out transaction: the block sigop limit, less one for the coinbase.
 const FAN_OUT: usize = 19_999;
-/// The maturity of regtest's coinbases.
+/// Coinbase maturity on regtest.
 const MATURITY: u32 = 100;
-/// What a payment leaves to the miner, in base units.
+/// Fee per transaction, in satoshis.
 const FEE: u64 = 200;
 
-/// A pseudo-random sequence (splitmix64); files must not depend on a library's version.
+/// A SplitMix64 PRNG, implemented here so that the files do not depend on a library version.
 #[derive(Clone)]
 struct Random(u64);
 
@@ -44,7 +47,7 @@ impl Random {
     }
 }
 
-/// A coin that can be spent.
+/// A spendable coin and the index of its key.
 #[derive(Clone, Copy)]
 struct Owned {
     outpoint: OutPoint,
@@ -58,7 +61,7 @@ impl Keys {
     fn new() -> Self {
         let keys = (0..KEYS as u64).map(|number| {
             let key = SecretKey::from_bytes(&sha256(&number.to_le_bytes()))
-                .expect("a hash is a key but with a probability of 2^-128");
+                .expect("a hash is a valid key except with probability 2^-128");
             let hash = key.public_key().pubkey_hash();
             (key, hash)
         });
@@ -70,13 +73,13 @@ impl Keys {
     }
 }
 
-/// A chain that grows block by block.
+/// A chain under construction.
 #[derive(Clone)]
 struct Chain {
     spec: ChainSpec,
     tip: BlockHash,
     height: u32,
-    /// Coinbases by height − 1.
+    /// Coinbase outputs, indexed by height − 1.
     coinbases: Vec<Owned>,
     salt: u32,
 }
@@ -93,7 +96,7 @@ impl Chain {
         }
     }
 
-    fn block(&mut self, keys: &Keys, payments: Vec<Transaction>) -> Block {
+    fn block(&mut self, keys: &Keys, txs: Vec<Transaction>) -> Block {
         self.height += 1;
         let height = self.height;
         let key = height as usize % KEYS;
@@ -109,14 +112,14 @@ impl Chain {
             units: subsidy,
             key,
         });
-        let transactions = [vec![coinbase], payments].concat();
+        let transactions = [vec![coinbase], txs].concat();
         let time = self.spec.genesis.time + 600 * height;
         let block = block::mine(&self.spec, self.tip, time, transactions);
         self.tip = block.hash();
         block
     }
 
-    /// A transaction that splits the coinbase of the block of `number` into `count` coins.
+    /// Builds a transaction that splits the coinbase output with index `number` into `count` coins.
     fn fan_out(&self, keys: &Keys, number: usize, count: usize) -> (Transaction, Txid, u64) {
         let coin = self.coinbases[number];
         let units = (coin.units - FEE) / count as u64;
@@ -133,7 +136,7 @@ impl Chain {
     }
 }
 
-/// The key of an output of a fan-out.
+/// Returns the key index for an output of fan-out transaction `number`.
 fn key_of(number: usize, output: usize) -> usize {
     Random((number as u64) << 32 | output as u64).below(KEYS)
 }
@@ -147,15 +150,18 @@ fn input(outpoint: OutPoint) -> TxIn {
 }
 
 fn output(units: u64, script_pubkey: Script) -> TxOut {
-    let value = Amount::from_units(units).expect("below the supply").into();
+    let value = Amount::from_units(units)
+        .expect("the amount is in range")
+        .into();
     TxOut {
         value,
         script_pubkey,
     }
 }
 
-/// A signed payment of `coins` to two keys, and the coins it makes.
-fn payment(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
+/// Builds a signed transaction that spends `coins` to two random keys. Returns it with its new
+/// coins.
+fn signed_tx(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
     let units: u64 = coins.iter().map(|coin| coin.units).sum::<u64>() - FEE;
     let first = units / 4 + random.next() % (units / 2);
     let parts = [
@@ -184,12 +190,13 @@ fn payment(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [
     (tx, made)
 }
 
-/// Every fourth payment spends two coins, so that a hundred have 125 signatures.
+/// Returns the input count of transaction `number`. Every fourth has two, so 100 transactions have
+/// 125 signatures.
 fn inputs_of(number: usize) -> usize {
     if number % 4 == 3 { 2 } else { 1 }
 }
 
-/// A file that is being written; complete only under its final name.
+/// Writes a block file under a temporary name and renames it when complete.
 struct Writer {
     out: BufWriter<File>,
     partial: PathBuf,
@@ -201,7 +208,7 @@ impl Writer {
     fn new(path: &Path) -> Self {
         let partial = path.with_extension("partial");
         Self {
-            out: BufWriter::new(File::create(&partial).expect("the folder is writable")),
+            out: BufWriter::new(File::create(&partial).expect("the directory is writable")),
             partial,
             path: path.to_owned(),
             magic: ChainSpec::regtest().magic(),
@@ -209,26 +216,26 @@ impl Writer {
     }
 
     fn put(&mut self, block: &Block) {
-        write_record(&mut self.out, self.magic, &block.to_bytes()).expect("the disk has room");
+        write_record(&mut self.out, self.magic, &block.to_bytes()).expect("the write succeeds");
     }
 
     fn finish(mut self) {
-        self.out.flush().expect("the disk has room");
-        fs::rename(self.partial, self.path).expect("the folder is writable");
+        self.out.flush().expect("the write succeeds");
+        fs::rename(self.partial, self.path).expect("the directory is writable");
     }
 }
 
-/// The folder of the files, and keys that are made when the first file needs them.
+/// The block file cache, with signing keys that are generated on first use.
 pub struct Files {
-    folder: PathBuf,
+    dir: PathBuf,
     keys: std::cell::OnceCell<Keys>,
 }
 
 impl Files {
-    pub fn new(folder: &Path) -> Self {
-        fs::create_dir_all(folder).expect("the folder can be made");
+    pub fn new(dir: &Path) -> Self {
+        fs::create_dir_all(dir).expect("the directory can be created");
         Self {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             keys: std::cell::OnceCell::new(),
         }
     }
@@ -237,35 +244,36 @@ impl Files {
         self.keys.get_or_init(Keys::new)
     }
 
-    /// The path of a file, and whether it is still to be made.
-    fn place(&self, name: &str) -> (PathBuf, bool) {
-        let path = self.folder.join(format!("v{VERSION}-{name}.dat"));
+    /// Returns a cached file's path, and whether the file must still be generated.
+    fn cached_path(&self, name: &str) -> (PathBuf, bool) {
+        let path = self.dir.join(format!("v{VERSION}-{name}.dat"));
         let missing = !path.exists();
         if missing {
-            eprintln!("making {}", path.display());
+            eprintln!("generating {}", path.display());
         }
         (path, missing)
     }
 
-    /// `payments` payments of one and two inputs, `in_block` a block, behind the blocks that make their coins.
-    pub fn payments(&self, payments: usize, in_block: usize) -> PathBuf {
-        let (path, missing) = self.place(&format!("payments-{payments}-{in_block}"));
+    /// Returns a file with funding blocks followed by `tx_count` transactions of one or two inputs,
+    /// `txs_per_block` per block.
+    pub fn transactions(&self, tx_count: usize, txs_per_block: usize) -> PathBuf {
+        let (path, missing) = self.cached_path(&format!("payments-{tx_count}-{txs_per_block}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
             let mut random = Random(1);
             let mut coins =
-                self.make_coins(&mut chain, payments * 3 / 2, &mut |block| file.put(block));
-            for first in (0..payments).step_by(in_block) {
+                self.make_coins(&mut chain, tx_count * 3 / 2, &mut |block| file.put(block));
+            for first in (0..tx_count).step_by(txs_per_block) {
                 let mut txs = Vec::new();
-                for number in first..(first + in_block).min(payments) {
+                for number in first..(first + txs_per_block).min(tx_count) {
                     let spent: Vec<Owned> = (0..inputs_of(number))
                         .map(|_| {
                             let at = random.below(coins.len());
                             coins.swap_remove(at)
                         })
                         .collect();
-                    let (tx, made) = payment(self.keys(), &mut random, &spent);
+                    let (tx, made) = signed_tx(self.keys(), &mut random, &spent);
                     txs.push(tx);
                     coins.extend(made.iter().filter(|coin| coin.units > 10 * FEE));
                 }
@@ -276,9 +284,9 @@ impl Files {
         path
     }
 
-    /// Blocks that hold a coinbase only.
+    /// Returns a file of coinbase-only blocks.
     pub fn empty(&self, blocks: u32) -> PathBuf {
-        let (path, missing) = self.place(&format!("empty-{blocks}"));
+        let (path, missing) = self.cached_path(&format!("empty-{blocks}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
@@ -290,29 +298,33 @@ impl Files {
         path
     }
 
+    /// Returns a file that triggers a reorg of `depth` blocks:
+    ///
     /// ```text
     /// coins ── a1 ── … ── a(depth)
     ///      └── b1 ── … ── b(depth) ── b(depth + 1)
     /// ```
-    /// Each block has `in_block` payments; b's are a's, as after a real split, where both sides mine what everybody sent.
-    pub fn reorg(&self, depth: u32, in_block: usize) -> PathBuf {
-        let (path, missing) = self.place(&format!("reorg-{depth}-{in_block}"));
+    ///
+    /// Each block has `txs_per_block` transactions. Both branches contain the same ones, as after a
+    /// real split in which both sides saw the same transactions.
+    pub fn reorg(&self, depth: u32, txs_per_block: usize) -> PathBuf {
+        let (path, missing) = self.cached_path(&format!("reorg-{depth}-{txs_per_block}"));
         if missing {
             let mut file = Writer::new(&path);
             let mut chain = Chain::new();
             let mut random = Random(2);
-            let wanted = depth as usize * in_block * 2;
+            let wanted = depth as usize * txs_per_block * 2;
             let mut coins = self.make_coins(&mut chain, wanted, &mut |block| file.put(block));
             let mut other = chain.clone();
             other.salt = 1;
             let mut branch = Vec::new();
             for _ in 0..depth {
-                let txs: Vec<Transaction> = (0..in_block)
+                let txs: Vec<Transaction> = (0..txs_per_block)
                     .map(|number| {
                         let spent: Vec<Owned> = (0..inputs_of(number))
-                            .map(|_| coins.pop().expect("enough were made"))
+                            .map(|_| coins.pop().expect("enough coins were created"))
                             .collect();
-                        payment(self.keys(), &mut random, &spent).0
+                        signed_tx(self.keys(), &mut random, &spent).0
                     })
                     .collect();
                 file.put(&chain.block(self.keys(), txs.clone()));
@@ -327,10 +339,17 @@ impl Files {
         path
     }
 
-    /// Two files: `coins` coins, and `blocks` blocks of `in_block` payments that spend coins from all over them.
-    pub fn large_set(&self, coins: usize, blocks: usize, in_block: usize) -> (PathBuf, PathBuf) {
-        let (base, base_missing) = self.place(&format!("coins-{coins}"));
-        let (tail, tail_missing) = self.place(&format!("coins-{coins}-then-{blocks}x{in_block}"));
+    /// Returns two files. The first creates `coins` coins; the second has `blocks` blocks of
+    /// `txs_per_block` transactions that spend random coins from that set.
+    pub fn large_set(
+        &self,
+        coins: usize,
+        blocks: usize,
+        txs_per_block: usize,
+    ) -> (PathBuf, PathBuf) {
+        let (base, base_missing) = self.cached_path(&format!("coins-{coins}"));
+        let (tail, tail_missing) =
+            self.cached_path(&format!("coins-{coins}-then-{blocks}x{txs_per_block}"));
         if !base_missing && !tail_missing {
             return (base, tail);
         }
@@ -344,7 +363,7 @@ impl Files {
         let mut spent = HashSet::new();
         for _ in 0..blocks {
             let mut txs = Vec::new();
-            for number in 0..in_block {
+            for number in 0..txs_per_block {
                 let mut inputs = Vec::new();
                 while inputs.len() < inputs_of(number) {
                     let at = random.below(coins);
@@ -352,7 +371,7 @@ impl Files {
                         inputs.push(made.coin(at));
                     }
                 }
-                txs.push(payment(keys, &mut random, &inputs).0);
+                txs.push(signed_tx(keys, &mut random, &inputs).0);
             }
             file.put(&chain.block(keys, txs));
         }
@@ -360,7 +379,7 @@ impl Files {
         (base, tail)
     }
 
-    /// At least `wanted` coins that can be spent.
+    /// Emits funding blocks through `put` and returns `wanted` spendable coins.
     fn make_coins(
         &self,
         chain: &mut Chain,
@@ -373,7 +392,7 @@ impl Files {
     }
 }
 
-/// Coins by number, without holding them all.
+/// Derives any coin of a large UTXO set from its index, without storing all the coins.
 struct LargeSet {
     fans: Vec<(Txid, u64)>,
 }
@@ -385,7 +404,7 @@ impl LargeSet {
         Owned {
             outpoint: OutPoint {
                 txid,
-                vout: u32::try_from(vout).expect("below the limit of a block"),
+                vout: u32::try_from(vout).expect("the output index fits in a u32"),
             },
             units,
             key: key_of(number, vout),

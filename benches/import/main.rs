@@ -1,10 +1,17 @@
-//! Imports of block files, timed: `make bench-import`.
+//! Block import benchmarks: `make bench-import`.
 //!
-//! Each file is imported by Quarry, by an older Quarry if `QUARRY_BEFORE` names one, and by Bitcoin Core's kernel if
-//! `QUARRY_KERNEL_IMPORT` names its importer (`tests/oracle`). All check every signature and write to the disk. Runs alternate,
-//! each is a process of its own on a new folder, the time is from its start to its exit, and the file is in the page cache.
-//! `QUARRY_BENCH` chooses parts by name: `payments empty reorg deep coins height disk sync long-sync`; `QUARRY_BENCH_RUNS` says
-//! how often.
+//! Each block file is imported by Quarry and by the optional programs below. All of them verify
+//! every signature and write to disk. Runs alternate between the programs. Each run is a separate
+//! process with a new data directory, timed from start to exit, with the block file in the page
+//! cache.
+//!
+//! Environment variables:
+//!
+//! - `QUARRY_BENCH`: the parts to run, from `payments empty reorg deep coins height disk sync
+//!   long-sync`.
+//! - `QUARRY_BENCH_RUNS`: the number of runs.
+//! - `QUARRY_BEFORE`: an older `quarry` binary to compare with.
+//! - `QUARRY_KERNEL_IMPORT`: the `bitcoinkernel` importer (`tests/oracle`) to compare with.
 
 mod block;
 mod coins;
@@ -23,38 +30,38 @@ use files::Files;
 use run::{Cost, Importer};
 use tempfile::TempDir;
 
-/// Runs of each side on each file.
+/// Default number of runs per importer and file.
 const RUNS: usize = 5;
-/// Payments of the file of payments, and how many of them a block has.
-const PAYMENTS: (usize, usize) = (100_000, 2_000);
-/// Blocks of the file of empty blocks.
+/// Total transactions and transactions per block in the `payments` and `sync` parts.
+const TX_COUNT: (usize, usize) = (100_000, 2_000);
+/// Number of blocks in the `empty` part.
 const EMPTY: u32 = 300;
-/// Blocks of the long chain of empty ones: a month of the built-in network.
+/// Number of empty blocks in the `long-sync` part: one month of the `dev` network.
 const LONG: u32 = 260_000;
-/// Depth of the reorg, and payments a block.
+/// Depth and transactions per block in the `reorg` part.
 const REORG: (u32, usize) = (100, 20);
-/// The same of a partition under full load.
+/// Depth and transactions per block in the `deep` part, which models a partition under full load.
 const DEEP: (u32, usize) = (100, 2_000);
 
 fn main() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("block-files");
-    let files = Files::new(&folder);
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("block-files");
+    let files = Files::new(&dir);
     let runs = env::var("QUARRY_BENCH_RUNS").map_or(RUNS, |text| {
         text.parse().expect("QUARRY_BENCH_RUNS is a number")
     });
     let chosen = env::var("QUARRY_BENCH").unwrap_or_default();
     let wants =
         |part: &str| chosen.is_empty() || chosen.split_whitespace().any(|name| name == part);
-    let sides = sides();
+    let importers = importers();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    println!("{cores} cores, {runs} runs of each, alternating; medians (least to most)");
+    println!("{cores} cores, {runs} alternating runs each; median (min to max)");
     if wants("payments") {
-        let (count, in_block) = PAYMENTS;
-        let file = files.payments(count, in_block);
+        let (count, txs_per_block) = TX_COUNT;
+        let file = files.transactions(count, txs_per_block);
         compare(
-            &format!("{count} payments, {in_block} a block"),
+            &format!("{count} transactions, {txs_per_block} per block"),
             &file,
-            &sides,
+            &importers,
             runs,
         );
     }
@@ -62,24 +69,24 @@ fn main() {
         compare(
             &format!("{EMPTY} empty blocks"),
             &files.empty(EMPTY),
-            &sides,
+            &importers,
             runs,
         );
     }
-    for (part, (depth, in_block)) in [("reorg", REORG), ("deep", DEEP)] {
+    for (part, (depth, txs_per_block)) in [("reorg", REORG), ("deep", DEEP)] {
         if !wants(part) {
             continue;
         }
-        let file = files.reorg(depth, in_block);
+        let file = files.reorg(depth, txs_per_block);
         compare(
-            &format!("reorg of {depth} blocks, {in_block} payments each"),
+            &format!("reorg of {depth} blocks, {txs_per_block} transactions each"),
             &file,
-            &sides,
+            &importers,
             runs,
         );
     }
     if wants("coins") {
-        coins::measure(&files, &sides, runs);
+        coins::measure(&files, &importers, runs);
     }
     if wants("height") {
         height::measure();
@@ -88,21 +95,21 @@ fn main() {
         disk::measure();
     }
     if wants("sync") {
-        let (count, in_block) = PAYMENTS;
-        let file = files.payments(count, in_block);
-        let what = format!("{count} payments, {in_block} a block");
-        compare_syncs(&what, &file, &sides, runs);
+        let (count, txs_per_block) = TX_COUNT;
+        let file = files.transactions(count, txs_per_block);
+        let what = format!("{count} transactions, {txs_per_block} per block");
+        compare_syncs(&what, &file, &importers, runs);
     }
     if wants("long-sync") {
         let what = format!("{LONG} empty blocks");
-        compare_syncs(&what, &files.empty(LONG), &sides, runs);
+        compare_syncs(&what, &files.empty(LONG), &importers, runs);
     }
 }
 
-/// Initial sync beside the import of the same file, by each Quarry.
-fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
-    println!("\nsync of {what}, from two peers on this machine");
-    let (names, programs): (Vec<&str>, Vec<&Path>) = sides
+/// Compares initial block download with importing the same file, for each Quarry binary.
+fn compare_syncs(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
+    println!("\nsync of {what}, from two local peers");
+    let (names, programs): (Vec<&str>, Vec<&Path>) = importers
         .iter()
         .filter_map(|(name, importer)| match importer {
             Importer::Quarry(program) => Some((*name, program.as_path())),
@@ -116,37 +123,36 @@ fn compare_syncs(what: &str, file: &Path, sides: &[(&'static str, Importer)], ru
         let ratio = wall(&costs.syncs) / wall(&costs.imports);
         print_cost("sync", &costs.syncs, &format!("sync/import {ratio:.2}"));
         let (cpu, range) = median(costs.serving);
-        println!("  the two peers spend {cpu:.2} s of CPU {range} on a sync");
+        println!("  the two peers use {cpu:.2} s CPU {range} per sync");
     }
 }
 
-/// Who is compared; the first is what the others are divided by.
-fn sides() -> Vec<(&'static str, Importer)> {
+/// Returns the importers to compare. The first, the current Quarry, is the numerator of the printed
+/// ratios.
+fn importers() -> Vec<(&'static str, Importer)> {
     let quarry = PathBuf::from(env!("CARGO_BIN_EXE_quarry"));
-    let mut sides = vec![("quarry", Importer::Quarry(quarry))];
+    let mut importers = vec![("quarry", Importer::Quarry(quarry))];
     match env::var_os("QUARRY_KERNEL_IMPORT") {
-        Some(program) => sides.push(("kernel", Importer::Kernel(program.into()))),
-        None => println!(
-            "skipped: Bitcoin Core's kernel, because QUARRY_KERNEL_IMPORT names no importer"
-        ),
+        Some(program) => importers.push(("kernel", Importer::Kernel(program.into()))),
+        None => println!("skipping bitcoinkernel: QUARRY_KERNEL_IMPORT is not set"),
     }
     if let Some(program) = env::var_os("QUARRY_BEFORE") {
-        sides.push(("before", Importer::Quarry(program.into())));
+        importers.push(("before", Importer::Quarry(program.into())));
     }
-    sides
+    importers
 }
 
-fn compare(what: &str, file: &Path, sides: &[(&'static str, Importer)], runs: usize) {
+fn compare(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
     println!("\n{what}");
-    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); sides.len()];
+    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); importers.len()];
     for _ in 0..runs {
-        for ((_, importer), costs) in sides.iter().zip(&mut costs) {
-            let datadir = TempDir::new().expect("a folder");
+        for ((_, importer), costs) in importers.iter().zip(&mut costs) {
+            let datadir = TempDir::new().expect("a temporary directory");
             costs.push(importer.run(datadir.path(), file));
         }
     }
     let (ours, _) = summary(&costs[0], |cost| cost.wall);
-    for ((name, _), costs) in sides.iter().zip(&costs) {
+    for ((name, _), costs) in importers.iter().zip(&costs) {
         let theirs = summary(costs, |cost| cost.wall).0;
         print_cost(name, costs, &format!("quarry/{name} {:.2}", ours / theirs));
     }
@@ -161,7 +167,7 @@ fn print_cost(name: &str, costs: &[Cost], ratio: &str) {
     );
 }
 
-/// The median, and the extremes as text.
+/// Returns the median of one cost field, and its range as text.
 fn summary(costs: &[Cost], of: impl Fn(&Cost) -> f64) -> (f64, String) {
     median(costs.iter().map(of).collect())
 }

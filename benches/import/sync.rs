@@ -1,7 +1,9 @@
-//! Initial sync from two peers on this machine, beside the import of the same blocks: what the network adds.
+//! Measures network overhead by comparing initial block download from two local peers with
+//! importing the same blocks.
 //!
-//! The two peers are nodes that have imported the file. A run of sync is a third node on a new folder, timed from its start until
-//! its RPC tells the height of the file's last block; all share the machine's cores.
+//! Both peers have imported the file. A sync run starts a third node with a new data directory and
+//! times it until its RPC reports the height of the file's last block. All nodes share the
+//! machine's cores.
 
 use std::path::Path;
 use std::time::Instant;
@@ -11,18 +13,18 @@ use tempfile::TempDir;
 use crate::node::{self, Running};
 use crate::run::{Cost, Importer, children_cpu, peak_mib, process_cpu};
 
-/// What is measured of one program.
+/// The measurements of one Quarry binary.
 #[derive(Default)]
 pub struct Costs {
     pub imports: Vec<Cost>,
     pub syncs: Vec<Cost>,
-    /// Seconds of all cores that the peers spent on each sync.
+    /// CPU seconds that the two peers spent serving each sync.
     pub serving: Vec<f64>,
 }
 
 const CHAIN: &str = "regtest";
 
-/// A peer that has the whole chain. Its process ends when it is dropped.
+/// A peer with the full chain. Dropping it kills its process.
 struct Source {
     node: Running,
     _dir: TempDir,
@@ -32,13 +34,13 @@ struct Source {
 
 impl Source {
     fn new(program: &Path, file: &Path) -> Self {
-        let dir = TempDir::new().expect("a folder");
+        let dir = TempDir::new().expect("a temporary directory");
         Importer::Quarry(program.to_owned()).run(dir.path(), file);
         let node = node::start_program(program, dir.path(), CHAIN, &["--no-mine"]);
         let height = node::wait(|| node::height(dir.path(), CHAIN));
         let address = node::wait(|| {
-            let facts = node::file(dir.path(), CHAIN)?;
-            facts["p2p"][0].as_str().map(str::to_owned)
+            let info = node::file(dir.path(), CHAIN)?;
+            info["p2p"][0].as_str().map(str::to_owned)
         });
         Self {
             node,
@@ -49,7 +51,8 @@ impl Source {
     }
 }
 
-/// Imports and syncs of each program, in turns. Each syncs from peers of its own kind.
+/// Alternates imports and syncs for each binary. Each binary syncs from peers that run the same
+/// binary.
 pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
     let sources: Vec<_> = programs
         .iter()
@@ -62,7 +65,7 @@ pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
                 let sources = sources.iter();
                 sources.map(|source| process_cpu(source.node.0.id())).sum()
             };
-            let dir = TempDir::new().expect("a folder");
+            let dir = TempDir::new().expect("a temporary directory");
             let importer = Importer::Quarry(program.to_path_buf());
             costs.imports.push(importer.run(dir.path(), file));
             let before = served();
@@ -74,7 +77,7 @@ pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
 }
 
 fn sync_once(program: &Path, sources: &[Source; 2]) -> Cost {
-    let dir = TempDir::new().expect("a folder");
+    let dir = TempDir::new().expect("a temporary directory");
     let flags: Vec<&str> = sources
         .iter()
         .flat_map(|source| ["--peer", source.address.as_str()])

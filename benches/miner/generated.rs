@@ -1,39 +1,43 @@
-//! How many blocks a second are generated, many with one call and one with each call, in turns, so that the ratio is of one machine
-//! at one time; and how soon a generation ends that is not wanted any more.
+//! Measures on-demand block generation: blocks per second in one call and with one call per block,
+//! and the latency of cancellation. The two modes alternate, so that both see the same machine
+//! load.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use quarry::consensus::ChainSpec;
-use quarry::miner::Spread;
+use quarry::miner::LatencyStats;
 use quarry::primitives::{CompactTarget, PubkeyHash};
 use tempfile::TempDir;
 
 use crate::milliseconds;
 use crate::node::Node;
 
-/// How often the end of a generation is timed.
+/// Number of cancellation latency samples.
 const CANCELS: u64 = 100;
-/// Blocks that are generated with one call.
+/// Blocks generated per run.
 const BLOCKS: u32 = 1000;
-/// How often they are.
+/// Number of runs per mode.
 const RUNS: usize = 5;
 
-/// Prints both.
+/// Prints the cancellation latency and the block rates.
 pub fn measure() {
-    let ended = generation_ends();
-    println!("\na generation ends after {}", milliseconds(&ended));
-    blocks_a_second();
+    let ended = cancel_latency();
+    println!(
+        "\ncancelling generation, median / 99 % / worst: {}",
+        milliseconds(&ended)
+    );
+    block_rate();
 }
 
-/// How long a generation takes to end that would find nothing in this age of the world.
-fn generation_ends() -> Spread {
+/// Measures how long it takes to cancel generation against an unreachable target.
+fn cancel_latency() -> LatencyStats {
     let spec = ChainSpec {
         pow_limit: CompactTarget(0x1000_ffff),
         ..ChainSpec::regtest()
     };
-    let folder = TempDir::new().expect("a folder");
-    let node = Node::new(folder.path(), spec);
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), spec);
     let cancel = AtomicBool::new(false);
     let mut times = Vec::new();
     for round in 0..CANCELS {
@@ -46,16 +50,16 @@ fn generation_ends() -> Spread {
             std::thread::sleep(Duration::from_micros(3000 + 377 * (round % 10)));
             let begin = Instant::now();
             cancel.store(true, Ordering::Relaxed);
-            let ended = generating.join().expect("it does not panic");
+            let ended = generating.join().expect("generation does not panic");
             times.push(ended.saturating_duration_since(begin));
         });
     }
-    Spread::of(times)
+    LatencyStats::of(times)
 }
 
-fn blocks_a_second() {
-    let folder = TempDir::new().expect("a folder");
-    let node = Node::new(folder.path(), ChainSpec::regtest());
+fn block_rate() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), ChainSpec::regtest());
     let never = AtomicBool::new(false);
     let (mut at_once, mut singly) = (Vec::new(), Vec::new());
     for _ in 0..RUNS {
@@ -68,10 +72,11 @@ fn blocks_a_second() {
         }
         singly.push(begin.elapsed());
     }
-    let rate = |times: Vec<Duration>| f64::from(BLOCKS) / Spread::of(times).median.as_secs_f64();
+    let rate =
+        |times: Vec<Duration>| f64::from(BLOCKS) / LatencyStats::of(times).median.as_secs_f64();
     let (at_once, singly) = (rate(at_once), rate(singly));
     println!(
-        "empty blocks a second: {at_once:.0} with one call, {singly:.0} with one call each, {:.1} times as many",
+        "empty blocks per second: {at_once:.0} in one call, {singly:.0} with one call per block, ratio {:.1}",
         at_once / singly
     );
 }

@@ -1,8 +1,8 @@
-//! How soon miners follow, and how many blocks a second are generated: `make bench-mining`.
+//! Mining latency and block generation benchmarks: `make bench-mining`.
 //!
-//! New work and the end of the search are timed for each kernel that works here, also with threads that rest three quarters of
-//! their time, and with those that yield to everything else, as they do in a node. Then a new tip, with many waiting transactions
-//! (`new_tip`). Blocks are generated on a chain that syncs to the disk (`generated`).
+//! For each available kernel, measures how quickly mining threads switch work and stop: at full
+//! speed, at a 25% CPU share, and at nice 19 as in a node. `new_tip` then measures template latency
+//! with a large mempool, and `generated` measures block generation on a chain with fsync enabled.
 
 mod generated;
 mod new_tip;
@@ -12,17 +12,17 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use quarry::miner::{
-    CpuShare, Kernel, MinerConfig, Niceness, Spread, ThreadCount, measure_latency,
+    CpuShare, Kernel, LatencyStats, MinerConfig, Niceness, ThreadCount, measure_latency,
 };
 
-/// How often each is timed.
-const ROUNDS: NonZeroUsize = NonZeroUsize::new(500).expect("it is above 0");
+/// Number of latency rounds per configuration.
+const ROUNDS: NonZeroUsize = NonZeroUsize::new(500).expect("the count is non-zero");
 
 fn main() {
     println!(
-        "threads  kernel     share  nice   new work, median / 99 % / worst   end, median / 99 % / worst"
+        "threads  kernel     share  nice   new work, median / 99 % / worst   stop, median / 99 % / worst"
     );
-    // With a core left for the thread that gives the work, as by default, and with none.
+    // Measure with a spare core for the controller thread (the default) and without one.
     let mut counts = vec![ThreadCount::default(), ThreadCount::all_cores()];
     counts.dedup();
     for threads in counts {
@@ -45,7 +45,7 @@ fn latency(threads: ThreadCount, kernel: Kernel, share: f64, niceness: u8) {
         payout: None,
         enabled: true,
     };
-    let latency = measure_latency(&config, ROUNDS).expect("there is something to search");
+    let latency = measure_latency(&config, ROUNDS).expect("the template can be built");
     println!(
         "{:<8} {:<10} {share:<6} {niceness:<6} {:<33} {}",
         config.threads.get(),
@@ -55,7 +55,7 @@ fn latency(threads: ThreadCount, kernel: Kernel, share: f64, niceness: u8) {
     );
 }
 
-pub(crate) fn milliseconds(spread: &Spread) -> String {
+pub(crate) fn milliseconds(spread: &LatencyStats) -> String {
     let milliseconds = |time: Duration| time.as_secs_f64() * 1000.0;
     format!(
         "{:.3} / {:.3} / {:.3} ms",

@@ -1,7 +1,9 @@
-//! How soon miners have work for a new tip while many transactions wait: the node's own threads, and external ones by Stratum.
+//! Measures how quickly CPU threads and Stratum miners get work for a new tip while the mempool is
+//! large.
 //!
-//! Blocks are found at a difficulty at which miners are given an empty block before the mempool has chosen. Each takes a megabyte
-//! of what waits. Times are from the event of the new tip, which follows the disk.
+//! The difficulty is high enough that miners get an empty template before the mempool has selected
+//! transactions. Each block takes 1 MB from the mempool. Times are measured from the tip event,
+//! which is published after the disk write.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -17,8 +19,8 @@ use quarry::consensus::{ChainSpec, GenesisPayout};
 use quarry::keys::{SecretKey, sign_input};
 use quarry::mempool::TxSource;
 use quarry::miner::{
-    CpuShare, MinerConfig, MinerHandle, Niceness, Payouts, Spread, StratumConfig, StratumHandle,
-    ThreadCount, generate_block_blocking, serve_stratum, spawn,
+    CpuShare, LatencyStats, MinerConfig, MinerHandle, Niceness, Payouts, StratumConfig,
+    StratumHandle, ThreadCount, generate_block_blocking, serve_stratum, spawn,
 };
 use quarry::primitives::{
     Amount, BlockHash, CompactTarget, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction,
@@ -32,24 +34,26 @@ use tokio_util::sync::CancellationToken;
 use crate::milliseconds;
 use crate::node::Node;
 
-/// A target that takes 2^27 hashes: more than a second of what miners are taken to have of whom nothing is known.
+/// A target that needs 2^27 hashes, which takes over a second at the hash rate assumed for
+/// unmeasured miners.
 const SLOW: CompactTarget = CompactTarget(0x1d20_0000);
-/// Transactions that make the coins, each in a block of its own, and the coins of each, of which as many blocks have room.
+/// Number of fan-out transactions, each in its own block and with `COINS` outputs, about as many as
+/// a block allows.
 const FAN_OUTS: u32 = 3;
 const COINS: u32 = 19_000;
-/// New tips that are timed, fewer than what waits can fill.
+/// Number of measured tip changes; the mempool can fill more blocks than this.
 const TIPS: usize = 9;
-/// What a payment leaves to the miner, in base units.
+/// Fee per transaction, in satoshis.
 const FEE: u64 = 1000;
-/// How often the threads' work is looked at.
-const LOOK: Duration = Duration::from_micros(50);
-/// How long work may take to come after its tip.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Interval at which the CPU miner's template is polled.
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
+/// Time allowed for work to arrive after a tip change.
+const WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Something that was seen, about a tip.
+/// An observed tip change or template.
 enum Seen {
     Tip,
-    /// Work of the threads or of Stratum, with or without transactions.
+    /// A template for the CPU miner or for Stratum; `full` means that it has transactions.
     Work {
         stratum: bool,
         full: bool,
@@ -58,22 +62,25 @@ enum Seen {
 
 type Sightings = Sender<(Instant, BlockHash, Seen)>;
 
-/// Prints how soon there is work.
+/// Runs the benchmark and prints the template latencies.
 pub fn measure() {
-    let key = SecretKey::from_bytes(&[7; 32]).expect("a small number is a key");
-    let folder = TempDir::new().expect("a folder");
-    let node = Node::new(folder.path(), spec(&key));
+    let key = SecretKey::from_bytes(&[7; 32]).expect("the constant is a valid key");
+    let dir = TempDir::new().expect("a temporary directory");
+    let node = Node::new(dir.path(), spec(&key));
     fill_mempool(&node, &key);
-    let info = node.mempool.info_blocking().expect("it runs");
+    let info = node
+        .mempool
+        .info_blocking()
+        .expect("the mempool is running");
     println!(
-        "\n{} transactions of {:.1} MB wait; {TIPS} blocks of 1 MB",
+        "\nmempool of {} transactions ({:.1} MB); {TIPS} blocks of 1 MB",
         info.count,
         info.bytes as f64 / 1e6
     );
     let runtime = Runtime::new().expect("threads");
     let cancel = CancellationToken::new();
     let (sightings, seen) = channel();
-    // Without its handle the server gives no work.
+    // Keep the handle: the server stops publishing work once it is dropped.
     let stratum = serve(&node, &runtime, &cancel);
     listen(stratum.info().listening, sightings.clone());
     let (miner, task) = mine(&node);
@@ -83,12 +90,12 @@ pub fn measure() {
     let mut tips = Vec::new();
     for _ in 0..TIPS {
         tips.extend(node.generate(1, PubkeyHash::ZERO, &never));
-        thread::sleep(PATIENCE);
+        thread::sleep(WORK_TIMEOUT);
     }
     miner.stop();
-    task.join().expect("the miner ends in order");
+    task.join().expect("the miner shuts down cleanly");
     cancel.cancel();
-    runtime.shutdown_timeout(PATIENCE);
+    runtime.shutdown_timeout(WORK_TIMEOUT);
     print(&tips, seen.try_iter());
 }
 
@@ -106,7 +113,7 @@ fn print(tips: &[BlockHash], seen: impl Iterator<Item = (Instant, BlockHash, See
         }
     }
     println!(
-        "a new tip    work without fees, median / 99 % / worst   work with fees, median / 99 % / worst"
+        "new tip      empty template, median / 99 % / worst     full template, median / 99 % / worst"
     );
     for (stratum, name) in [(false, "threads"), (true, "Stratum")] {
         let spread = |full: bool| {
@@ -115,8 +122,8 @@ fn print(tips: &[BlockHash], seen: impl Iterator<Item = (Instant, BlockHash, See
                 Some(at.saturating_duration_since(*began.get(tip)?))
             });
             let times: Vec<Duration> = times.collect();
-            assert_eq!(times.len(), tips.len(), "work came for every tip");
-            milliseconds(&Spread::of(times))
+            assert_eq!(times.len(), tips.len(), "a template arrived for every tip");
+            milliseconds(&LatencyStats::of(times))
         };
         println!("{name:<12} {:<41} {}", spread(false), spread(true));
     }
@@ -133,7 +140,7 @@ fn spec(key: &SecretKey) -> ChainSpec {
     spec
 }
 
-/// Lets more wait than the blocks take.
+/// Fills the mempool with more transactions than the measured blocks can hold.
 fn fill_mempool(node: &Node, key: &SecretKey) {
     let (hash, clock, never) = (
         key.public_key().pubkey_hash(),
@@ -143,28 +150,31 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
     let mut coinbase = node.chain.reader().spec().genesis_block().transactions[0].clone();
     for _ in 0..FAN_OUTS {
         let units = (coinbase.outputs[0].value.0 - FEE) / u64::from(COINS);
-        let fan_out = payment(key, &coinbase, 0, &vec![units; COINS as usize]);
+        let fan_out = signed_tx(key, &coinbase, 0, &vec![units; COINS as usize]);
         let chosen = vec![Arc::new(fan_out.clone())];
         let block = generate_block_blocking(&node.chain, chosen, hash, &clock, &never)
-            .expect("it is valid");
+            .expect("the block is valid");
         coinbase = block.transactions[0].clone();
         node.chain
             .submit_block_blocking(block)
-            .expect("it is valid");
-        let payments: Vec<_> = (0..COINS)
-            .map(|vout| payment(key, &fan_out, vout, &[units - FEE]))
+            .expect("the block is valid");
+        let txs: Vec<_> = (0..COINS)
+            .map(|vout| signed_tx(key, &fan_out, vout, &[units - FEE]))
             .collect();
-        let answers = node.mempool.submit_many_blocking(payments, TxSource::Local);
-        assert!(answers.iter().all(Result::is_ok), "all are valid");
+        let results = node.mempool.submit_many_blocking(txs, TxSource::Local);
+        assert!(
+            results.iter().all(Result::is_ok),
+            "all transactions are accepted"
+        );
     }
 }
 
-/// Pays an output of `from` on, to the same key.
-fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
+/// Builds a transaction that spends output `vout` of `from` back to the same key.
+fn signed_tx(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
     let script = Script::p2pkh(&key.public_key().pubkey_hash());
     let output = |units: &u64| TxOut {
         value: Amount::from_units(*units)
-            .expect("less than there is")
+            .expect("the amount is in range")
             .into(),
         script_pubkey: script.clone(),
     };
@@ -185,10 +195,11 @@ fn payment(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> T
     tx
 }
 
-/// A miner of one thread that hardly searches, so that it finds nothing and leaves the processor to what is timed.
+/// Starts one mining thread at the minimum CPU share, so that it finds no block and does not
+/// disturb the measurement.
 fn mine(node: &Node) -> (MinerHandle, quarry::miner::MinerTask) {
     let config = MinerConfig {
-        threads: ThreadCount::new(1).expect("one"),
+        threads: ThreadCount::new(1).expect("1 is a valid thread count"),
         kernel: None,
         share: CpuShare::new(0.001).expect("in range"),
         niceness: Niceness::default(),
@@ -216,7 +227,7 @@ fn watch_threads(miner: MinerHandle, sightings: Sightings) {
                     before = Some(work);
                 }
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
     });
 }
@@ -253,21 +264,23 @@ fn serve(node: &Node, runtime: &Runtime, cancel: &CancellationToken) -> StratumH
             system_clock(),
             cancel.clone(),
         )
-        .expect("it listens");
+        .expect("the listener is up");
         handle
     })
 }
 
-/// A miner that listens for jobs.
+/// Connects a Stratum client that records the arrival time of each job.
 fn listen(address: SocketAddr, sightings: Sightings) {
-    let mut stream = TcpStream::connect(address).expect("it listens");
+    let mut stream = TcpStream::connect(address).expect("the listener is up");
     let lines = concat!(
         r#"{"id":1,"method":"mining.subscribe","params":[]}"#,
         "\n",
         r#"{"id":2,"method":"mining.authorize","params":["bench","x"]}"#,
         "\n"
     );
-    stream.write_all(lines.as_bytes()).expect("it reads");
+    stream
+        .write_all(lines.as_bytes())
+        .expect("the server reads the request");
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             let at = Instant::now();
@@ -277,8 +290,9 @@ fn listen(address: SocketAddr, sightings: Sightings) {
             }
             let params = &message["params"];
             let mut parent = [0; 32];
-            hex::decode_to_slice(params[1].as_str().expect("a text"), &mut parent).expect("a hash");
-            // Each word of four bytes is turned round.
+            hex::decode_to_slice(params[1].as_str().expect("a string"), &mut parent)
+                .expect("a hash");
+            // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
             parent.chunks_mut(4).for_each(<[u8]>::reverse);
             let full = params[4]
                 .as_array()

@@ -1,4 +1,4 @@
-//! What is mined on.
+//! An in-process chain and mempool for the mining benchmarks.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +9,7 @@ use quarry::mempool::{self, MempoolHandle, Policy};
 use quarry::miner::generate_blocking;
 use quarry::primitives::{BlockHash, PubkeyHash};
 
-/// A chain with a mempool; both end when it is dropped.
+/// A chain and its mempool, both stopped on drop.
 pub struct Node {
     pub chain: ChainHandle,
     pub mempool: MempoolHandle,
@@ -17,8 +17,9 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(folder: &Path, spec: ChainSpec) -> Self {
-        let (chain, writer) = open(folder, spec, ChainOptions::default()).expect("an empty folder");
+    pub fn new(dir: &Path, spec: ChainSpec) -> Self {
+        let (chain, writer) =
+            open(dir, spec, ChainOptions::default()).expect("the directory is empty and writable");
         let (mempool, task) =
             mempool::spawn(chain.clone(), Policy::default(), system_clock()).expect("a thread");
         Self {
@@ -28,7 +29,7 @@ impl Node {
         }
     }
 
-    /// Generates so many blocks with one call; returns the last one's hash.
+    /// Generates `count` blocks in one call and returns the hash of the last.
     pub fn generate(
         &self,
         count: u32,
@@ -46,9 +47,9 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.mempool.stop_blocking();
         if let Some((writer, task)) = self.ends.take() {
-            task.join().expect("the mempool ends in order");
+            task.join().expect("the mempool shuts down cleanly");
             self.chain.stop_blocking();
-            writer.join().expect("the chain ends in order");
+            writer.join().expect("the chain shuts down cleanly");
         }
     }
 }

@@ -1,9 +1,12 @@
-//! How many payments a second five nodes on this machine take: `make bench-payments`. `QUARRY_BENCH_RATE` (2000) payments a second
-//! for `QUARRY_BENCH_SECONDS` (60); `QUARRY_BENCH_RATE=most` looks for the highest rate at which none is lost.
+//! Transaction throughput of five local nodes: `make bench-payments`.
 //!
-//! The nodes are real (chain, mempool, network), stand in a ring, and share this process and its cores. Payments enter at all of
-//! them in turn, made beforehand; every ten seconds a block of at most 4 MB takes what waits. In the end each must be in a block or
-//! in the mempool of every node, and every link must be the one that was there at the start.
+//! Sends `QUARRY_BENCH_RATE` (default 2000) transactions per second for `QUARRY_BENCH_SECONDS`
+//! (default 60). `QUARRY_BENCH_RATE=most` searches for the highest rate at which none is lost.
+//!
+//! The nodes (real chain, mempool and network) form a ring and share this process and its cores.
+//! Pre-signed transactions are submitted to the nodes in rotation, and a block of up to 4 MB is
+//! mined every ten seconds. At the end, every node must have each transaction in a block or in its
+//! mempool, and no connection may have been dropped.
 
 use std::{
     collections::BTreeMap,
@@ -20,24 +23,24 @@ mod node;
 use node::{Node, agree, pay, spec, to_us};
 
 const NODES: usize = 5;
-/// How often payments enter, at the next node each time.
+/// Interval between batches of transactions; each batch goes to the next node.
 const STEP: Duration = Duration::from_millis(20);
 const BLOCK_EVERY: Duration = Duration::from_secs(10);
-/// How long a payment may be on its way once the last has entered.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// A rate is not kept where a step is so late.
+/// Time allowed for propagation after the last transaction is submitted.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
+/// A rate counts as not sustained if a batch is submitted this much behind schedule.
 const LATE: Duration = Duration::from_secs(2);
-/// For how long a rate is tried when the highest is looked for.
+/// Seconds per trial when searching for the highest rate.
 const TRIAL: u64 = 15;
 
 fn main() {
-    let runtime = tokio::runtime::Runtime::new().expect("threads can be had");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     runtime.block_on(async {
         let seconds = number("QUARRY_BENCH_SECONDS").unwrap_or(60);
         if env::var("QUARRY_BENCH_RATE").as_deref() != Ok("most") {
             let rate = number("QUARRY_BENCH_RATE").unwrap_or(2_000);
-            let faults = run(rate, seconds).await;
-            assert!(faults.is_empty(), "{}", faults.join("; "));
+            let failures = run(rate, seconds).await;
+            assert!(failures.is_empty(), "{}", failures.join("; "));
             return;
         }
         let mut rate = 1_000;
@@ -51,7 +54,8 @@ fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok()?.parse().ok()
 }
 
-/// Sends `rate` payments a second for `seconds`; tells what went wrong: nothing, if all arrived everywhere over links that lived.
+/// Sends `rate` transactions per second for `seconds` and returns the failures. The list is empty
+/// if the rate was sustained, every transaction reached every node and no connection dropped.
 async fn run(rate: u64, seconds: u64) -> Vec<String> {
     let spec = ChainSpec {
         target_spacing: 10,
@@ -60,26 +64,26 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         ..spec()
     };
     let mut nodes: Vec<Node> = Vec::new();
-    for place in 0..NODES {
-        let peers: Vec<&Node> = match place {
+    for index in 0..NODES {
+        let peers: Vec<&Node> = match index {
             0 => Vec::new(),
             4 => vec![&nodes[3], &nodes[0]],
-            place => vec![&nodes[place - 1]],
+            index => vec![&nodes[index - 1]],
         };
         let node = Node::start(spec.clone(), None, &peers).await;
         nodes.push(node);
     }
     let all: Vec<&Node> = nodes.iter().collect();
-    let total = usize::try_from(rate * seconds).expect("not that many");
-    let payments = make_payments(&nodes[0], total).await;
+    let total = usize::try_from(rate * seconds).expect("the count fits in a usize");
+    let txs = make_transactions(&nodes[0], total).await;
     agree("the coins arrive", &all).await;
     let (links_before, links_from) = (links(&all).await, Instant::now());
 
     let cpu = CpuTimes::read();
     let start = Instant::now();
-    let (late, mut blocks) = send(&all, &payments, rate).await;
+    let (late, mut blocks) = send(&all, &txs, rate).await;
     let sent = start.elapsed();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
     let mut counts = counts(&all).await;
     while counts.iter().any(|count| *count < total) && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -89,7 +93,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
     let used = cpu.until_now();
     for (salt, node) in (5_000_000..).zip(&all) {
         node.mine(salt, 0).await;
-        agree("news arrive", &all).await;
+        agree("the new block arrives", &all).await;
         blocks += 1;
     }
     let alive = are_alive(&links_before, &links(&all).await, links_from.elapsed());
@@ -98,56 +102,57 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         .map(|count| total.saturating_sub(*count))
         .collect();
     println!(
-        "{rate} a second for {seconds} s: {total} sent in {:.1} s (latest step {} ms late), everywhere after {:.1} s, {blocks} blocks; lost at each node: {lost:?}; links {}",
+        "{rate} tx/s for {seconds} s: {total} sent in {:.1} s (at most {} ms behind schedule), fully propagated after {:.1} s, {blocks} blocks; lost per node: {lost:?}; connections {}",
         sent.as_secs_f64(),
         late.as_millis(),
         arrived.as_secs_f64(),
-        if alive { "alive" } else { "changed" }
+        if alive { "stable" } else { "changed" }
     );
-    println!(
-        "  processor seconds a thousand payments: {}",
-        used.per(total)
-    );
+    println!("  CPU seconds per 1,000 transactions: {}", used.per(total));
     for node in nodes {
         node.stop().await;
     }
-    let faults = [
-        (!alive).then(|| "links have died".to_owned()),
+    let failures = [
+        (!alive).then(|| "connections were dropped".to_owned()),
         lost.iter()
             .any(|lost| *lost > 0)
-            .then(|| format!("payments were lost at each node: {lost:?}")),
-        (late >= LATE).then(|| format!("a step was {} ms late", late.as_millis())),
+            .then(|| format!("transactions lost per node: {lost:?}")),
+        (late >= LATE).then(|| format!("a batch was {} ms behind schedule", late.as_millis())),
     ];
-    faults.into_iter().flatten().collect()
+    failures.into_iter().flatten().collect()
 }
 
-/// Signed payments of as many coins, in the chain of `node`.
-async fn make_payments(node: &Node, total: usize) -> Vec<Transaction> {
-    let mut payments = Vec::new();
+/// Mines `total` coins on `node` and returns one signed transaction that spends each.
+async fn make_transactions(node: &Node, total: usize) -> Vec<Transaction> {
+    let mut txs = Vec::new();
     let mut salt = 1;
-    while payments.len() < total {
-        let count = (total - payments.len()).min(40_000);
+    while txs.len() < total {
+        let count = (total - txs.len()).min(40_000);
         let coins = node.mine_coins(salt, count).await;
-        payments.extend(coins.iter().map(|coin| pay(*coin, 1_000)));
+        txs.extend(coins.iter().map(|coin| pay(*coin, 1_000)));
         salt += 1;
     }
-    payments
+    txs
 }
 
-/// Lets the payments enter at the rate, and mines; tells by how much the latest step was late, and the number of blocks.
-async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration, u32) {
+/// Submits the transactions at `rate` and mines periodically. Returns the worst delay behind
+/// schedule and the number of blocks mined.
+async fn send(nodes: &[&Node], txs: &[Transaction], rate: u64) -> (Duration, u32) {
     let start = Instant::now();
     let each_step = rate as f64 * STEP.as_secs_f64();
     let (mut late, mut blocks, mut entered) = (Duration::ZERO, 0, 0);
     for step in 1_u32.. {
-        let due = ((f64::from(step) * each_step) as usize).min(payments.len());
+        let due = ((f64::from(step) * each_step) as usize).min(txs.len());
         let node = nodes[step as usize % NODES];
-        let batch = payments[entered..due].to_vec();
+        let batch = txs[entered..due].to_vec();
         let results = node.mempool.submit_many(batch, TxSource::Local).await;
-        let refused = results.iter().find_map(|result| result.as_ref().err());
-        assert!(refused.is_none(), "refused at its origin: {refused:?}");
+        let rejected = results.iter().find_map(|result| result.as_ref().err());
+        assert!(
+            rejected.is_none(),
+            "rejected by the originating node: {rejected:?}"
+        );
         entered = due;
-        if entered == payments.len() {
+        if entered == txs.len() {
             break;
         }
         if start.elapsed() > BLOCK_EVERY * (blocks + 1) && mine(node, blocks + 1).await {
@@ -160,13 +165,14 @@ async fn send(nodes: &[&Node], payments: &[Transaction], rate: u64) -> (Duration
     (late, blocks)
 }
 
-/// Mines what waits at `node`, unless its tip is another by now.
+/// Mines a block from the mempool of `node`. Returns false if the tip changed after transaction
+/// selection.
 async fn mine(node: &Node, salt: u32) -> bool {
     let template = node
         .mempool
         .template(3_900_000, 79_000)
         .await
-        .expect("it runs");
+        .expect("the mempool is running");
     if template.tip != node.tip().1 {
         return false;
     }
@@ -180,7 +186,7 @@ async fn mine(node: &Node, salt: u32) -> bool {
     true
 }
 
-/// How many payments each node has, in blocks or waiting.
+/// Returns each node's number of non-coinbase transactions, confirmed or in the mempool.
 async fn counts(nodes: &[&Node]) -> Vec<usize> {
     let mut counts = Vec::new();
     for node in nodes {
@@ -191,13 +197,13 @@ async fn counts(nodes: &[&Node]) -> Vec<usize> {
             info.tx_count.map(|count| count as usize - 1)
         });
         let in_blocks: usize = in_blocks.sum();
-        let waiting = node.mempool.info().await.map_or(0, |info| info.count);
-        counts.push(in_blocks + waiting);
+        let in_mempool = node.mempool.info().await.map_or(0, |info| info.count);
+        counts.push(in_blocks + in_mempool);
     }
     counts
 }
 
-/// The peers of every node.
+/// Returns each node's connected peers.
 async fn links(nodes: &[&Node]) -> Vec<Vec<PeerInfo>> {
     let mut links = Vec::new();
     for node in nodes {
@@ -206,7 +212,7 @@ async fn links(nodes: &[&Node]) -> Vec<Vec<PeerInfo>> {
     links
 }
 
-/// Whether each link of `before`, so long ago, is still the same.
+/// Returns whether every connection in `before`, sampled `ago` earlier, has stayed open since.
 fn are_alive(before: &[Vec<PeerInfo>], now: &[Vec<PeerInfo>], ago: Duration) -> bool {
     let lives = |link: &PeerInfo, links: &[PeerInfo]| {
         let mut links = links.iter();
@@ -216,7 +222,7 @@ fn are_alive(before: &[Vec<PeerInfo>], now: &[Vec<PeerInfo>], ago: Duration) -> 
     both.all(|(before, now)| before.iter().all(|link| lives(link, now)))
 }
 
-/// Processor time of this process's threads, by name, in ticks of 10 ms.
+/// CPU time of this process's threads by name, in 10 ms ticks.
 struct CpuTimes(BTreeMap<String, u64>);
 
 impl CpuTimes {
@@ -230,7 +236,8 @@ impl CpuTimes {
             let Ok(stat) = fs::read_to_string(thread.path().join("stat")) else {
                 continue;
             };
-            // Number, name in brackets, then fields; the 12th and 13th of these are user and system time.
+            // The line holds the ID, the name in parentheses, then further fields; the 12th and
+            // 13th are user and system time.
             let Some((name, fields)) = stat.rsplit_once(") ") else {
                 continue;
             };
@@ -242,7 +249,7 @@ impl CpuTimes {
         Self(times)
     }
 
-    /// What was used since.
+    /// Returns the CPU time used since this sample.
     fn until_now(&self) -> Self {
         let now = Self::read();
         let used = now.0.into_iter().map(|(name, ticks)| {
@@ -252,7 +259,8 @@ impl CpuTimes {
         Self(used.collect())
     }
 
-    /// Seconds by thread for a thousand of `count`.
+    /// Formats each thread's CPU seconds per 1,000 transactions, given `count` transactions in
+    /// total.
     fn per(&self, count: usize) -> String {
         let seconds = |ticks: u64| ticks as f64 / 100.0 * 1_000.0 / count as f64;
         let used = self.0.iter().filter(|(_, ticks)| **ticks > 0);

@@ -1,10 +1,12 @@
-//! How a block of 1 MB whose payments are known travels through ten nodes, announced by short ids and by its header, and how the
-//! same blocks travel whole through gossipsub alone (`whole`): `make bench-propagation`. `QUARRY_BENCH_BLOCKS` (20) chooses how
-//! many blocks.
+//! Block propagation through ten nodes: `make bench-propagation`.
 //!
-//! The nodes are real (chain, mempool, network) and share this process and its cores. In a network namespace of their own, the
-//! counters of the loopback device tell every byte that they send, TCP and its acknowledgements included; what they send in an
-//! idle time of the same length is subtracted.
+//! Relays 1 MB blocks whose transactions are already in every mempool in three ways: as compact
+//! blocks (short IDs), by header announcement, and as full blocks over plain gossipsub
+//! (`full_block_gossip`). `QUARRY_BENCH_BLOCKS` (default 20) sets the number of blocks.
+//!
+//! The nodes (real chain, mempool and network) share this process and its cores. They run in a
+//! private network namespace, so the loopback counters capture all their traffic, including TCP
+//! overhead and ACKs. The traffic of an equally long idle period is subtracted.
 
 use std::{
     env, fs,
@@ -18,33 +20,35 @@ use quarry::{
     primitives::{Encode, Transaction},
 };
 
+mod full_block_gossip;
 #[path = "../../tests/network/namespace.rs"]
 mod namespace;
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/network/node.rs"]
 mod node;
-mod whole;
 
 use node::{Node, OwnCoin, agree, all_hold, pay, spec};
 
 const NODES: usize = 10;
-/// Some 192 bytes each, which fills the block.
-const PAYMENTS: usize = 5_200;
-/// Set in the process that measures.
+/// Transactions per block. At about 192 bytes each, they fill it.
+const TX_COUNT: usize = 5_200;
+/// Environment variable that marks the child process, which runs the measurement.
 const INSIDE: &str = "QUARRY_BENCH_INSIDE";
-/// For how long the nodes are left alone before and after each block.
+/// Idle period before and after each block.
 const QUIET: Duration = Duration::from_millis(1_500);
 
 fn main() {
     if env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Runtime::new().expect("threads can be had");
+        let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
         return runtime.block_on(measure());
     }
     let program = env::current_exe().expect("this program has a path");
     let command = namespace::command("ip link set lo up");
     let mut command = command.map_or_else(
         || {
-            println!("bytes are not counted: 'unshare' and 'ip' cannot make a network here");
+            println!(
+                "traffic is not measured: cannot create a network namespace with 'unshare' and 'ip'"
+            );
             Command::new(&program)
         },
         |mut command| {
@@ -59,43 +63,44 @@ fn main() {
 async fn measure() {
     let blocks = env::var("QUARRY_BENCH_BLOCKS").ok();
     let blocks = blocks.and_then(|text| text.parse().ok()).unwrap_or(20);
-    println!("{NODES} nodes, {blocks} blocks of {PAYMENTS} known payments");
+    println!("{NODES} nodes, {blocks} blocks of {TX_COUNT} transactions already in every mempool");
     println!(
-        "announced by | KiB a block and node: median, largest | ms to the last node: median, 95th percentile, largest"
+        "relay mode   | KiB per block and node: median, max | ms to the last node: median, 95th percentile, max"
     );
     let mut made = Vec::new();
     for (name, compact) in [("short ids", true), ("header", false)] {
-        let mut figures = Figures::default();
-        made = round_trips(compact, blocks, &mut figures).await;
-        println!("{name:12} | {} | {}", figures.bytes(), figures.times());
+        let mut samples = Samples::default();
+        made = round_trips(compact, blocks, &mut samples).await;
+        println!("{name:12} | {} | {}", samples.bytes(), samples.times());
     }
-    let mut figures = Figures::default();
-    spread_whole(made, &mut figures).await;
-    println!("whole block  | {} | {}", figures.bytes(), figures.times());
+    let mut samples = Samples::default();
+    propagate_full_blocks(made, &mut samples).await;
+    println!("full block   | {} | {}", samples.bytes(), samples.times());
 }
 
-async fn spread_whole(blocks: Vec<Vec<u8>>, figures: &mut Figures) {
-    let mut relays = whole::Relays::start(NODES).await;
+async fn propagate_full_blocks(blocks: Vec<Vec<u8>>, samples: &mut Samples) {
+    let mut relays = full_block_gossip::Relays::start(NODES).await;
     tokio::time::sleep(2 * QUIET).await;
     for (round, block) in blocks.into_iter().enumerate() {
-        figures
+        samples
             .measure(relays.spread((round * 3 + 1) % NODES, block))
             .await;
     }
 }
 
 #[derive(Default)]
-struct Figures {
+struct Samples {
     bytes: Vec<f64>,
     times: Vec<f64>,
 }
 
-impl Figures {
-    /// Notes how long something takes, and the bytes that are sent from its begin on, less those of an idle time.
-    async fn measure(&mut self, spreading: impl Future<Output = ()>) {
+impl Samples {
+    /// Records how long `propagation` takes, and the bytes sent per node from its start, net of
+    /// idle traffic.
+    async fn measure(&mut self, propagation: impl Future<Output = ()>) {
         let idle = sent_while_idle().await;
         let (before, start) = (sent(), Instant::now());
-        spreading.await;
+        propagation.await;
         self.times.push(start.elapsed().as_secs_f64() * 1_000.0);
         tokio::time::sleep_until((start + QUIET).into()).await;
         if let (Some(before), Some(after), Some(idle)) = (before, sent(), idle) {
@@ -106,7 +111,7 @@ impl Figures {
 
     fn bytes(&mut self) -> String {
         if self.bytes.is_empty() {
-            return "not counted".into();
+            return "not measured".into();
         }
         self.bytes.sort_by(f64::total_cmp);
         format!("{:.1}, {:.1}", at(&self.bytes, 0.5), at(&self.bytes, 1.0))
@@ -119,26 +124,27 @@ impl Figures {
     }
 }
 
-/// The smallest value that `part` of the sorted values do not exceed.
+/// Returns the `part` quantile (0 to 1) of sorted values, by the nearest-rank method.
 fn at(sorted: &[f64], part: f64) -> f64 {
-    let place = (sorted.len() as f64 * part).ceil() as usize;
-    sorted[place.saturating_sub(1)]
+    let index = (sorted.len() as f64 * part).ceil() as usize;
+    sorted[index.saturating_sub(1)]
 }
 
-/// Returns the blocks.
-async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec<Vec<u8>> {
+/// Measures the propagation of `blocks` blocks through real nodes and returns the serialized
+/// blocks.
+async fn round_trips(compact: bool, blocks: usize, samples: &mut Samples) -> Vec<Vec<u8>> {
     let mut made = Vec::new();
     let spec = ChainSpec {
         target_spacing: 10,
         ..spec()
     };
     let mut nodes: Vec<Node> = Vec::new();
-    for place in 0..NODES {
-        // Each is told of the one before it and of one half as far from the first: two ways to everywhere, few steps.
+    for index in 0..NODES {
+        // Node i dials nodes i − 1 and i / 2, which gives redundant paths with few hops.
         let mut peers: Vec<String> = Vec::new();
-        if let Some(before) = place.checked_sub(1) {
+        if let Some(before) = index.checked_sub(1) {
             peers.push(nodes[before].address());
-            peers.extend((place / 2 != before).then(|| nodes[place / 2].address()));
+            peers.extend((index / 2 != before).then(|| nodes[index / 2].address()));
         }
         let node = Node::start_with(spec.clone(), None, |config| {
             config.peers = peers;
@@ -147,34 +153,34 @@ async fn round_trips(compact: bool, blocks: usize, figures: &mut Figures) -> Vec
         nodes.push(node.await);
     }
     let all: Vec<&Node> = nodes.iter().collect();
-    let mut coins = nodes[0].mine_coins(0, PAYMENTS).await;
+    let mut coins = nodes[0].mine_coins(0, TX_COUNT).await;
     agree("the coins arrive", &all).await;
     tokio::time::sleep(2 * QUIET).await;
 
     for round in 0..blocks {
-        let payments: Vec<Transaction> = coins.iter().map(|coin| pay(*coin, 500)).collect();
+        let txs: Vec<Transaction> = coins.iter().map(|coin| pay(*coin, 500)).collect();
         let origin = &nodes[round % NODES];
-        for batch in payments.chunks(256) {
+        for batch in txs.chunks(256) {
             let results = origin
                 .mempool
                 .submit_many(batch.to_vec(), TxSource::Local)
                 .await;
             assert!(results.iter().all(Result::is_ok), "{results:?}");
         }
-        all_hold("the payments arrive", PAYMENTS, &all).await;
-        coins = payments.iter().map(OwnCoin::first_of).collect();
+        all_hold("the transactions arrive", TX_COUNT, &all).await;
+        coins = txs.iter().map(OwnCoin::first_of).collect();
 
         tokio::time::sleep(QUIET).await;
         let miner = &nodes[(round * 3 + 1) % NODES];
-        let salt = u32::try_from(round).expect("small");
+        let salt = u32::try_from(round).expect("the round fits in a u32");
         let outputs = vec![node::to_us(miner.subsidy())];
-        let block = miner.next_block(salt, outputs, payments);
+        let block = miner.next_block(salt, outputs, txs);
         assert!(block.encoded_len() > 990_000, "{}", block.encoded_len());
-        let spreading = async {
+        let propagation = async {
             miner.submit(&block).await;
             agree("the block arrives", &all).await;
         };
-        figures.measure(spreading).await;
+        samples.measure(propagation).await;
         made.push(block.to_bytes());
     }
     for node in nodes {
@@ -189,7 +195,7 @@ async fn sent_while_idle() -> Option<u64> {
     Some(sent()? - before)
 }
 
-/// Bytes that the loopback device has sent, if it is ours alone.
+/// Returns the bytes sent on the loopback device, or `None` outside a private network namespace.
 fn sent() -> Option<u64> {
     env::var_os("QUARRY_BENCH_COUNTED")?;
     let devices = fs::read_to_string("/proc/self/net/dev").ok()?;

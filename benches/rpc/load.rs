@@ -1,4 +1,4 @@
-//! Requests at fixed times, and how long their answers take.
+//! Open-loop RPC load generator: sends requests on a fixed schedule and records their latency.
 
 use std::path::Path;
 use std::thread;
@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 
 use super::http::Client;
 
-/// Requests a second, all kinds together.
+/// Total requests per second, across all kinds.
 const RATE: u32 = 200;
-/// Connections; each has one request at a time.
+/// Number of connections, each with one request in flight.
 const CONNECTIONS: usize = 8;
 
-/// One kind of request: bodies that take turns.
+/// One kind of request, with the bodies that are sent in rotation.
 pub struct Kind {
     pub name: String,
     pub bodies: Vec<String>,
 }
 
 impl Kind {
-    /// Times in milliseconds as a line of text.
+    /// Formats latencies, given in milliseconds, as one line of the report.
     pub fn line(&self, mut times: Vec<f64>) -> String {
         times.sort_by(f64::total_cmp);
         let part = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize];
         format!(
-            "{:<44} median {:7.2}  99 % {:7.2}  most {:7.2} ms  ({})",
+            "{:<44} median {:7.2}  99 % {:7.2}  max {:7.2} ms  ({})",
             self.name,
             part(0.5),
             part(0.99),
@@ -33,9 +33,10 @@ impl Kind {
     }
 }
 
-/// Sends requests of all kinds in turn for so long; the times of each kind in milliseconds, from when they were due.
+/// Sends all kinds of request in rotation for `seconds`. Returns each kind's latencies in
+/// milliseconds, measured from the scheduled send time.
 pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec<f64>> {
-    let count = RATE as usize * usize::try_from(seconds).expect("not that long");
+    let count = RATE as usize * usize::try_from(seconds).expect("the duration fits in a usize");
     let start = Instant::now() + Duration::from_millis(100);
     let parts: Vec<Vec<(usize, f64)>> = thread::scope(|scope| {
         let running: Vec<_> = (0..CONNECTIONS)
@@ -48,9 +49,9 @@ pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec
                         let bodies = &kinds[kind].bodies;
                         let due = start + Duration::from_secs(number as u64) / RATE;
                         thread::sleep(due.saturating_duration_since(Instant::now()));
-                        let answer = client.post(&bodies[turn % bodies.len()]);
+                        let response = client.post(&bodies[turn % bodies.len()]);
                         let took = due.elapsed().as_secs_f64() * 1e3;
-                        let head = String::from_utf8_lossy(&answer[..answer.len().min(200)]);
+                        let head = String::from_utf8_lossy(&response[..response.len().min(200)]);
                         assert!(!head.contains(r#""error":{"#), "{head}");
                         times.push((kind, took));
                     }
@@ -59,7 +60,9 @@ pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec
             })
             .collect();
         let parts = running.into_iter().map(|thread| thread.join());
-        parts.map(|part| part.expect("every answer came")).collect()
+        parts
+            .map(|part| part.expect("every request succeeded"))
+            .collect()
     });
     let mut all = vec![Vec::new(); kinds.len()];
     for (kind, took) in parts.into_iter().flatten() {

@@ -1,15 +1,16 @@
-//! How soon the RPC of a node answers that mines and imports: `make bench-rpc`. `QUARRY_BEFORE` names an older `quarry` that is
-//! measured on the same data first.
+//! RPC latency of a node that is mining and importing blocks: `make bench-rpc`. If `QUARRY_BEFORE`
+//! names an older `quarry` binary, that binary is measured first on the same data.
 //!
-//! The wallet has 100,000 coins on 1,000 addresses. Two hundred requests a second come at fixed times over eight connections; the
-//! time of an answer counts from when its request was due, so that what waits behind a slow answer counts, too. Meanwhile the
-//! node searches for blocks on one thread and is given blocks of 2,000 payments that it has not seen, two a second.
+//! The wallet has 100,000 coins on 1,000 addresses. 200 requests per second are sent on a fixed
+//! schedule over eight connections. Latency is measured from the scheduled time, so it includes
+//! queueing behind slow responses. Meanwhile the node mines on one thread and receives two blocks
+//! per second, each with 2,000 transactions that it has not seen.
 
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "../shared/chain.rs"]
 mod chain;
-#[path = "../shared/folder.rs"]
-mod folder;
+#[path = "../shared/datadir.rs"]
+mod datadir;
 #[path = "../shared/http.rs"]
 mod http;
 mod load;
@@ -28,14 +29,14 @@ use http::{Client, request};
 use prepare::{CHAIN, Prepared};
 use tempfile::TempDir;
 
-/// How often a block is given to the node.
+/// Interval between blocks submitted to the node.
 const BLOCK_EVERY: Duration = Duration::from_millis(500);
-/// Blocks that it has before the measurement begins.
+/// Number of blocks submitted before the measurement starts.
 const FIRST_BLOCKS: usize = 5;
-/// How long each state is measured.
+/// Duration of each scenario, in seconds.
 const SECONDS: u64 = 20;
-/// How often the whole list of coins is asked for.
-const WHOLE_LISTS: usize = 5;
+/// Number of unfiltered `listunspent` calls timed without other RPC load.
+const FULL_LIST_CALLS: usize = 5;
 
 fn main() {
     let prepared = Prepared::new();
@@ -47,65 +48,65 @@ fn main() {
     }
 }
 
-/// Says when it is dropped, however that comes, that something is over.
-struct Over<'a>(&'a AtomicBool);
+/// Sets a stop flag when dropped, including during a panic.
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 fn measure(prepared: &Prepared, program: &Path) {
-    let folder = TempDir::new().expect("a folder");
-    prepared.copy_to(folder.path());
-    let spec = folder.path().join("spec.toml");
+    let dir = TempDir::new().expect("a temporary directory");
+    prepared.copy_to(dir.path());
+    let spec = dir.path().join("spec.toml");
     let flags = ["--threads", "1", "--mining-address", &prepared.miner];
-    let spec = spec.to_str().expect("a path of letters");
-    let _node = node::start_program(program, folder.path(), spec, &flags);
-    node::wait(|| node::height(folder.path(), CHAIN));
-    let mut client = Client::connect(folder.path(), CHAIN);
+    let spec = spec.to_str().expect("a UTF-8 path");
+    let _node = node::start_program(program, dir.path(), spec, &flags);
+    node::wait(|| node::height(dir.path(), CHAIN));
+    let mut client = Client::connect(dir.path(), CHAIN);
     for block in &prepared.blocks[..FIRST_BLOCKS] {
         client.call("submitblock", &format!(r#"["{block}"]"#));
     }
     let begin = Instant::now();
     let coins = client.call("listunspent", "[]").len();
     println!(
-        "  the first list of all coins: {:.0} ms, {:.1} MB",
+        "  first unfiltered listunspent: {:.0} ms, {:.1} MB",
         begin.elapsed().as_secs_f64() * 1e3,
         coins as f64 / 1e6
     );
     let kinds = prepared.kinds(FIRST_BLOCKS);
     let state = |name: &str, beside: &dyn Fn(&AtomicBool) -> String| {
         let stop = AtomicBool::new(false);
-        let (times, told) = thread::scope(|scope| {
+        let (times, summary) = thread::scope(|scope| {
             let running = scope.spawn(|| {
-                let _over = Over(&stop);
-                load::run(folder.path(), CHAIN, &kinds, SECONDS)
+                let _stop = StopOnDrop(&stop);
+                load::run(dir.path(), CHAIN, &kinds, SECONDS)
             });
-            let told = beside(&stop);
-            (running.join().expect("every answer came"), told)
+            let summary = beside(&stop);
+            (running.join().expect("every request succeeded"), summary)
         });
-        println!("  {name}{told}");
+        println!("  {name}{summary}");
         for (kind, times) in kinds.iter().zip(times) {
             println!("    {}", kind.line(times));
         }
     };
     let blocks = &prepared.blocks[FIRST_BLOCKS..];
-    state("mines and imports", &|stop| {
-        import(folder.path(), blocks, stop)
+    state("mining and importing", &|stop| {
+        import(dir.path(), blocks, stop)
     });
-    state("mines", &|_| String::new());
+    state("mining", &|_| String::new());
     state(
-        "mines, and a list of all coins is asked for each second",
-        &|stop| whole_lists(folder.path(), usize::MAX, Duration::from_secs(1), stop),
+        "mining, with one unfiltered listunspent per second",
+        &|stop| list_all_coins(dir.path(), usize::MAX, Duration::from_secs(1), stop),
     );
     let never = AtomicBool::new(false);
-    let lists = whole_lists(folder.path(), WHOLE_LISTS, Duration::ZERO, &never);
-    println!("  the list of all coins, alone{lists}");
+    let lists = list_all_coins(dir.path(), FULL_LIST_CALLS, Duration::ZERO, &never);
+    println!("  unfiltered listunspent, no other load{lists}");
 }
 
-/// Gives the node a block now and then.
+/// Submits one block every `BLOCK_EVERY` until `stop` is set, and returns a timing summary.
 fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
     let mut client = Client::connect(datadir, CHAIN);
     let (start, mut times) = (Instant::now(), Vec::new());
@@ -116,19 +117,19 @@ fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
             break;
         }
         let begin = Instant::now();
-        let answer = client.post(&request("submitblock", &format!(r#"["{block}"]"#)));
+        let response = client.post(&request("submitblock", &format!(r#"["{block}"]"#)));
         times.push(begin.elapsed().as_secs_f64() * 1e3);
-        let answer = String::from_utf8_lossy(&answer).into_owned();
-        let is_fine = answer.contains("null") || answer.contains("inconclusive");
-        assert!(is_fine, "{answer}");
+        let response = String::from_utf8_lossy(&response).into_owned();
+        let is_fine = response.contains("null") || response.contains("inconclusive");
+        assert!(is_fine, "{response}");
     }
     times.sort_by(f64::total_cmp);
     let median = times[times.len() / 2];
     format!(": {} blocks, {median:.0} ms each (median)", times.len())
 }
 
-/// Asks for all coins again and again.
-fn whole_lists(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) -> String {
+/// Repeats an unfiltered `listunspent` call up to `most` times, and returns a timing summary.
+fn list_all_coins(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) -> String {
     let mut client = Client::connect(datadir, CHAIN);
     let mut times = Vec::new();
     while times.len() < most && !stop.load(Ordering::Relaxed) {
@@ -140,7 +141,7 @@ fn whole_lists(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBool) 
     times.sort_by(f64::total_cmp);
     let (median, most) = (times[times.len() / 2], times[times.len() - 1]);
     format!(
-        ": {median:.0} ms (median of {}, most {most:.0})",
+        ": {median:.0} ms (median of {}, max {most:.0})",
         times.len()
     )
 }

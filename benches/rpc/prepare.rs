@@ -1,4 +1,5 @@
-//! What is measured on: a data folder with a wallet that has many coins, and blocks that the node has not seen.
+//! Fixture for the RPC benchmark: a data directory with a large wallet, and blocks that the node
+//! has not seen.
 
 use std::fs;
 use std::path::Path;
@@ -9,66 +10,70 @@ use quarry::wallet::Wallet;
 use tempfile::TempDir;
 
 use super::chain::{self, Chain, owner};
-use super::folder;
+use super::datadir;
 use super::http::request;
 use super::load::Kind;
 
-/// The name of the network.
+/// Name of the benchmark's chain.
 pub const CHAIN: &str = "bench-rpc";
-/// Two to the 24th hashes a block: the node's one thread finds fewer than it is given.
+/// A target that needs 2^24 hashes per block, so that the node's single mining thread finds fewer
+/// blocks than the benchmark submits.
 const TARGET: CompactTarget = CompactTarget(0x1e00_ffff);
-/// What the wallet has.
+/// Number of wallet addresses, which hold `COINS` coins in total.
 const ADDRESSES: usize = 1_000;
 const COINS: usize = 100_000;
-/// What the blocks hold that are imported meanwhile.
+/// Number of blocks to import, each with `TX_COUNT` transactions.
 const BLOCKS: usize = 45;
-const PAYMENTS: usize = 2_000;
-/// One of so many payments is to the wallet.
+const TX_COUNT: usize = 2_000;
+/// One in this many transactions pays the wallet.
 const TO_WALLET: usize = 100;
 const FEE: u64 = 1_000;
 
 pub struct Prepared {
-    folder: TempDir,
-    /// Blocks to be imported, in hexadecimal.
+    dir: TempDir,
+    /// Hex-encoded blocks to import.
     pub blocks: Vec<String>,
-    /// Who is paid for what the node finds.
+    /// The node's mining address.
     pub miner: String,
     addresses: Vec<String>,
-    /// The payments of each block.
+    /// The txids of each block in `blocks`, excluding the coinbase.
     txids: Vec<Vec<String>>,
 }
 
 impl Prepared {
-    /// Makes it all, which takes a minute or two.
+    /// Builds the fixture, which takes a minute or two.
     pub fn new() -> Self {
-        eprintln!("making {COINS} coins and {BLOCKS} blocks");
-        let folder = TempDir::new().expect("a folder");
+        eprintln!("generating {COINS} coins and {BLOCKS} blocks");
+        let dir = TempDir::new().expect("a temporary directory");
         let spec = chain::spec(CHAIN, TARGET);
-        let mut wallet =
-            Wallet::create(folder.path().join("wallet.json"), None).expect("an empty folder");
+        let mut wallet = Wallet::create(dir.path().join("wallet.json"), None)
+            .expect("the directory is empty and writable");
         let hashes: Vec<PubkeyHash> = (0..ADDRESSES)
             .map(|_| {
                 wallet
                     .new_address(spec.coin_type)
-                    .expect("the folder is writable")
+                    .expect("the directory is writable")
             })
             .collect();
         let mut chain = Chain::new(spec.clone());
         chain.coins(COINS, &hashes);
-        let coins = chain.coins(BLOCKS * PAYMENTS, &[owner()]);
+        let coins = chain.coins(BLOCKS * TX_COUNT, &[owner()]);
         let old = chain.blocks.len();
-        let to = |number: usize| match number.is_multiple_of(TO_WALLET) {
-            true => [hashes[number / TO_WALLET % hashes.len()], owner()],
-            false => [owner(), owner()],
+        let to = |number: usize| {
+            if number.is_multiple_of(TO_WALLET) {
+                [hashes[number / TO_WALLET % hashes.len()], owner()]
+            } else {
+                [owner(), owner()]
+            }
         };
-        let mut payments = chain::pay_all(&coins, &to, FEE);
+        let mut txs = chain::pay_all(&coins, &to, FEE);
         let mut txids = Vec::new();
-        while !payments.is_empty() {
-            let rest = payments.split_off(PAYMENTS.min(payments.len()));
-            txids.push(payments.iter().map(|tx| tx.txid().to_string()).collect());
-            chain.block(std::mem::replace(&mut payments, rest));
+        while !txs.is_empty() {
+            let rest = txs.split_off(TX_COUNT.min(txs.len()));
+            txids.push(txs.iter().map(|tx| tx.txid().to_string()).collect());
+            chain.block(std::mem::replace(&mut txs, rest));
         }
-        folder::fill(folder.path(), &spec, &chain.blocks[..old]);
+        datadir::fill(dir.path(), &spec, &chain.blocks[..old]);
         let address = |hash: &PubkeyHash| Address::new(*hash, spec.address_version).to_string();
         let blocks = chain.blocks[old..].iter();
         Self {
@@ -76,16 +81,16 @@ impl Prepared {
             miner: address(&owner()),
             addresses: hashes.iter().map(address).collect(),
             txids,
-            folder,
+            dir,
         }
     }
 
-    /// Copies the data folder.
-    pub fn copy_to(&self, place: &Path) {
-        copy(self.folder.path(), place);
+    /// Copies the data directory to `destination`.
+    pub fn copy_to(&self, destination: &Path) {
+        copy(self.dir.path(), destination);
     }
 
-    /// The requests, where the node has the first `blocks` blocks already.
+    /// Returns the requests to send, assuming that the node already has the first `blocks` blocks.
     pub fn kinds(&self, blocks: usize) -> Vec<Kind> {
         let kind = |name: &str, method: &str, params: Vec<String>| Kind {
             name: name.to_owned(),
@@ -133,15 +138,18 @@ impl Prepared {
 }
 
 fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("the folder is writable");
-    for entry in fs::read_dir(from).expect("the folder is there") {
-        let entry = entry.expect("the folder is there");
-        let place = to.join(entry.file_name());
-        match entry.file_type().expect("the folder is there").is_dir() {
-            true => copy(&entry.path(), &place),
-            false => {
-                fs::copy(entry.path(), place).expect("the folder is writable");
-            }
+    fs::create_dir_all(to).expect("the directory is writable");
+    for entry in fs::read_dir(from).expect("the directory is readable") {
+        let entry = entry.expect("the directory is readable");
+        let destination = to.join(entry.file_name());
+        if entry
+            .file_type()
+            .expect("the directory is readable")
+            .is_dir()
+        {
+            copy(&entry.path(), &destination);
+        } else {
+            fs::copy(entry.path(), destination).expect("the directory is writable");
         }
     }
 }

@@ -1,9 +1,10 @@
 //! `/events`: the node's event stream as server-sent events.
 //!
-//! `id:` is `<run>-<number>`: numbers begin anew with each run of the node. A browser that reconnects names the last one it saw
-//! (`Last-Event-ID`), others may ask with `?from=<run>-<number>`, or with a number alone for this run, whichever it is; the
-//! stream goes on there. Where events are not kept any more, or the node has restarted, it says `gap`: what the client has
-//! shown must be read again.
+//! Event IDs have the form `<run>-<number>`; numbering restarts with each run of the node. A
+//! reconnecting browser resumes after the ID in its `Last-Event-ID` header. Other clients can
+//! resume at `?from=<run>-<number>`, or at `?from=<number>` within the current run. If the
+//! requested events are no longer buffered or the node has restarted, the stream sends a `gap`
+//! event, and the client must reload its state.
 
 use std::convert::Infallible;
 use std::num::ParseIntError;
@@ -24,20 +25,20 @@ use crate::chain::{
     ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
 };
 
-use super::site::Site;
+use super::server::Site;
 
-/// Comments at this interval keep proxies and readers from giving up.
+/// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Deserialize)]
-pub(super) struct From {
-    /// The first event that is wanted.
+pub(super) struct ResumeQuery {
+    /// ID of the first event to send.
     from: Option<String>,
 }
 
-/// An event as a client names it.
+/// An event ID as sent by a client.
 struct EventId {
-    /// The run of the node, if it says.
+    /// The run ID, if the client gave one.
     run: Option<u64>,
     number: u64,
 }
@@ -55,55 +56,56 @@ impl FromStr for EventId {
     }
 }
 
-/// One client's place in the stream.
-struct Follower {
+/// One client's subscription to the event stream.
+struct Subscriber {
     site: Arc<Site>,
     events: EventReader,
-    /// To be said first: the event asked for is not of this run of the node.
+    /// Whether to send a `gap` event first, because the requested ID is not from this run.
     gap: bool,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
-    Query(query): Query<From>,
+    Query(query): Query<ResumeQuery>,
     headers: HeaderMap,
 ) -> Response {
-    let Ok(place) = Arc::clone(&site.followers).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
         return (
             StatusCode::SERVICE_UNAVAILABLE,
-            "too many clients follow the events\n",
+            "too many event stream subscribers; try again later\n",
         )
             .into_response();
     };
-    let wanted = match wanted(&query, &headers) {
-        Ok(wanted) => wanted,
+    let resume_at = match resume_at(&query, &headers) {
+        Ok(resume_at) => resume_at,
         Err(_) => {
-            let sentence = "Last-Event-ID and from must be <run>-<number>\n";
-            return (StatusCode::BAD_REQUEST, sentence).into_response();
+            let message = "Last-Event-ID and from must be <run>-<number>\n";
+            return (StatusCode::BAD_REQUEST, message).into_response();
         }
     };
     let log = site.context.chain.events();
     let is_here =
         |id: &EventId| id.run.is_none_or(|run| run == site.run) && id.number <= log.next_number();
-    let gap = wanted.as_ref().is_some_and(|id| !is_here(id));
-    let events = match wanted {
+    let gap = resume_at.as_ref().is_some_and(|id| !is_here(id));
+    let events = match resume_at {
         Some(id) if !gap => log.subscribe_from(id.number),
         Some(_) | None => log.subscribe(),
     };
-    let follower = Follower {
+    let subscriber = Subscriber {
         site,
         events,
         gap,
-        _place: place,
+        _permit: permit,
     };
-    Sse::new(stream::unfold(follower, next))
+    Sse::new(stream::unfold(subscriber, next))
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
         .into_response()
 }
 
-/// The first event that a client wants, if it wants others than those to come: the one behind the last that it saw.
-fn wanted(query: &From, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
+/// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
+/// new events only.
+fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
     if let Some(last) = headers.get("last-event-id") {
         let last: EventId = last.to_str().unwrap_or_default().parse()?;
         return Ok(Some(EventId {
@@ -114,26 +116,26 @@ fn wanted(query: &From, headers: &HeaderMap) -> Result<Option<EventId>, ParseInt
     query.from.as_deref().map(str::parse).transpose()
 }
 
-async fn next(mut follower: Follower) -> Option<(Result<Message, Infallible>, Follower)> {
-    let message = if std::mem::take(&mut follower.gap) {
+async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
+    let message = if std::mem::take(&mut subscriber.gap) {
         gap(None)
     } else {
         let event = tokio::select! {
-            () = follower.site.cancel.cancelled() => return None,
-            event = follower.events.next() => event,
+            () = subscriber.site.cancel.cancelled() => return None,
+            event = subscriber.events.next() => event,
         };
         match event {
             Ok((number, event)) => {
                 let (name, data) = describe(&event);
                 Message::default()
-                    .id(format!("{:016x}-{number}", follower.site.run))
+                    .id(format!("{:016x}-{number}", subscriber.site.run))
                     .event(name)
                     .data(data.to_string())
             }
             Err(Lagged { missed }) => gap(Some(missed)),
         }
     };
-    Some((Ok(message), follower))
+    Some((Ok(message), subscriber))
 }
 
 fn gap(missed: Option<u64>) -> Message {
@@ -142,7 +144,8 @@ fn gap(missed: Option<u64>) -> Message {
         .data(json!({ "missed": missed }).to_string())
 }
 
-/// The name and content of an event. JSON has no line breaks here, and no text that a peer wrote but escaped.
+/// Returns an event's SSE name and JSON data. JSON encoding escapes line breaks and peer-supplied
+/// text, so neither can break the SSE framing.
 fn describe(event: &Event) -> (&'static str, Value) {
     match event {
         Event::Chain(event) => chain(event),

@@ -1,4 +1,4 @@
-//! `/healthy`: the process answers. `/ready`: it is of use.
+//! Health checks: `/healthy` (liveness) and `/ready` (readiness).
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use axum::http::StatusCode;
 
 use crate::network::sync::SyncState;
 
-use super::site::Site;
+use super::server::Site;
 
-/// A peer's tip may be this far ahead for a moment without the node being behind.
-const BEHIND: u32 = 2;
+/// Number of blocks by which the node may trail its sync target and still be ready.
+const MAX_BLOCKS_BEHIND: u32 = 2;
 
 pub(super) async fn healthy() -> &'static str {
     "healthy\n"
@@ -26,17 +26,22 @@ pub(super) async fn ready(State(site): State<Arc<Site>>) -> (StatusCode, String)
     }
 }
 
-/// What keeps the node from being of use.
+/// Returns why the node is not ready (chain failure, syncing or no peers), or `None` if it is
+/// ready.
 pub(super) fn why_not_ready(site: &Site) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
         return Some(format!("the chain has failed: {failure}"));
     }
     let status = site.network()?;
     match status.sync {
-        SyncState::Headers { height, target } if target > height.saturating_add(BEHIND) => {
+        SyncState::Headers { height, target }
+            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
+        {
             return Some(format!("syncing headers, {height} of {target}"));
         }
-        SyncState::Blocks { height, target } if target > height.saturating_add(BEHIND) => {
+        SyncState::Blocks { height, target }
+            if target > height.saturating_add(MAX_BLOCKS_BEHIND) =>
+        {
             return Some(format!("syncing blocks, {height} of {target}"));
         }
         SyncState::Headers { .. }

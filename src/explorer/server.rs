@@ -1,7 +1,7 @@
-//! Routes, limits, security headers.
+//! The explorer's HTTP server: routes, limits, security headers and the state shared by handlers.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -13,31 +13,36 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::chain::{ChainHandle, ChainReader};
 use crate::http::{self, HostPolicy, Limits, Places};
+use crate::mempool::MempoolHandle;
+use crate::miner::{MinerHandle, StratumHandle};
+use crate::network::NetworkStatus;
 use crate::primitives::unix_now;
 
 use super::counters::{self, Counters};
-use super::site::{ExplorerContext, Site};
+use super::pages::PageError;
 use super::{events, health, metrics, pages};
 
-/// Connections at a time, those that follow the events included.
+/// Maximum concurrent connections, including event stream subscribers.
 const MAX_CONNECTIONS: usize = 256;
-/// Pages that read the disk at a time.
+/// Maximum number of pages that read from disk concurrently.
 const MAX_RUNNING: u16 = 8;
-/// How long a page waits for its place.
+/// Time that a page request waits for a permit before it fails with 503.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Followers of the events at a time; each holds a connection for as long as it likes. The other connections are left to
-/// pages and health checks.
-const MAX_FOLLOWERS: usize = 64;
+/// Maximum concurrent event stream subscribers. Each holds a connection indefinitely, so this limit
+/// reserves the other connections for pages and health checks.
+const MAX_SUBSCRIBERS: usize = 64;
 
-/// Whatever a block says, a page runs only the one script and style of this server, and talks to nobody else.
+/// Content Security Policy. Even if block data injected markup, a page could load only this
+/// server's script and stylesheet, and could contact no other origin.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
-/// On every answer.
+/// Headers added to every response.
 const HEADERS: [(HeaderName, &str); 4] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -45,18 +50,80 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
-/// How the explorer is run.
+/// Configuration of the explorer.
 #[derive(Debug, Clone, Default)]
 pub struct ExplorerConfig {
-    /// Connections at a time, where fewer than the server's own limit must do (the process may open only so many files).
+    /// Maximum concurrent connections, for staying within the file descriptor limit. The server's
+    /// built-in limit also applies.
     pub connections: Option<usize>,
-    /// Host names, besides `localhost` and addresses, under which it answers.
+    /// Host names accepted in the `Host` header, in addition to `localhost` and IP addresses.
     pub allowed_hosts: Vec<String>,
-    /// Whether a node without peers is not ready: it was told whom to connect to.
+    /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
+    /// configured.
     pub expects_peers: bool,
 }
 
-/// Serves the explorer on `listener` until `cancel`. Whoever calls it joins the task.
+/// Handles to the node's components, from which the explorer reads.
+#[derive(Clone)]
+pub struct ExplorerContext {
+    /// The chain and the event stream.
+    pub chain: ChainHandle,
+    /// The mempool.
+    pub mempool: MempoolHandle,
+    /// The CPU miner, if running.
+    pub miner: Option<MinerHandle>,
+    /// The Stratum server, if running.
+    pub stratum: Option<StratumHandle>,
+    /// The P2P network status, if networking is running.
+    pub network: Option<watch::Receiver<NetworkStatus>>,
+    /// When the node started.
+    pub started: Instant,
+}
+
+/// State shared by all request handlers.
+pub(crate) struct Site {
+    pub(super) context: ExplorerContext,
+    pub(super) counters: Arc<Counters>,
+    pub(super) subscribers: Arc<Semaphore>,
+    pub(super) expects_peers: bool,
+    pub(super) cancel: CancellationToken,
+    /// Random ID of this run of the node, used in event IDs.
+    pub(super) run: u64,
+    pub(super) hosts: HostPolicy,
+    /// Concurrency limit for pages that read from disk.
+    pub(super) permits: Places,
+}
+
+impl Site {
+    pub(super) fn reader(&self) -> &ChainReader {
+        self.context.chain.reader()
+    }
+
+    /// Returns the current P2P network status.
+    pub(super) fn network(&self) -> Option<NetworkStatus> {
+        self.context
+            .network
+            .as_ref()
+            .map(|status| status.borrow().clone())
+    }
+
+    /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool
+    /// queries.
+    pub(super) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,
+    ) -> Result<T, PageError> {
+        let permit = self.permits.take().await.ok_or_else(PageError::busy)?;
+        let site = Arc::clone(self);
+        match permit.run(move || work(&site)).await {
+            Ok(result) => result,
+            Err(error) => Err(PageError::internal(&error)),
+        }
+    }
+}
+
+/// Serves the explorer on `listener` until `cancel` is triggered. The caller must join the returned
+/// task.
 pub fn serve(
     listener: TcpListener,
     context: ExplorerContext,
@@ -72,13 +139,14 @@ pub fn serve(
     let site = Arc::new(Site {
         context,
         counters,
-        followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
+        subscribers: Arc::new(Semaphore::new(MAX_SUBSCRIBERS)),
         expects_peers: config.expects_peers,
         cancel: cancel.clone(),
-        // Two runs do not begin in one second.
+        // The time is an adequate fallback, assuming that two runs do not start within the same
+        // second.
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts),
-        places: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
+        permits: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
     let limits = Limits {
         connections: config
@@ -89,7 +157,7 @@ pub fn serve(
         let serving = http::serve("explorer", listener, router(site), limits, cancel);
         counting.await;
         if let Err(error) = serving.await {
-            tracing::error!(%error, "the explorer failed");
+            tracing::error!(%error, "explorer server failed");
         }
     })
 }
@@ -131,7 +199,7 @@ async fn asset(kind: &'static str, text: &'static str) -> Response {
 async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
     let mut response = match site.hosts.check(request.headers()) {
         Ok(()) => next.run(request).await,
-        Err(refusal) => (StatusCode::FORBIDDEN, format!("{refusal}\n")).into_response(),
+        Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),
     };
     for (name, value) in HEADERS {
         response

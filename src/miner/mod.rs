@@ -1,56 +1,47 @@
-//! The search for blocks.
+//! Block templates, CPU mining, on-demand block generation and the Stratum server.
 //!
-//! [`spawn`] starts the OS thread `miner`, which builds work, and the OS threads `miner-0`, `miner-1`, …, which search it. They end
-//! with [`MinerHandle::stop`]; whoever called [`spawn`] joins them by [`MinerTask::join`]. [`generate_blocking`] and
-//! [`generate_block_blocking`] find blocks on the caller's own thread.
+//! [`spawn`] starts the CPU miner and [`serve_stratum`] starts the server for external miners.
+//! [`generate_blocking`] and [`generate_block_blocking`] mine on the caller's thread.
 //!
-//! | where | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `template`, `coinbase` | a block without its proof of work, cheap to vary |
-//! | `building` | the work for a new tip, at once and with fees |
-//! | `search` | the hash function over ranges of nonces, in kernels for several processors |
-//! | `config` | what can be chosen, as checked values |
-//! | `board` | what the searching threads share: the work, and whether to go on |
-//! | `workers` | the searching threads |
-//! | `pace` | where a thread is in its range, how far it goes at once, how long it rests |
-//! | `task`, `handle` | the thread that gives them work, and how to ask it |
-//! | `rate` | the hash rate as a moving average |
-//! | `generate` | a number of blocks, at once |
-//! | `measure`, `latency` | how fast the kernels are here, and how soon the threads follow |
-//! | `stratum` | external miners, which take a [`Template`] as the workers do |
+//! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
+//! | `pending_template` | template construction after a tip change |
+//! | `generate` | blocks on demand |
+//! | `sha256d` | nonce scanning, with kernels for several instruction sets |
+//! | `cpu` | the mining threads and their controller |
+//! | `stratum` | the Stratum v1 server |
 
-mod board;
-mod building;
 mod coinbase;
-mod config;
+mod compat;
+mod cpu;
 mod generate;
-mod handle;
-mod latency;
-mod measure;
-mod pace;
-mod rate;
-mod search;
+mod pending_template;
+mod sha256d;
 mod stratum;
-mod task;
 mod template;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
-mod workers;
 
-pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
-pub use generate::{
-    GenerateError, Wanted, generate_block_blocking, generate_blocking, generate_within_blocking,
+#[allow(deprecated)]
+pub use compat::*;
+pub use cpu::{
+    CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
+    MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
+    measure_kernels, measure_latency, spawn,
 };
-pub use handle::{MinerHandle, MinerStatus};
-pub use latency::{Latency, Spread, measure_latency};
-pub use measure::{KernelSpeed, TimeBase, measure_kernels};
-pub use search::{Kernel, KernelError, Search, SearchRange};
+pub use generate::{
+    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
+    generate_with_options_blocking,
+};
+pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use stratum::{
-    Payouts, Rehearsal, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
+    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,
 };
-pub use task::{MinerError, MinerTask, spawn};
 pub use template::{
-    CoinbaseRoom, Template, TemplateError, build_roomy_template_blocking, build_template,
-    build_template_blocking,
+    CoinbaseReserve, Template, TemplateError, build_template, build_template_blocking,
+    build_template_with_reserve_blocking,
 };

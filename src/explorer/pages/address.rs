@@ -1,4 +1,4 @@
-//! `/address/{address}`.
+//! `/address/{address}`: an address's balance and transaction history.
 
 use std::sync::Arc;
 
@@ -9,45 +9,47 @@ use serde::Deserialize;
 
 use super::error::{PageError, stored};
 use super::layout::{self, Page, tx_link};
-use super::spent::Opened;
+use super::spent::BlockWithUndo;
 use crate::chain::ChainReader;
 use crate::explorer::format::{count, utc};
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::mempool::AddressDelta;
 use crate::primitives::{COIN, PubkeyHash, Txid};
 
-/// Transactions on one page. The block of each is read.
-const BY_PAGE: usize = 25;
-/// Waiting transactions that are listed.
-const WAITING: usize = 20;
+/// Transactions per page. Each may require reading a block from disk.
+const PAGE_SIZE: usize = 25;
+/// Maximum number of unconfirmed transactions listed.
+const MAX_UNCONFIRMED: usize = 20;
 
-/// `?before=HEIGHT.PLACE`: the transactions before one of the chain. A page is found by it at once, where its number would ask for
-/// all pages before.
+/// `?before=HEIGHT.INDEX`: lists the transactions before the given position in the chain. A cursor
+/// allows a direct seek, whereas a page number would require reading all earlier pages.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Before {
+pub(crate) struct Before {
     #[serde(default)]
     before: Option<String>,
 }
 
 impl Before {
-    fn place(&self) -> Result<Option<(u32, u32)>, PageError> {
+    fn cursor(&self) -> Result<Option<(u32, u32)>, PageError> {
         let Some(text) = &self.before else {
             return Ok(None);
         };
         let parts = text.split_once('.');
-        let place = parts.and_then(|(height, place)| height.parse().ok().zip(place.parse().ok()));
-        let wrong = || PageError::bad_request("A place in the chain is HEIGHT.NUMBER.".to_owned());
-        place.map(Some).ok_or_else(wrong)
+        let cursor = parts.and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
+        let wrong = || {
+            PageError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned())
+        };
+        cursor.map(Some).ok_or_else(wrong)
     }
 }
 
-pub(in crate::explorer) async fn address(
+pub(crate) async fn address(
     State(site): State<Arc<Site>>,
     Path(text): Path<String>,
     Query(paging): Query<Before>,
 ) -> Result<Html<String>, PageError> {
-    let before = paging.place()?;
+    let before = paging.cursor()?;
     let address = Address::parse(&text, site.reader().spec().address_version)
         .map_err(|error| PageError::bad_request(format!("{error}.")))?;
     site.blocking(move |site| {
@@ -55,19 +57,19 @@ pub(in crate::explorer) async fn address(
         let delta = site.context.mempool.address_delta_blocking(owner);
         let reader = site.reader();
         let coins = stored(reader.address_sum(&owner))?;
-        // One more than is shown tells whether there are more.
-        let mut listed = stored(reader.history_before(&owner, before, BY_PAGE + 1))?;
-        let has_more = listed.len() > BY_PAGE;
-        listed.truncate(BY_PAGE);
-        let rows = movements(reader, owner, &listed)?;
+        // Fetch one extra entry to detect whether there is another page.
+        let mut listed = stored(reader.history_before(&owner, before, PAGE_SIZE + 1))?;
+        let has_more = listed.len() > PAGE_SIZE;
+        listed.truncate(PAGE_SIZE);
+        let rows = balance_changes(reader, owner, &listed)?;
         let path = format!("/address/{address}");
         let body = html! {
             h1 { "Address" }
-            (facts(&address, coins, &delta))
-            (waiting(&delta.txids))
+            (summary(&address, coins, &delta))
+            (unconfirmed(&delta.txids))
             h2 { "Transactions" }
             @if listed.is_empty() {
-                p.soft { @if before.is_some() { "No more in the chain." } @else { "None in the chain." } }
+                p.soft { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
             }
             @if !rows.is_empty() {
                 table {
@@ -87,8 +89,8 @@ pub(in crate::explorer) async fn address(
                     @if before.is_some() {
                         a href=(path) { "← newest" }
                     }
-                    @if let Some((height, place, _)) = listed.last().filter(|_| has_more) {
-                        a href={ (path) "?before=" (height) "." (place) } { "older →" }
+                    @if let Some((height, index, _)) = listed.last().filter(|_| has_more) {
+                        a href={ (path) "?before=" (height) "." (index) } { "older →" }
                     }
                 }
             }
@@ -104,8 +106,8 @@ pub(in crate::explorer) async fn address(
     .await
 }
 
-/// What a transaction of the chain changed for an address.
-struct Movement {
+/// A confirmed transaction's effect on an address's balance, in satoshis.
+struct BalanceChange {
     height: u32,
     time: u32,
     txid: Txid,
@@ -113,8 +115,8 @@ struct Movement {
     spent: u128,
 }
 
-impl Movement {
-    /// Before the amount by which the balance changed.
+impl BalanceChange {
+    /// Returns the sign to display before the net amount.
     const fn sign(&self) -> &'static str {
         if self.received < self.spent {
             "−"
@@ -124,68 +126,71 @@ impl Movement {
     }
 }
 
-/// What each of these transactions changed. One whose block has just left the chain is left out.
-fn movements(
+/// Computes each listed transaction's effect on `owner`. Skips transactions whose block has just
+/// been disconnected.
+fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,
     listed: &[(u32, u32, Txid)],
-) -> Result<Vec<Movement>, PageError> {
-    let mut movements = Vec::with_capacity(listed.len());
-    // Those of one block follow each other.
+) -> Result<Vec<BalanceChange>, PageError> {
+    let mut balance_changes = Vec::with_capacity(listed.len());
+    // Entries of the same block are adjacent, so each block is read once.
     for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {
         let Some((height, ..)) = rows.first() else {
             continue;
         };
         let hash = reader.hash_at(*height);
-        let opened = hash.map(|hash| Opened::read(reader, &hash)).transpose()?;
-        let Some(opened) = opened.flatten() else {
+        let with_undo = hash
+            .map(|hash| BlockWithUndo::read(reader, &hash))
+            .transpose()?;
+        let Some(with_undo) = with_undo.flatten() else {
             continue;
         };
-        for (height, place, txid) in rows {
-            let place = usize::try_from(*place).unwrap_or(usize::MAX);
-            let tx = opened.block.transactions.get(place);
+        for (height, index, txid) in rows {
+            let index = usize::try_from(*index).unwrap_or(usize::MAX);
+            let tx = with_undo.block.transactions.get(index);
             let Some(tx) = tx.filter(|tx| tx.txid() == *txid) else {
                 continue;
             };
             let outputs = tx.outputs.iter();
             let ours = outputs.filter(|output| output.script_pubkey.as_p2pkh() == Some(owner));
-            let spent = opened.spent_by(place).iter();
+            let spent = with_undo.spent_by(index).iter();
             let spent = spent.filter(|coin| coin.pubkey_hash == owner);
-            movements.push(Movement {
+            balance_changes.push(BalanceChange {
                 height: *height,
-                time: opened.block.header.time,
+                time: with_undo.block.header.time,
                 txid: *txid,
                 received: ours.map(|output| u128::from(output.value.0)).sum(),
                 spent: spent.map(|coin| u128::from(coin.value.units())).sum(),
             });
         }
     }
-    Ok(movements)
+    Ok(balance_changes)
 }
 
-fn facts(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
+fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
     html! {
         dl {
             dt { "Address" } dd { (address) }
-            dt { "Key hash" } dd { (address.pubkey_hash()) }
+            dt { "Public key hash" } dd { (address.pubkey_hash()) }
             dt { "Balance" }
             dd { (coins_text(units)) " in " (count(coins, "coin")) }
             @if delta.received > 0 {
-                dt { "On the way in" } dd { (coins_text(delta.received)) }
+                dt { "Unconfirmed received" } dd { (coins_text(delta.received)) }
             }
             @if delta.spent > 0 {
-                dt { "On the way out" } dd { (coins_text(delta.spent)) }
+                dt { "Unconfirmed spent" } dd { (coins_text(delta.spent)) }
             }
         }
     }
 }
 
-fn waiting(txids: &[Txid]) -> Markup {
+fn unconfirmed(txids: &[Txid]) -> Markup {
     html! {
         @if !txids.is_empty() {
-            h2 { "Waiting" }
+            h2 { "Unconfirmed transactions" }
             table {
-                @for txid in txids.iter().take(WAITING) {
+                @for txid in txids.iter().take(MAX_UNCONFIRMED) {
                     tr { td { (tx_link(txid)) } }
                 }
             }
@@ -193,7 +198,8 @@ fn waiting(txids: &[Txid]) -> Markup {
     }
 }
 
-/// Sums over a mempool may exceed what one amount can be: coins that move twice count twice.
+/// Formats satoshis as a decimal coin amount. Takes a `u128` because mempool totals can exceed the
+/// `Amount` range: coins that move twice count twice.
 fn coins_text(units: u128) -> String {
     let coin = u128::from(COIN);
     let text = format!("{}.{:08}", units / coin, units % coin);

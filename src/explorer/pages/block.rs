@@ -1,4 +1,4 @@
-//! `/block/{hash or height}`.
+//! `/block/{hash or height}`: a block's header fields and transactions.
 
 use std::sync::Arc;
 
@@ -11,33 +11,33 @@ use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, pager, shown, tx_link, value};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::format::{count, readable, utc};
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::primitives::{Block, Encode, Transaction, Txid};
 
-/// Transactions on one page.
-const BY_PAGE: usize = 50;
+/// Transactions per page.
+const PAGE_SIZE: usize = 50;
 
-/// `?page=N`.
+/// The `?page=N` query parameter, counted from 1.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Paging {
+pub(crate) struct Paging {
     #[serde(default)]
     pub(super) page: Option<usize>,
 }
 
 impl Paging {
-    /// The page asked for among as many as `items` need, and how many those are.
-    pub(super) fn of(&self, items: usize, by_page: usize) -> Result<(usize, usize), PageError> {
-        let pages = items.div_ceil(by_page).max(1);
+    /// Returns the requested page number and the page count for `items` items.
+    pub(super) fn of(&self, items: usize, page_size: usize) -> Result<(usize, usize), PageError> {
+        let pages = items.div_ceil(page_size).max(1);
         match self.page.unwrap_or(1) {
             page if (1..=pages).contains(&page) => Ok((page, pages)),
             page => Err(PageError::not_found(format!(
-                "There is no page {page}; the last one is {pages}."
+                "Page {page} not found; the last page is {pages}."
             ))),
         }
     }
 }
 
-pub(in crate::explorer) async fn block(
+pub(crate) async fn block(
     State(site): State<Arc<Site>>,
     Path(id): Path<String>,
     Query(paging): Query<Paging>,
@@ -48,10 +48,10 @@ pub(in crate::explorer) async fn block(
         let block = stored(reader.block(&info.hash))?;
         let body = html! {
             h1 { "Block " (info.height) }
-            (facts(reader, &info, block.as_ref()))
+            (summary(reader, &info, block.as_ref()))
             @match &block {
                 Some(block) => (transactions(&info, block, &paging, reader.spec().address_version)?),
-                None => p.soft { "Its transactions have not been received yet." },
+                None => p.soft { "Only the header is known; the block has not been downloaded yet." },
             }
         };
         let title = format!("Block {}", info.height);
@@ -61,36 +61,36 @@ pub(in crate::explorer) async fn block(
 }
 
 fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, PageError> {
-    // No hash is as short as a height, and no height as long as a hash.
+    // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
         let found = reader
             .hash_at(height)
             .and_then(|hash| reader.header_info(&hash));
         return found.ok_or_else(|| {
             PageError::not_found(format!(
-                "There is no block at height {height}; the tip is at {}.",
+                "No block at height {height}; the tip is at height {}.",
                 reader.tip().height
             ))
         });
     }
     let hash = id.parse().map_err(|_| {
         PageError::bad_request(format!(
-            "'{}' is neither a height nor a block hash of 64 hexadecimal digits.",
+            "Invalid block '{}': expected a height or a hash of 64 hexadecimal digits.",
             shown(id)
         ))
     })?;
     reader
         .header_info(&hash)
-        .ok_or_else(|| PageError::not_found(format!("Block {hash} is not known here.")))
+        .ok_or_else(|| PageError::not_found(format!("Block {hash} not found.")))
 }
 
-fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
+fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
     let HeaderInfo { header, height, .. } = info;
     let next = height
         .checked_add(1)
         .filter(|_| info.in_active_chain)
         .and_then(|next| reader.hash_at(next));
-    let place = match (info.in_active_chain, info.is_invalid) {
+    let status = match (info.in_active_chain, info.is_invalid) {
         (true, _) => "in the active chain",
         (false, false) => "on a side branch",
         (false, true) => "invalid",
@@ -99,19 +99,19 @@ fn facts(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Mark
     html! {
         dl {
             dt { "Hash" } dd { (info.hash) }
-            dt { "State" } dd class=[info.is_invalid.then_some("bad")] { (place) }
+            dt { "Status" } dd class=[info.is_invalid.then_some("bad")] { (status) }
             @if info.in_active_chain {
                 dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
             }
             dt { "Time" } dd { (utc(header.time)) }
             @if *height > 0 {
-                dt { "Previous" } dd { (block_link(&header.prev_block)) }
+                dt { "Previous block" } dd { (block_link(&header.prev_block)) }
             }
             @if let Some(next) = next {
-                dt { "Next" } dd { (block_link(&next)) }
+                dt { "Next block" } dd { (block_link(&next)) }
             }
             dt { "Merkle root" } dd { (header.merkle_root) }
-            dt { "Target" } dd { (header.bits) }
+            dt { "Bits" } dd { (header.bits) }
             dt { "Nonce" } dd { (header.nonce) }
             dt { "Version" } dd { (format!("{:#010x}", header.version)) }
             dt { "Chain work" } dd { (info.chainwork) }
@@ -131,17 +131,17 @@ fn transactions(
     paging: &Paging,
     version: u8,
 ) -> Result<Markup, PageError> {
-    let (page, pages) = paging.of(block.transactions.len(), BY_PAGE)?;
+    let (page, pages) = paging.of(block.transactions.len(), PAGE_SIZE)?;
     let listed: Vec<&Transaction> = block
         .transactions
         .iter()
-        .skip((page - 1) * BY_PAGE)
-        .take(BY_PAGE)
+        .skip((page - 1) * PAGE_SIZE)
+        .take(PAGE_SIZE)
         .collect();
     Ok(html! {
         h2 { "Transactions" }
         table {
-            tr { th { "Id" } th { "Pays" } }
+            tr { th { "Transaction ID" } th { "Outputs" } }
             @for tx in listed {
                 tr {
                     td { (link(info, &tx.txid())) }
@@ -153,15 +153,17 @@ fn transactions(
     })
 }
 
-/// To a transaction of the block, which may be nowhere else if that is not in the active chain.
+/// Links to a transaction of this block. For a side-branch block the link includes the block hash,
+/// because the transaction may exist nowhere else.
 fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
-    match info.in_active_chain {
-        true => tx_link(txid),
-        false => html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } },
+    if info.in_active_chain {
+        tx_link(txid)
+    } else {
+        html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } }
     }
 }
 
-/// The first outputs of a transaction; its own page has all.
+/// Renders a transaction's first few outputs; the transaction page lists more.
 fn first_outputs(tx: &Transaction, version: u8) -> Markup {
     const SHOWN: usize = 3;
     html! {

@@ -1,4 +1,4 @@
-//! What a page says when it cannot be shown.
+//! Error pages.
 
 use std::fmt::Display;
 
@@ -8,49 +8,50 @@ use maud::html;
 
 use super::layout::{self, Page};
 
-/// A status and a sentence.
+/// An HTTP error status and a message for the visitor.
 #[derive(Debug)]
-pub(in crate::explorer) struct PageError {
+pub(crate) struct PageError {
     status: StatusCode,
-    sentence: String,
+    message: String,
 }
 
 impl PageError {
-    /// The request makes no sense.
-    pub(super) fn bad_request(sentence: impl Into<String>) -> Self {
+    /// 400: the request is malformed.
+    pub(super) fn bad_request(message: impl Into<String>) -> Self {
         Self {
             status: StatusCode::BAD_REQUEST,
-            sentence: sentence.into(),
+            message: message.into(),
         }
     }
 
-    /// What is asked for does not exist.
-    pub(super) fn not_found(sentence: impl Into<String>) -> Self {
+    /// 404: the requested item does not exist.
+    pub(super) fn not_found(message: impl Into<String>) -> Self {
         Self {
             status: StatusCode::NOT_FOUND,
-            sentence: sentence.into(),
+            message: message.into(),
         }
     }
 
-    /// Too many pages are being made.
-    pub(in crate::explorer) fn busy() -> Self {
+    /// 503: too many pages are being rendered concurrently.
+    pub(crate) fn busy() -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
-            sentence: "The node is busy; try again in a moment.".to_owned(),
+            message: "The node is busy; try again in a moment.".to_owned(),
         }
     }
 
-    /// Our own fault. The details are for the log.
-    pub(in crate::explorer) fn internal(error: &impl Display) -> Self {
-        tracing::error!(%error, "an explorer page failed");
+    /// 500: an internal error. The details are logged and not shown to the visitor.
+    pub(crate) fn internal(error: &impl Display) -> Self {
+        tracing::error!(%error, "cannot render explorer page");
         Self {
             status: StatusCode::INTERNAL_SERVER_ERROR,
-            sentence: "The node failed to read its data; its log has the details.".to_owned(),
+            message: "Internal error while reading node data; see the node's log for details."
+                .to_owned(),
         }
     }
 }
 
-/// Failures of the disk become [`PageError::internal`].
+/// Maps a storage error to [`PageError::internal`].
 pub(super) fn stored<T, E: Display>(result: Result<T, E>) -> Result<T, PageError> {
     result.map_err(|error| PageError::internal(&error))
 }
@@ -60,7 +61,7 @@ impl IntoResponse for PageError {
         let title = self.status.canonical_reason().unwrap_or("Error");
         let body = html! {
             h1 { (title) }
-            p { (self.sentence) }
+            p { (self.message) }
         };
         let page = layout::page(
             &Page {
@@ -73,9 +74,9 @@ impl IntoResponse for PageError {
     }
 }
 
-/// For every path that leads nowhere.
-pub(in crate::explorer) async fn unknown() -> PageError {
+/// Fallback handler for unknown paths.
+pub(crate) async fn unknown() -> PageError {
     PageError::not_found(
-        "There is no page here; the search above takes a height, a hash or an address.",
+        "Page not found. Use the search box to look up a height, block hash, transaction ID or address.",
     )
 }

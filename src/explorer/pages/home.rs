@@ -1,4 +1,4 @@
-//! `/`: the tip, the forks, the latest reorganisations and blocks, what waits.
+//! `/`: node status, the fork tree, recent reorgs and blocks, and the top of the mempool.
 
 use std::sync::Arc;
 
@@ -14,22 +14,20 @@ use crate::chain::Tip;
 use crate::explorer::counters::Reorg;
 use crate::explorer::format::{age, count, difficulty, hash_rate, utc};
 use crate::explorer::health::why_not_ready;
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::mempool::MempoolInfo;
 use crate::primitives::Txid;
 
-/// Blocks in the list.
+/// Number of recent blocks listed.
 const RECENT: u32 = 15;
-/// Waiting transactions in the list.
-const WAITING: usize = 10;
+/// Number of mempool transactions listed.
+const MAX_UNCONFIRMED: usize = 10;
 
-pub(in crate::explorer) async fn home(
-    State(site): State<Arc<Site>>,
-) -> Result<Html<String>, PageError> {
+pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, PageError> {
     let body = site
         .blocking(|site| {
             let mempool = site.context.mempool.info_blocking();
-            let waiting = site.context.mempool.first_ids_blocking(WAITING);
+            let unconfirmed = site.context.mempool.first_ids_blocking(MAX_UNCONFIRMED);
             let tree = ForkTree::of(site.reader());
             Ok(html! {
                 (status(site, &site.reader().tip(), mempool.as_ref()))
@@ -38,7 +36,7 @@ pub(in crate::explorer) async fn home(
                 (ForkTree::legend())
                 (reorganisations(&site.counters.latest_reorgs()))
                 (recent(site)?)
-                (mempool_list(&waiting))
+                (mempool_list(&unconfirmed))
             })
         })
         .await?;
@@ -55,7 +53,7 @@ fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
     html! {
         h1 { "Network " (spec.name) }
         dl {
-            dt { "Chain id" } dd { (spec.chain_id()) }
+            dt { "Chain ID" } dd { (spec.chain_id()) }
             dt { "Height" } dd { (tip.height) }
             dt { "Tip" } dd { (block_link(&tip.hash)) }
             dt { "Tip time" } dd { (utc(tip.header.time)) " (" (age(tip.header.time)) ")" }
@@ -89,7 +87,7 @@ fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
     }
 }
 
-/// When the chain went over to another branch, newest first.
+/// Renders the table of recent reorgs, newest first.
 fn reorganisations(reorgs: &[Reorg]) -> Markup {
     html! {
         h2 { "Reorganisations" }
@@ -98,8 +96,8 @@ fn reorganisations(reorgs: &[Reorg]) -> Markup {
         } @else {
             table {
                 tr {
-                    th { "When" } th { "Old tip" } th { "New tip" } th { "After block" }
-                    th.number { "Blocks out" } th.number { "Blocks in" }
+                    th { "Time" } th { "Old tip" } th { "New tip" } th { "Fork point" }
+                    th.number { "Disconnected" } th.number { "Connected" }
                 }
                 @for reorg in reorgs {
                     tr {
@@ -125,14 +123,14 @@ fn recent(site: &Site) -> Result<Markup, PageError> {
     })
 }
 
-fn mempool_list(waiting: &[Txid]) -> Markup {
+fn mempool_list(unconfirmed: &[Txid]) -> Markup {
     html! {
-        h2 { "Next to be mined" }
-        @if waiting.is_empty() {
-            p.soft { "No transactions wait." }
+        h2 { "Mempool: next to be mined" }
+        @if unconfirmed.is_empty() {
+            p.soft { "The mempool is empty." }
         }
         table {
-            @for txid in waiting {
+            @for txid in unconfirmed {
                 tr { td { (tx_link(txid)) } }
             }
         }

@@ -1,4 +1,4 @@
-//! `/search?q=`: leads to the page of a height, hash or address.
+//! `/search?q=`: redirects to the page for a height, block hash, txid or address.
 
 use std::sync::Arc;
 
@@ -8,19 +8,19 @@ use serde::Deserialize;
 
 use super::error::PageError;
 use super::layout::shown;
-use crate::explorer::site::Site;
+use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{BlockHash, Txid};
 
-/// `?q=TEXT`.
+/// The `?q=TEXT` query parameter.
 #[derive(Debug, Deserialize)]
-pub(in crate::explorer) struct Search {
+pub(crate) struct Search {
     #[serde(default)]
     q: String,
 }
 
-/// Redirects go to values that were read and written again, never to the text itself.
-pub(in crate::explorer) async fn search(
+/// Handles a search. Redirect targets are built from parsed values, never from the raw query text.
+pub(crate) async fn search(
     State(site): State<Arc<Site>>,
     Query(Search { q }): Query<Search>,
 ) -> Result<Redirect, PageError> {
@@ -40,7 +40,7 @@ pub(in crate::explorer) async fn search(
     match Address::parse(text, site.reader().spec().address_version) {
         Ok(address) => Ok(Redirect::to(&format!("/address/{address}"))),
         Err(_) => Err(PageError::bad_request(format!(
-            "'{}' is no height, block hash, transaction id or address of this network.",
+            "Invalid search '{}': expected a height, block hash, transaction ID or address of this network.",
             shown(text)
         ))),
     }

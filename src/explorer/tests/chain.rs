@@ -1,4 +1,4 @@
-//! What the pages tell of blocks, forks and money.
+//! Tests of how the pages present blocks, forks and transactions.
 
 use std::thread::sleep;
 use std::time::Instant;
@@ -7,11 +7,11 @@ use super::*;
 use crate::primitives::{OutPoint, Txid};
 
 /// ```text
-/// 0 - 1 - 2 - 3         left
+/// 0 - 1 - 2 - 3         disconnected
 ///       \ 2' - 3' - 4'
 /// ```
 #[test]
-fn a_reorganisation_is_on_the_first_page() {
+fn home_page_lists_reorg() {
     let site = Site::new();
     assert!(site.page("/").contains("None since the node started."));
     let old = site.chain.extend(3);
@@ -24,12 +24,12 @@ fn a_reorganisation_is_on_the_first_page() {
     let short = |hash: String| format!("title=\"{hash}\">…{}</a>", &hash[52..]);
     let begin = Instant::now();
     let page = loop {
-        // It is noted a moment after it has happened.
+        // The counting task records the reorg asynchronously.
         let page = site.page("/");
-        if page.contains("Blocks out") {
+        if page.contains("Disconnected") {
             break page;
         }
-        assert!(begin.elapsed() < PATIENCE, "{page}");
+        assert!(begin.elapsed() < TEST_TIMEOUT, "{page}");
         sleep(Duration::from_millis(10));
     };
     for part in [
@@ -69,34 +69,35 @@ fn all_blocks_are_listed_page_by_page_with_their_miners() {
     assert!(oldest.contains("href=\"/blocks?before=61\"") && !oldest.contains("older →"));
     assert_eq!(links(&site.page("/blocks?before=4294967295")).len(), 50);
     for (before, status) in [("0", 404), ("-1", 400), ("x", 400)] {
-        let answer = get(site.address, &format!("/blocks?before={before}"));
-        assert_eq!(answer.status, status, "{before}");
+        let response = get(site.address, &format!("/blocks?before={before}"));
+        assert_eq!(response.status, status, "{before}");
     }
 }
 
-/// The first output of a payment is spent, the second is being spent, the third is not.
+/// The first output is spent in a block, the second is spent in the mempool, and the third is
+/// unspent.
 #[test]
-fn outputs_and_histories_say_where_the_money_is() {
+fn pages_show_spend_status_and_balance_changes() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let outputs = [(2, 20 * COIN), (3, 25 * COIN), (1, 5 * COIN)];
-    let payment = pay(1, &[coinbase_coin(&first)], &outputs);
-    let txid = payment.txid();
+    let funding = pay(1, &[coinbase_coin(&first)], &outputs);
+    let txid = funding.txid();
     let coin = |vout| OutPoint { txid, vout };
     let confirm = |tx| {
         let parent = site.chain.reader().tip().hash;
         let block = site.chain.block_on(parent, vec![tx], 0);
         site.chain.submit(&block).expect("a valid block");
     };
-    confirm(payment);
+    confirm(funding);
     let spend = pay(2, &[coin(0)], &[(3, 8 * COIN), (2, 12 * COIN)]);
     let spender = spend.txid();
     confirm(spend);
-    let waiting = pay(3, &[coin(1)], &[(2, 24 * COIN)]);
-    let claimer = waiting.txid();
+    let unconfirmed = pay(3, &[coin(1)], &[(2, 24 * COIN)]);
+    let claimer = unconfirmed.txid();
     site.mempool
         .handle()
-        .submit_blocking(waiting, TxSource::Local)
+        .submit_blocking(unconfirmed, TxSource::Local)
         .expect("a valid transaction");
 
     let states = |txid: &Txid| -> Vec<String> {
@@ -106,11 +107,11 @@ fn outputs_and_histories_say_where_the_money_is() {
         rows.map(|row| row.split("<td>").nth(3).expect("a state").to_owned())
             .collect()
     };
-    let told = states(&txid);
-    assert!(told[0].contains(">spent<"), "{told:?}");
+    let cells = states(&txid);
+    assert!(cells[0].contains(">spent<"), "{cells:?}");
     let link = format!("being spent by <a href=\"/tx/{claimer}\"");
-    assert!(told[1].contains(&link), "{told:?}");
-    assert!(told[2].starts_with("unspent"), "{told:?}");
+    assert!(cells[1].contains(&link), "{cells:?}");
+    assert!(cells[2].starts_with("unspent"), "{cells:?}");
     assert!(states(&claimer)[0].starts_with("unspent"));
 
     let address = Address::new(key_hash(2), 0x6f);
@@ -118,16 +119,16 @@ fn outputs_and_histories_say_where_the_money_is() {
     let row = |txid: &Txid| {
         let rest = page.split(&format!(">{txid}</a></td>")).nth(1);
         let cell = rest.and_then(|rest| rest.split("</td>").next());
-        cell.expect("it is listed").to_owned()
+        cell.expect("the transaction is listed").to_owned()
     };
     assert_eq!(row(&txid), "<td class=\"number\">+20");
     assert_eq!(row(&spender), "<td class=\"number\">−8");
     assert_eq!(page.matches(" UTC</td>").count(), 2);
 }
 
-/// Its fee and its payer were once not known: they follow from a transaction that waits too.
+/// The fee and the input address must be derived from the parent transaction in the mempool.
 #[test]
-fn a_payment_from_one_that_waits_is_told_whole() {
+fn child_of_unconfirmed_parent_shows_fee_and_inputs() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let parent = pay(1, &[coinbase_coin(&first)], &[(2, 50 * COIN)]);
@@ -141,17 +142,18 @@ fn a_payment_from_one_that_waits_is_told_whole() {
     let page = site.page(&path);
     let payer = Address::new(key_hash(2), 0x6f).to_string();
     let is_whole = page.contains("<dt>Fee</dt><dd>1</dd>") && page.contains(&payer);
-    assert!(is_whole && !page.contains("not known"), "{page}");
+    assert!(is_whole && !page.contains("unknown"), "{page}");
 }
 
-/// Bitcoin's first blocks pay to a key, so that nobody can spend it here. The page said that somebody had.
+/// The genesis output is P2PK, as in Bitcoin, so it never enters the UTXO set. The page must not
+/// show it as spent.
 #[test]
-fn the_first_block_pays_what_nobody_can_spend() {
+fn genesis_output_is_shown_as_unspendable() {
     let site = Site::new();
     let genesis = site.chain.reader().spec().genesis_block();
     let page = site.page(&format!("/tx/{}", genesis.transactions[0].txid()));
     assert!(
-        page.contains("cannot be spent") && !page.contains(">spent<"),
+        page.contains("unspendable") && !page.contains(">spent<"),
         "{page}"
     );
 }
@@ -161,7 +163,7 @@ fn the_first_block_pays_what_nobody_can_spend() {
 ///       \ 2' - 3'     3' is invalid, 2' is not
 /// ```
 #[test]
-fn each_block_of_a_branch_is_drawn_as_what_it_is() {
+fn fork_tree_shows_status_of_each_block() {
     let site = Site::new();
     let first = site.chain.extend(3)[0].hash();
     let good = site.chain.block_on(first, Vec::new(), 9);
@@ -169,7 +171,7 @@ fn each_block_of_a_branch_is_drawn_as_what_it_is() {
     let bad = site.chain.block_on(good.hash(), Vec::new(), 9);
     site.chain.submit(&bad).expect("a valid block");
     let marked = site.chain.handle().invalidate_block_blocking(bad.hash());
-    marked.expect("it is known");
+    marked.expect("the block is known");
     let page = site.page("/");
     for part in [
         format!("2 {} (side branch)", good.hash()),
@@ -179,9 +181,10 @@ fn each_block_of_a_branch_is_drawn_as_what_it_is() {
     }
 }
 
-/// A coin is spent in two branches, and the payment in the one that is left is nowhere else: no link led to it.
+/// A coin is double-spent across two branches. The losing transaction exists only in its stale
+/// block, whose page must link to it.
 #[test]
-fn a_payment_that_was_undone_is_found_by_its_block() {
+fn side_branch_transaction_is_found_via_its_block() {
     let site = Site::new();
     let first = site.chain.extend(1).remove(0);
     let paid = |payee| pay(1, &[coinbase_coin(&first)], &[(payee, 50 * COIN)]);

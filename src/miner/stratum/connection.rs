@@ -1,4 +1,4 @@
-//! One connection: its socket, between which and its session lines go to and fro.
+//! Socket I/O for one Stratum connection: feeds lines to its session and writes the responses.
 
 use std::io;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::jobs::Work;
-use super::limits::{MAX_LINE, TICK, WRITE_PATIENCE};
-use super::seat::Seat;
-use super::session::{Reaction, Session};
-use super::shared::Shared;
+use super::limits::{MAX_LINE, TICK, WRITE_TIMEOUT};
+use super::server::ServerContext;
+use super::session::{Session, SessionOutput};
+use super::slot::Slot;
+use super::stats::Stats;
 use super::throttle::Throttle;
-use super::workers::Workers;
 
-/// Lines of bounded length from a stream.
+/// Reads newline-terminated lines of bounded length from a stream.
 pub(super) struct Lines<R> {
     stream: BufReader<R>,
     line: Vec<u8>,
@@ -30,11 +30,11 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         }
     }
 
-    /// The next line without its end; `None` at the end of the stream, where a line without an end is none. Dropping the
-    /// future loses nothing.
+    /// Returns the next line without its newline, or `None` at EOF. An unterminated last line is
+    /// discarded. Cancel-safe.
     ///
     /// # Errors
-    /// Those of the stream, and [`io::ErrorKind::InvalidData`] for a line that is too long.
+    /// Returns stream errors, and [`io::ErrorKind::InvalidData`] if a line is too long.
     pub(super) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
             let read = self.stream.fill_buf().await?;
@@ -56,104 +56,105 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     }
 }
 
-/// Serves one connection to its end.
+/// Serves one connection until it closes.
 pub(super) async fn run(
     stream: TcpStream,
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
-    seat: Arc<Seat>,
+    slot: Arc<Slot>,
 ) {
-    // Without the option answers are only slower.
+    // Failing to set `TCP_NODELAY` only delays responses.
     let _ = stream.set_nodelay(true);
     let latest = work.borrow_and_update().clone();
-    let mut counted = Counted::new(Arc::clone(&shared.workers), shared.session(latest));
+    let mut counted = Counted::new(Arc::clone(&context.stats), context.session(latest));
     let reason = tokio::select! {
-        () = seat.close.cancelled() => "the node stops, or another miner needs its place",
-        reason = talk(stream, &shared, &mut counted.session, &mut work, &seat) => reason,
+        () = slot.close.cancelled() => "evicted, or the node is shutting down",
+        reason = event_loop(stream, &context, &mut counted.session, &mut work, &slot) => reason,
     };
-    tracing::debug!(reason, "a miner's connection ended");
+    tracing::debug!(reason, "Stratum connection closed");
 }
 
-/// A session that the statistics count for as long as it is there, even where a panic ends it.
+/// A session that is counted in the statistics until it is dropped, including by a panic.
 struct Counted {
-    workers: Arc<Workers>,
+    stats: Arc<Stats>,
     session: Session,
 }
 
 impl Counted {
-    fn new(workers: Arc<Workers>, session: Session) -> Self {
-        workers.connected();
-        Self { workers, session }
+    fn new(stats: Arc<Stats>, session: Session) -> Self {
+        stats.connected();
+        Self { stats, session }
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.workers.disconnected(self.session.names());
+        self.stats.disconnected(self.session.names());
     }
 }
 
-/// Talks until the connection ends; returns why.
-async fn talk(
+/// Runs the connection's event loop and returns the reason for closing.
+async fn event_loop(
     stream: TcpStream,
-    shared: &Shared,
+    context: &ServerContext,
     session: &mut Session,
     work: &mut watch::Receiver<Option<Arc<Work>>>,
-    seat: &Seat,
+    slot: &Slot,
 ) -> &'static str {
     let (reader, mut writer) = stream.into_split();
     let mut lines = Lines::new(reader);
-    let mut throttle = Throttle::new(shared.now().uptime);
+    let mut throttle = Throttle::new(context.now().uptime);
     let mut next_line = Instant::now();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let reaction = tokio::select! {
-            // News come first: a share for a tip that has passed counts only where it is a block.
+        let output = tokio::select! {
+            // Handle new work before input: a share for the previous tip counts only if it is a
+            // block.
             biased;
             changed = work.changed() => {
                 let latest = work.borrow_and_update().clone();
                 match changed {
-                    Err(_) => return "the node stops",
-                    Ok(()) => session.on_work(latest, shared.now()),
+                    Err(_) => return "the node is shutting down",
+                    Ok(()) => session.on_work(latest, context.now()),
                 }
             }
-            _ = ticks.tick() => session.on_tick(shared.now()),
+            _ = ticks.tick() => session.on_tick(context.now()),
             line = line_after(next_line, &mut lines) => match line {
                 Ok(Some(line)) => {
-                    let now = shared.now();
-                    let reaction = session.on_line(&line, now);
-                    if !reaction.was_worked_for() {
+                    let now = context.now();
+                    let output = session.on_line(&line, now);
+                    if !output.is_exempt_from_throttle() {
                         next_line = Instant::now() + throttle.take(now.uptime);
                     }
-                    reaction
+                    output
                 }
-                Ok(None) => return "the miner hung up",
-                Err(error) if error.kind() == io::ErrorKind::InvalidData => return "a line is too long",
-                Err(_) => return "the connection broke",
+                Ok(None) => return "the miner disconnected",
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => return "line too long",
+                Err(_) => return "I/O error",
             },
         };
-        if reaction.took_share() {
-            seat.brought_share(shared.now().uptime);
+        if output.took_share() {
+            slot.record_share(context.now().uptime);
         }
-        let Reaction {
+        let SessionOutput {
             block,
             event,
-            lines: answers,
+            lines: responses,
             close,
-        } = reaction;
+        } = output;
         if let Some((name, event)) = event {
-            shared.workers.note(&name, event, shared.now());
+            context.stats.record(&name, event, context.now());
         }
         if let Some(found) = block {
-            shared.submit(found).await;
+            context.submit(found).await;
         }
-        if !answers.is_empty() {
-            let text = answers.join("\n") + "\n";
-            match timeout(WRITE_PATIENCE, writer.write_all(text.as_bytes())).await {
+        if !responses.is_empty() {
+            let text = responses.join("\n") + "\n";
+            match timeout(WRITE_TIMEOUT, writer.write_all(text.as_bytes())).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return "the connection broke",
-                Err(_) => return "the miner reads nothing",
+                Ok(Err(_)) => return "I/O error",
+                Err(_) => return "write timeout",
             }
         }
         if let Some(reason) = close {
@@ -162,7 +163,7 @@ async fn talk(
     }
 }
 
-/// The next line, not read before `time`.
+/// Waits until `time`, then reads the next line.
 async fn line_after<R: AsyncRead + Unpin>(
     time: Instant,
     lines: &mut Lines<R>,
@@ -181,10 +182,10 @@ mod tests {
     use std::net::SocketAddr;
     use std::time::Duration;
 
-    // It once stayed in the statistics for as long as the node ran.
+    // A panicked connection must not stay in the statistics for the node's lifetime.
     #[test]
-    fn a_connection_that_ends_by_a_panic_is_counted_no_longer() {
-        let workers = Arc::new(Workers::default());
+    fn panicked_connection_is_removed_from_stats() {
+        let stats = Arc::new(Stats::default());
         let now = Now {
             unix: 0,
             uptime: Duration::ZERO,
@@ -194,20 +195,24 @@ mod tests {
             node: Some(PubkeyHash::ZERO),
         };
         let counts = || {
-            let info = workers.info(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
+            let info = stats.info(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
             (info.connections, info.active_workers)
         };
-        let held = Arc::clone(&workers);
+        let held = Arc::clone(&stats);
         let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let spec = Arc::new(ChainSpec::regtest());
             let session = Session::new(spec, payouts, [0; 4], None, now);
             let mut counted = Counted::new(held, session);
             let line = br#"{"id":1,"method":"mining.authorize","params":["rig","x"]}"#;
-            let (name, joined) = counted.session.on_line(line, now).event.expect("it joined");
+            let (name, joined) = counted
+                .session
+                .on_line(line, now)
+                .event
+                .expect("the worker is authorized");
             assert!(matches!(joined, Event::Joined { .. }));
-            counted.workers.note(&name, joined, now);
+            counted.stats.record(&name, joined, now);
             assert_eq!(counts(), (1, 1));
-            panic!("as a bug would");
+            panic!("simulated bug");
         }));
         assert!(ended.is_err());
         assert_eq!(counts(), (0, 0));
@@ -227,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_are_cut_at_their_ends_and_bounded() {
+    async fn lines_are_split_at_newlines_and_bounded() {
         let some = |text: &str| Some(text.as_bytes().to_vec());
         assert_eq!(
             read(b"one\ntwo\r\n\nhalf").await,

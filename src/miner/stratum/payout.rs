@@ -1,43 +1,45 @@
-//! Whom a worker's name pays: `address`, `address.label`, or a name of any kind, which pays the node.
+//! Maps a worker name to a payout address. `address` and `address.label` pay that address; any
+//! other name pays the node's mining address.
 
 use crate::keys::{Address, AddressError};
 use crate::primitives::PubkeyHash;
 
 use super::limits::MAX_NAME;
 
-/// Letters and digits in a row from which on a name was meant to be an address: the shortest one has as many, and labels rarely do.
+/// Length from which an alphanumeric run is assumed to be meant as an address. It is the length of
+/// the shortest address, which labels rarely reach.
 const LIKE_AN_ADDRESS: usize = 26;
 
-/// Whom blocks pay that external miners find.
+/// Settings that determine the payout address of externally mined blocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Payouts {
     /// The version byte of the network's addresses.
     pub address_version: u8,
-    /// Who is paid for workers whose name is no address; without, such workers are refused.
+    /// Payout for workers whose name is not an address. With `None`, such workers are rejected.
     pub node: Option<PubkeyHash>,
 }
 
-/// Why a name is refused.
+/// The reason for rejecting a worker name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NameError {
-    /// Too long, empty, or not plain text.
-    #[error("a worker's name has 1 to {MAX_NAME} printable ASCII characters")]
+    /// The name is empty, too long, or not printable ASCII.
+    #[error(
+        "invalid worker name: expected 1 to {MAX_NAME} printable ASCII characters without spaces"
+    )]
     Form,
-    /// An address, but not one that this network could pay.
+    /// The name looks like an address, but is not a valid P2PKH address on this network.
     #[error("{0}")]
     Address(AddressError),
-    /// No address, and nobody else to pay.
-    #[error(
-        "the worker's name must be an address, as this node has no address of its own to mine to"
-    )]
-    NobodyToPay,
+    /// The name is not an address, and the node has no mining address to fall back on.
+    #[error("this node has no mining address; use your payout address as the worker name")]
+    NoMiningAddress,
 }
 
 impl Payouts {
-    /// Whom the worker of this name mines for.
+    /// Returns the payout for the worker called `name`.
     ///
-    /// A name that looks like an address but is none of this network (cut off, mistyped, of another network or kind) was meant to
-    /// be one: it is refused, and never paid to somebody else.
+    /// A name that looks like an address but is invalid (truncated, mistyped, or of another network
+    /// or type) is rejected, so that its rewards never silently go to the node.
     pub(super) fn of(&self, name: &str) -> Result<PubkeyHash, NameError> {
         let is_plain = name.bytes().all(|byte| byte.is_ascii_graphic());
         if name.is_empty() || name.len() > MAX_NAME || !is_plain {
@@ -55,15 +57,18 @@ impl Payouts {
                 error @ (AddressError::Character { .. }
                 | AddressError::Length { .. }
                 | AddressError::Bech32 { .. }),
-            ) => match looks_like_an_address(start) {
-                true => Err(NameError::Address(error)),
-                false => self.node.ok_or(NameError::NobodyToPay),
-            },
+            ) => {
+                if looks_like_an_address(start) {
+                    Err(NameError::Address(error))
+                } else {
+                    self.node.ok_or(NameError::NoMiningAddress)
+                }
+            }
         }
     }
 }
 
-/// Whether there is a row of letters and digits as long as an address.
+/// Returns whether `name` contains an alphanumeric run as long as an address.
 fn looks_like_an_address(name: &str) -> bool {
     name.split(|character: char| !character.is_ascii_alphanumeric())
         .any(|row| row.len() >= LIKE_AN_ADDRESS)
@@ -73,9 +78,9 @@ fn looks_like_an_address(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    // Each of them once mined for the node, and nobody was told.
+    // None of these names may silently mine to the node's address.
     #[test]
-    fn what_was_meant_to_be_an_address_is_refused() {
+    fn malformed_address_is_rejected() {
         let payouts = Payouts {
             address_version: 0,
             node: Some(PubkeyHash::ZERO),
@@ -95,22 +100,22 @@ mod tests {
         ];
         for name in truncated.chain(mistyped).chain(others) {
             for name in [format!("{name}.rig"), name] {
-                let refused = payouts.of(&name).unwrap_err();
-                assert!(matches!(refused, NameError::Address(_)), "{name}");
-                let told = refused.to_string();
+                let rejected = payouts.of(&name).unwrap_err();
+                assert!(matches!(rejected, NameError::Address(_)), "{name}");
+                let message = rejected.to_string();
                 let is_bech32 = name.starts_with("bc1");
                 let says = if is_bech32 {
                     "is a Bech32 address"
                 } else {
                     "is not an address"
                 };
-                assert!(told.contains(says), "{told}");
+                assert!(message.contains(says), "{message}");
             }
         }
     }
 
     #[test]
-    fn names_pay_their_address_or_the_node_and_never_a_mistyped_one() {
+    fn worker_name_selects_payout() {
         let (miner, node) = (PubkeyHash::from_bytes([5; 20]), PubkeyHash::ZERO);
         let payouts = Payouts {
             address_version: 0,
@@ -131,13 +136,13 @@ mod tests {
             assert_eq!(payouts.of(name), Ok(node), "{name}");
         }
         let other = Address::new(miner, 0x6f).to_string();
-        let told = payouts.of(&other).unwrap_err().to_string();
-        assert!(told.contains("another network"), "{told}");
+        let message = payouts.of(&other).unwrap_err().to_string();
+        assert!(message.contains("another network"), "{message}");
         let mut mistyped = address.clone();
         let last = if address.ends_with('2') { "3" } else { "2" };
         mistyped.replace_range(address.len() - 1.., last);
-        let told = payouts.of(&mistyped).unwrap_err().to_string();
-        assert!(told.contains("checksum"), "{told}");
+        let message = payouts.of(&mistyped).unwrap_err().to_string();
+        assert!(message.contains("checksum"), "{message}");
         for bad in ["", "a b", "ä", &"x".repeat(MAX_NAME + 1)] {
             assert_eq!(payouts.of(bad), Err(NameError::Form));
         }
@@ -145,7 +150,7 @@ mod tests {
             node: None,
             ..payouts
         };
-        assert_eq!(nobody.of("bitaxe"), Err(NameError::NobodyToPay));
+        assert_eq!(nobody.of("bitaxe"), Err(NameError::NoMiningAddress));
         assert_eq!(nobody.of(&address), Ok(miner));
     }
 }

@@ -1,7 +1,7 @@
-//! Lines in, answers out: JSON-RPC as miners speak it, one object a line.
+//! Stratum v1 message parsing and encoding: JSON-RPC with one object per line.
 //!
-//! What comes in is as strangers wrote it: everything is bounded by the length of a line, and checked for its form here, so that
-//! a [`Call`] needs no further look at JSON.
+//! Input is untrusted. The line length limit bounds its size, and this module checks its syntax, so
+//! code that handles a [`Call`] never inspects JSON.
 
 use serde_json::{Value, json};
 
@@ -9,17 +9,17 @@ use super::difficulty::Difficulty;
 use super::limits::MAX_AGENT;
 use crate::primitives::Target;
 
-/// The bytes of the extra nonce that the miner varies.
+/// Length in bytes of `extranonce2`, the part of the extra nonce that the miner varies.
 pub(super) const EXTRA_NONCE2_LEN: usize = 4;
 
-/// Why a request is refused: the numbers that miners know.
+/// The conventional Stratum error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Code {
-    /// Anything else.
+    /// Any other error.
     Other = 20,
-    /// The job is not, or no longer, known.
+    /// The job is unknown or has expired.
     Stale = 21,
-    /// The share was sent before.
+    /// The share was already submitted.
     Duplicate = 22,
     /// The hash is above the share's target.
     LowDifficulty = 23,
@@ -29,15 +29,15 @@ pub(super) enum Code {
     NotSubscribed = 25,
 }
 
-/// A refusal.
+/// An error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     pub(super) code: Code,
-    /// For a person.
+    /// Human-readable description.
     pub(super) message: String,
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -50,10 +50,10 @@ impl Refusal {
     }
 }
 
-/// What a miner asks.
+/// A parsed Stratum method call.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Call {
-    /// `mining.subscribe`, with what the miner calls itself.
+    /// `mining.subscribe`, with the miner's user agent.
     Subscribe { agent: String },
     /// `mining.authorize`.
     Authorize { name: String, password: String },
@@ -71,20 +71,20 @@ pub(super) enum Call {
     GetVersion,
 }
 
-/// An extension that a miner would like.
+/// An extension requested through `mining.configure`.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Extension {
-    /// Varying these bits of the version.
+    /// The miner wants to roll the version bits in `mask`.
     VersionRolling { mask: u32 },
-    /// Nothing easier than this.
+    /// The lowest share difficulty that the miner supports.
     MinimumDifficulty(Difficulty),
-    /// News of changed extra nonces.
+    /// The miner wants notifications when its extra nonce changes.
     SubscribeExtraNonce,
-    /// Whatever else.
+    /// An unsupported extension, by name.
     Unknown(String),
 }
 
-/// A share as it was sent.
+/// The parameters of `mining.submit`, not yet validated against a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Submission {
     pub(super) worker: String,
@@ -92,73 +92,75 @@ pub(super) struct Submission {
     pub(super) extra_nonce2: [u8; EXTRA_NONCE2_LEN],
     pub(super) time: u32,
     pub(super) nonce: u32,
-    /// The rolled bits of the version, where the miner rolls it.
+    /// The rolled version bits, if the miner uses version rolling.
     pub(super) version_bits: Option<u32>,
 }
 
-/// A line that was understood.
+/// A well-formed request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Request {
     pub(super) id: Value,
     pub(super) call: Call,
 }
 
-/// A line that was not.
+/// A line that could not be parsed as a request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Malformed {
-    /// The id, as far as there is one; else null.
+    /// The request ID, or null if none could be read.
     pub(super) id: Value,
-    pub(super) refusal: Refusal,
+    pub(super) rejection: Rejection,
 }
 
-/// Reads a line without its end. `None` for what needs no answer: empty lines, and answers to what we sent.
+/// Parses one line, given without its newline. Returns `None` for lines that need no response:
+/// blank lines and the miner's own responses.
 pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     if line.iter().all(u8::is_ascii_whitespace) {
         return Ok(None);
     }
-    let nameless = |message: &str| Malformed {
+    let without_id = |message: &str| Malformed {
         id: Value::Null,
-        refusal: Refusal::other(message),
+        rejection: Rejection::other(message),
     };
-    let value: Value =
-        serde_json::from_slice(line).map_err(|_| nameless("the line is not JSON"))?;
+    let value: Value = serde_json::from_slice(line).map_err(|_| without_id("invalid JSON"))?;
     let Value::Object(mut fields) = value else {
-        return Err(nameless("the line is not a JSON object"));
+        return Err(without_id("invalid request: expected a JSON object"));
     };
     let id = match fields.remove("id").unwrap_or_default() {
         id @ (Value::Null | Value::Number(_) | Value::String(_)) => id,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(nameless("the id is neither a number nor a string"));
+            return Err(without_id(
+                "invalid request: id must be a number, a string or null",
+            ));
         }
     };
     let method = match fields.remove("method") {
         Some(Value::String(method)) => method,
         None if fields.contains_key("result") || fields.contains_key("error") => return Ok(None),
         _ => {
-            let refusal = Refusal::other("the request names no method");
-            return Err(Malformed { id, refusal });
+            let rejection = Rejection::other("invalid request: no method");
+            return Err(Malformed { id, rejection });
         }
     };
     let params = match fields.remove("params") {
         Some(Value::Array(params)) => params,
-        // Some leave out an empty list.
+        // Some miners omit an empty parameter list.
         _ => Vec::new(),
     };
     match call(&method, &params) {
         Ok(call) => Ok(Some(Request { id, call })),
-        Err(refusal) => Err(Malformed { id, refusal }),
+        Err(rejection) => Err(Malformed { id, rejection }),
     }
 }
 
-/// Whether a line is a request of miners. Public for the fuzz target.
+/// Returns whether `line` is a well-formed Stratum request. Public for the fuzz target.
 pub fn check_line(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Some(_)))
 }
 
-fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
+fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
     Ok(match method {
         "mining.subscribe" => Call::Subscribe {
-            agent: text(params, 0).map(plain).unwrap_or_default(),
+            agent: text(params, 0).map(sanitize).unwrap_or_default(),
         },
         "mining.authorize" => Call::Authorize {
             name: text(params, 0)
@@ -167,7 +169,7 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
             password: text(params, 1).unwrap_or_default().to_owned(),
         },
         "mining.submit" => Call::Submit(submission(params).ok_or_else(|| {
-            let form = "[worker, job, extranonce2 (8 hex digits), ntime (8), nonce (8)] and, if the version is rolled, its bits (8)";
+            let form = "[worker, job, extranonce2, ntime, nonce, optional version bits], the last four as 8 hex digits";
             expects(method, form)
         })?),
         "mining.configure" => {
@@ -190,22 +192,23 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Refusal> {
         "mining.ping" => Call::Ping,
         "mining.get_version" => Call::GetVersion,
         other => {
-            let message = format!("there is no method '{}'", plain(other));
-            return Err(Refusal::other(message));
+            let message = format!("unknown method '{}'", sanitize(other));
+            return Err(Rejection::other(message));
         }
     })
 }
 
-fn expects(method: &str, form: &str) -> Refusal {
-    Refusal::other(format!("{method} takes {form}"))
+fn expects(method: &str, form: &str) -> Rejection {
+    Rejection::other(format!("invalid parameters for {method}: expected {form}"))
 }
 
 fn text(params: &[Value], index: usize) -> Option<&str> {
     params.get(index)?.as_str()
 }
 
-/// What may be shown and logged of a stranger's text.
-fn plain(text: &str) -> String {
+/// Filters untrusted text to printable ASCII and truncates it, so that it is safe to display and
+/// log.
+fn sanitize(text: &str) -> String {
     let shown = text.chars().filter(|c| c.is_ascii_graphic() || *c == ' ');
     shown.take(MAX_AGENT).collect()
 }
@@ -242,45 +245,46 @@ fn extensions(params: &[Value]) -> Option<Vec<Extension>> {
                 Extension::MinimumDifficulty(Difficulty::new(value)?)
             }
             "subscribe-extranonce" => Extension::SubscribeExtraNonce,
-            other => Extension::Unknown(plain(other)),
+            other => Extension::Unknown(sanitize(other)),
         })
     };
     names.iter().map(extension).collect()
 }
 
-/// Exactly so many bytes in hexadecimal.
+/// Decodes exactly `N` bytes of hex.
 fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     hex::decode_to_slice(text, &mut bytes).ok()?;
     Some(bytes)
 }
 
-/// Up to eight hexadecimal digits, the highest first: NerdMiners leave out the zeros in front of a nonce.
+/// Parses a big-endian hex number of up to eight digits. NerdMiner omits the leading zeros of a
+/// nonce.
 fn hex_number(text: &str) -> Option<u32> {
-    // The conversion alone would take a sign.
+    // `from_str_radix` alone would accept a leading sign.
     let has_digits_only = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let number = u32::from_str_radix(text, 16).ok();
     number.filter(|_| has_digits_only)
 }
 
-/// A target above 0.
+/// Parses a non-zero 256-bit target from hex.
 fn target(text: &str) -> Option<Target> {
     let bytes: [u8; 32] = bytes(text.trim_start_matches("0x"))?;
     (bytes != [0; 32]).then(|| Target::from_be_bytes(bytes))
 }
 
-/// The line of an answer.
-pub(super) fn answer(id: &Value, result: &Value) -> String {
+/// Encodes a success response.
+pub(super) fn response(id: &Value, result: &Value) -> String {
     json!({ "id": id, "result": result, "error": null }).to_string()
 }
 
-/// The line of a refusal.
-pub(super) fn refuse(id: &Value, refusal: &Refusal) -> String {
-    let error = json!([refusal.code as u8, refusal.message, null]);
+/// Encodes an error response.
+pub(super) fn error_response(id: &Value, rejection: &Rejection) -> String {
+    let error = json!([rejection.code as u8, rejection.message, null]);
     json!({ "id": id, "result": null, "error": error }).to_string()
 }
 
-/// The line of something that the miner did not ask for.
+/// Encodes a server notification.
 pub(super) fn notify(method: &str, params: &Value) -> String {
     json!({ "id": null, "method": method, "params": params }).to_string()
 }
@@ -296,20 +300,22 @@ mod tests {
 
     fn call_of(line: &str) -> Call {
         parse_text(line)
-            .expect("it is well formed")
-            .expect("it needs an answer")
+            .expect("the line is well formed")
+            .expect("the line is a request")
             .call
     }
 
-    fn refusal_of(line: &str) -> String {
-        let refusal = parse_text(line).expect_err("it is malformed").refusal;
-        assert_eq!(refusal.code, Code::Other);
-        refusal.message
+    fn rejection_of(line: &str) -> String {
+        let rejection = parse_text(line)
+            .expect_err("the line is malformed")
+            .rejection;
+        assert_eq!(rejection.code, Code::Other);
+        rejection.message
     }
 
-    // As cpuminer 2.5, ESP-Miner 2.4 (Bitaxe) and cgminer 4.12 send them.
+    // Messages as sent by cpuminer 2.5, ESP-Miner 2.4 (Bitaxe) and cgminer 4.12.
     #[test]
-    fn what_real_miners_send_is_understood() {
+    fn parses_requests_of_real_miners() {
         assert_eq!(
             call_of(r#"{"id": 1, "method": "mining.subscribe", "params": ["cpuminer/2.5.1"]}"#),
             Call::Subscribe {
@@ -350,7 +356,7 @@ mod tests {
         assert_eq!(call_of(both), Call::Configure(expected));
     }
 
-    // One share in sixteen was refused, and the blocks among them were lost.
+    // Requiring eight digits would reject one in sixteen of a NerdMiner's shares, including blocks.
     #[test]
     fn a_nonce_may_lack_its_leading_zeros() {
         let nonce = |text: &str| {
@@ -372,13 +378,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_is_told_with_the_id_it_had() {
-        assert_eq!(refusal_of("GET / HTTP/1.1"), "the line is not JSON");
-        assert_eq!(refusal_of("[1]"), "the line is not a JSON object");
-        assert!(refusal_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id"));
-        assert!(refusal_of(r#"{"id":1}"#).contains("no method"));
-        assert!(refusal_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));
-        assert!(refusal_of(r#"{"id":1,"method":"mining.authorize"}"#).contains("password"));
+    fn malformed_request_is_rejected_with_its_id() {
+        assert_eq!(rejection_of("GET / HTTP/1.1"), "invalid JSON");
+        assert_eq!(
+            rejection_of("[1]"),
+            "invalid request: expected a JSON object"
+        );
+        assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id must be"));
+        assert!(rejection_of(r#"{"id":1}"#).contains("no method"));
+        assert!(rejection_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));
+        assert!(rejection_of(r#"{"id":1,"method":"mining.authorize"}"#).contains("password"));
         for bad in [
             r#"["w","1","0000000","6544e7c2","b2957c02"]"#,
             r#"["w","1","00000001","6544e7c2"]"#,
@@ -388,16 +397,16 @@ mod tests {
             let line = format!(r#"{{"id":5,"method":"mining.submit","params":{bad}}}"#);
             let malformed = parse_text(&line).unwrap_err();
             assert_eq!(malformed.id, json!(5));
-            assert!(malformed.refusal.message.contains("extranonce2"), "{bad}");
+            assert!(malformed.rejection.message.contains("extranonce2"), "{bad}");
         }
         for bad in ["[0]", "[-1]", "[\"x\"]", "[]"] {
             let line = format!(r#"{{"id":5,"method":"mining.suggest_difficulty","params":{bad}}}"#);
-            assert!(refusal_of(&line).contains("above 0"), "{bad}");
+            assert!(rejection_of(&line).contains("above 0"), "{bad}");
         }
     }
 
     #[test]
-    fn answers_to_what_we_sent_and_empty_lines_need_no_answer() {
+    fn responses_and_blank_lines_are_ignored() {
         for line in ["", " \r", r#"{"id":null,"result":true,"error":null}"#] {
             assert_eq!(parse_text(line), Ok(None));
         }
@@ -405,7 +414,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_that_is_sent_panics(line in ".{0,300}", bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(line in ".{0,300}", bytes: Vec<u8>) {
             let _ = parse(line.as_bytes());
             let _ = parse(&bytes);
             let id = json!(line);

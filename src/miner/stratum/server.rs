@@ -1,9 +1,10 @@
-//! The accept loop.
+//! The Stratum server: accept loop, connection eviction, and the context through which connections
+//! submit blocks.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
@@ -13,64 +14,68 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::connection;
-use super::jobs::Work;
-use super::limits::{FAIR_PLACES, MAX_CONNECTIONS, MAX_PER_ADDRESS};
+use super::job_source::JobSource;
+use super::jobs::{EXTRA_NONCE1_LEN, Work};
+use super::limits::{FAIR_SHARE_SLOTS, MAX_CONNECTIONS, MAX_PER_ADDRESS};
 use super::payout::Payouts;
-use super::seat::Seat;
-use super::shared::Shared;
-use super::source::Source;
-use super::workers::{StratumInfo, WorkerInfo, Workers};
-use crate::chain::{ChainHandle, Clock};
+use super::session::{FoundBlock, Now, Session};
+use super::slot::Slot;
+use super::stats::{Stats, StratumInfo, WorkerInfo};
+use crate::chain::{BlockAccepted, ChainHandle, Clock};
 use crate::http::turn_away;
 use crate::mempool::MempoolHandle;
+use crate::primitives::BlockHash;
 
-/// Pause after a failed accept, which is most often "too many open files": without it the loop would spin.
+/// Backoff after a failed `accept` (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Refused blocks whose parents the source of work has not looked at yet; more say nothing new.
-const REFUSED: usize = 8;
-/// What a connection above the limit gets, best effort.
+/// Capacity of the channel that reports parents of rejected blocks to the job source. Further
+/// reports would be redundant and are dropped.
+const REJECTED_CAPACITY: usize = 8;
+/// Error sent, best effort, to a connection that exceeds a connection limit.
 const BUSY: &[u8] =
     b"{\"id\":null,\"result\":null,\"error\":[20,\"too many connections; try again later\",null]}\n";
 
-/// How the server is run.
+/// Configuration of the Stratum server.
 #[derive(Debug, Clone, Copy)]
 pub struct StratumConfig {
-    /// Whom blocks pay.
+    /// Payout settings for mined blocks.
     pub payouts: Payouts,
-    /// Connections at a time, where fewer than the server's own limit must do (the process may open only so many files).
+    /// Maximum concurrent connections, for staying within the file descriptor limit. The server's
+    /// built-in limit also applies.
     pub connections: usize,
 }
 
-/// Asks the server. Clones share it.
+/// A cloneable handle to the Stratum server.
 #[derive(Debug, Clone)]
 pub struct StratumHandle {
     listening: SocketAddr,
     started: Instant,
-    workers: Arc<Workers>,
+    stats: Arc<Stats>,
     enabled: Arc<watch::Sender<bool>>,
 }
 
 impl StratumHandle {
-    /// How all are doing.
+    /// Returns server-wide statistics.
     pub fn info(&self) -> StratumInfo {
-        self.workers.info(self.listening, self.started.elapsed())
+        self.stats.info(self.listening, self.started.elapsed())
     }
 
-    /// How each worker is doing, by name.
+    /// Returns per-worker statistics, sorted by name.
     pub fn workers(&self) -> Vec<WorkerInfo> {
-        self.workers.list(self.started.elapsed())
+        self.stats.list(self.started.elapsed())
     }
 
-    /// Switches new work on or off, as while the node catches up with the network.
+    /// Enables or disables sending jobs, for example during initial block download.
     pub fn set_enabled(&self, enabled: bool) {
         self.enabled.send_replace(enabled);
     }
 }
 
-/// Serves miners on `listener` until `cancel`. Whoever calls it joins the task.
+/// Serves Stratum miners on `listener` until `cancel` is triggered. The caller must join the
+/// returned task.
 ///
 /// # Errors
-/// Where the socket has no address, or the system gives no random number.
+/// Fails if the listener's local address is unavailable or the OS random number generator fails.
 pub fn serve(
     listener: TcpListener,
     config: StratumConfig,
@@ -81,41 +86,42 @@ pub fn serve(
 ) -> std::io::Result<(StratumHandle, JoinHandle<()>)> {
     let started = Instant::now();
     let (enabled, is_enabled) = watch::channel(true);
-    let (refused_sender, refused) = mpsc::channel(REFUSED);
+    let (rejected_sender, rejected) = mpsc::channel(REJECTED_CAPACITY);
     let (work_sender, work) = watch::channel(None);
     let handle = StratumHandle {
         listening: listener.local_addr()?,
         started,
-        workers: Arc::default(),
+        stats: Arc::default(),
         enabled: Arc::new(enabled),
     };
-    let source = Source {
+    let source = JobSource {
         chain: chain.clone(),
         mempool,
         clock: Arc::clone(&clock),
         enabled: is_enabled,
-        refused,
+        rejected,
         work: work_sender,
-        workers: Arc::clone(&handle.workers),
+        stats: Arc::clone(&handle.stats),
         started,
     };
-    let shared = Arc::new(Shared {
+    let context = Arc::new(ServerContext {
         chain,
         clock,
         started,
         payouts: config.payouts,
-        // Nodes that mine to one address must not give out the same ones.
+        // Start at a random value, so that nodes mining to the same address assign different extra
+        // nonces.
         next_extra_nonce: AtomicU32::new(getrandom::u32().map_err(std::io::Error::other)?),
-        refused: refused_sender,
-        workers: Arc::clone(&handle.workers),
-        forked: Mutex::default(),
+        rejected: rejected_sender,
+        stats: Arc::clone(&handle.stats),
+        last_fork_tip: Mutex::default(),
     });
     let limit = config.connections.min(MAX_CONNECTIONS);
-    // One task, so that a panic of either half ends it, which the node notices.
+    // Run both in one task, so that a panic in either ends the task and the node notices.
     let task = tokio::spawn(async move {
         tokio::join!(
             source.run(cancel.clone()),
-            accept(listener, limit, shared, work, cancel.clone()),
+            accept(listener, limit, context, work, cancel.clone()),
         );
     });
     Ok((handle, task))
@@ -124,11 +130,11 @@ pub fn serve(
 async fn accept(
     listener: TcpListener,
     limit: usize,
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     work: watch::Receiver<Option<Arc<Work>>>,
     cancel: CancellationToken,
 ) {
-    let slots = Arc::new(Semaphore::new(limit));
+    let permits = Arc::new(Semaphore::new(limit));
     let mut connections = Connections::default();
     loop {
         let accepted = tokio::select! {
@@ -139,27 +145,31 @@ async fn accept(
         let (stream, from) = match accepted {
             Ok((stream, from)) => (stream, from.ip()),
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a miner's connection");
+                tracing::warn!(%error, "cannot accept a Stratum connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
-        let now = shared.started.elapsed();
-        let has_place = || slots.available_permits() > 0 || connections.make_way(from, now);
-        if !connections.admits(from) || !has_place() {
+        let now = context.started.elapsed();
+        let has_slot = || permits.available_permits() > 0 || connections.evict_for(from, now);
+        if !connections.admits(from) || !has_slot() {
             turn_away(stream, BUSY);
             continue;
         }
-        // Free already, or as soon as the closed connection's task runs.
-        let Ok(slot) = Arc::clone(&slots).acquire_owned().await else {
+        // A permit is either free now or will be as soon as the evicted connection's task exits.
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
             break;
         };
-        let seat = Arc::new(Seat::new(now, cancel.child_token()));
-        let connection =
-            connection::run(stream, Arc::clone(&shared), work.clone(), Arc::clone(&seat));
-        connections.spawn(from, seat, async move {
+        let slot = Arc::new(Slot::new(now, cancel.child_token()));
+        let connection = connection::run(
+            stream,
+            Arc::clone(&context),
+            work.clone(),
+            Arc::clone(&slot),
+        );
+        connections.spawn(from, slot, async move {
             connection.await;
-            drop(slot);
+            drop(permit);
         });
     }
     drop(listener);
@@ -168,19 +178,20 @@ async fn accept(
     }
 }
 
-/// The tasks of connections, and whose they are.
+/// The connection tasks, with the IP group and slot of each.
 #[derive(Default)]
 struct Connections {
     tasks: JoinSet<()>,
-    of: HashMap<Id, (Owner, Arc<Seat>)>,
-    count: HashMap<Owner, usize>,
+    of: HashMap<Id, (IpGroup, Arc<Slot>)>,
+    count: HashMap<IpGroup, usize>,
 }
 
-/// Whose a connection is: one address, or a /64 of the public addresses of IPv6, which is the least that anybody has there.
+/// The unit for per-host limits: one IP address, or one /64 for public IPv6, where that is the
+/// smallest allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Owner(IpAddr);
+struct IpGroup(IpAddr);
 
-impl Owner {
+impl IpGroup {
     fn of(from: IpAddr) -> Self {
         Self(match from.to_canonical() {
             IpAddr::V6(ip)
@@ -194,35 +205,37 @@ impl Owner {
 }
 
 impl Connections {
-    /// Whether one more from this address is taken.
+    /// Returns whether the per-address limit allows another connection from `from`.
     fn admits(&self, from: IpAddr) -> bool {
-        let owner = Owner::of(from);
-        owner.0.is_loopback() || self.places(&owner) < MAX_PER_ADDRESS
+        let group = IpGroup::of(from);
+        group.0.is_loopback() || self.slot_count(&group) < MAX_PER_ADDRESS
     }
 
-    fn places(&self, owner: &Owner) -> usize {
-        self.count.get(owner).copied().unwrap_or(0)
+    fn slot_count(&self, group: &IpGroup) -> usize {
+        self.count.get(group).copied().unwrap_or(0)
     }
 
-    /// Closes the connection that can best be done without, for one more from this address: an idle one, or one of somebody who has
-    /// many more places.
-    fn make_way(&self, from: IpAddr, now: Duration) -> bool {
-        let fair = (self.places(&Owner::of(from)) + 1).max(FAIR_PLACES);
+    /// Evicts the least useful connection to admit one from `from`: an idle connection, or else one
+    /// from an IP group with more than its fair share of slots. Returns whether a connection was
+    /// evicted.
+    fn evict_for(&self, from: IpAddr, now: Duration) -> bool {
+        let fair = (self.slot_count(&IpGroup::of(from)) + 1).max(FAIR_SHARE_SLOTS);
         let open = self.of.values();
-        let open = open.filter(|(_, seat)| !seat.close.is_cancelled());
-        let ranked = open.map(|(owner, seat)| {
-            // Behind loopback there may be a proxy of many miners.
-            let places = match owner.0.is_loopback() {
-                true => 0,
-                false => self.places(owner),
+        let open = open.filter(|(_, slot)| !slot.close.is_cancelled());
+        let ranked = open.map(|(group, slot)| {
+            // Loopback has no fair-share limit, because it may be a proxy for many miners.
+            let slot_count = if group.0.is_loopback() {
+                0
+            } else {
+                self.slot_count(group)
             };
-            ((seat.is_idle(now), places, seat.idleness(now)), seat)
+            ((slot.is_idle(now), slot_count, slot.idleness(now)), slot)
         });
-        let spared = ranked
-            .filter(|((is_idle, places, _), _)| *is_idle || *places > fair)
+        let victim = ranked
+            .filter(|((is_idle, slot_count, _), _)| *is_idle || *slot_count > fair)
             .max_by_key(|(rank, _)| *rank);
-        spared.is_some_and(|(_, seat)| {
-            seat.close.cancel();
+        victim.is_some_and(|(_, slot)| {
+            slot.close.cancel();
             true
         })
     }
@@ -230,35 +243,116 @@ impl Connections {
     fn spawn(
         &mut self,
         from: IpAddr,
-        seat: Arc<Seat>,
+        slot: Arc<Slot>,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        let owner = Owner::of(from);
+        let group = IpGroup::of(from);
         let id = self.tasks.spawn(task).id();
-        self.of.insert(id, (owner, seat));
-        *self.count.entry(owner).or_default() += 1;
+        self.of.insert(id, (group, slot));
+        *self.count.entry(group).or_default() += 1;
     }
 
-    /// Waits for one to end. A panic is a bug and ends its connection only; it is told loudly.
+    /// Waits for one connection task to finish. A panic is logged as an error and affects only that
+    /// connection.
     async fn ended(&mut self) {
         let id = match self.tasks.join_next_with_id().await {
             None => return,
             Some(Ok((id, ()))) => id,
             Some(Err(error)) => {
-                tracing::error!(%error, "a miner's connection failed");
+                tracing::error!(%error, "Stratum connection task failed");
                 JoinError::id(&error)
             }
         };
-        let Some((owner, _)) = self.of.remove(&id) else {
+        let Some((group, _)) = self.of.remove(&id) else {
             return;
         };
-        if let Some(count) = self.count.get_mut(&owner) {
+        if let Some(count) = self.count.get_mut(&group) {
             *count -= 1;
             if *count == 0 {
-                self.count.remove(&owner);
+                self.count.remove(&group);
             }
         }
     }
+}
+
+/// State shared by all connections: the clock, extra nonce allocation and block submission.
+pub(super) struct ServerContext {
+    pub(super) chain: ChainHandle,
+    pub(super) clock: Clock,
+    pub(super) started: Instant,
+    pub(super) payouts: Payouts,
+    pub(super) next_extra_nonce: AtomicU32,
+    pub(super) rejected: mpsc::Sender<BlockHash>,
+    pub(super) stats: Arc<Stats>,
+    /// The most recent tip during which a stale block was submitted.
+    pub(super) last_fork_tip: Mutex<Option<BlockHash>>,
+}
+
+impl ServerContext {
+    pub(super) fn now(&self) -> Now {
+        Now {
+            unix: (self.clock)(),
+            uptime: self.started.elapsed(),
+        }
+    }
+
+    /// Creates the session for a new connection, with a unique `extranonce1`.
+    pub(super) fn session(&self, work: Option<Arc<Work>>) -> Session {
+        let spec = Arc::clone(self.chain.reader().spec());
+        let number = self.next_extra_nonce.fetch_add(1, Ordering::Relaxed);
+        Session::new(spec, self.payouts, extra_nonce1(number), work, self.now())
+    }
+
+    /// Returns whether a block on `parent` is stale and another stale block was already submitted
+    /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
+    /// all would let a miner fill the disk.
+    fn is_surplus_stale_block(&self, parent: &BlockHash) -> bool {
+        let tip = self.chain.reader().tip().hash;
+        // Ignoring poison is safe: each update is a single assignment.
+        let mut last_fork_tip = self
+            .last_fork_tip
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *parent != tip && last_fork_tip.replace(tip) == Some(tip)
+    }
+
+    /// Submits a solved block to the chain, from where it is announced to peers.
+    pub(super) async fn submit(&self, found: FoundBlock) {
+        let FoundBlock { block, worker } = found;
+        let (hash, parent) = (block.hash(), block.header.prev_block);
+        if self.is_surplus_stale_block(&parent) {
+            self.stats.stale_block(&worker);
+            return;
+        }
+        match self.chain.submit_block(block).await {
+            Ok(BlockAccepted::NewTip { height }) => {
+                self.stats.found_block(&worker);
+                tracing::info!(height, %hash, worker = &*worker, "an external miner found a block");
+            }
+            Ok(BlockAccepted::SideBranch { height }) => {
+                self.stats.stale_block(&worker);
+                tracing::info!(height, %hash, worker = &*worker, "an external miner found a stale block");
+            }
+            Ok(BlockAccepted::AlreadyKnown) => {}
+            Err(error) if error.blames_block() => {
+                tracing::error!(%error, %hash, "external miner's block was rejected as invalid; sending empty templates until the tip changes");
+                // If the channel is full, the job source already has reports to act on.
+                let _ = self.rejected.try_send(parent);
+            }
+            Err(error) => {
+                // The chain writer thread reports its own failure to the node.
+                tracing::debug!(%error, "cannot submit external miner's block");
+            }
+        }
+    }
+}
+
+/// Derives `extranonce1` from a connection number. The third byte is 0xff, which the CPU miner's
+/// counters never reach, so external miners and CPU threads paying the same address hash different
+/// headers.
+const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
+    let [_, a, b, c] = number.to_be_bytes();
+    [a, b, 0xff, c]
 }
 
 #[cfg(test)]
@@ -266,12 +360,14 @@ mod tests {
     use std::io::Read;
     use std::net::Ipv4Addr;
 
-    use super::super::limits::SHARE_PATIENCE;
+    use super::super::limits::SHARE_TIMEOUT;
     use super::*;
-    use crate::miner::tests::node::{Node, PATIENCE};
+    use crate::chain::testing::TestChain;
+    use crate::miner::testing::{Node, TEST_TIMEOUT};
+    use crate::primitives::Block;
 
-    fn seat(began: Duration) -> Arc<Seat> {
-        Arc::new(Seat::new(began, CancellationToken::new()))
+    fn slot(began: Duration) -> Arc<Slot> {
+        Arc::new(Slot::new(began, CancellationToken::new()))
     }
 
     fn v6(subnet: u16, host: u16) -> IpAddr {
@@ -279,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_address_takes_only_so_many_connections() {
+    async fn connections_per_ip_group_are_limited() {
         let mut connections = Connections::default();
         let (here, there) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 1]));
         let ends = CancellationToken::new();
@@ -291,13 +387,13 @@ mod tests {
         for from in hosts {
             for host in 0..MAX_PER_ADDRESS as u16 {
                 assert!(connections.admits(from(host)));
-                let seat = seat(Duration::ZERO);
-                connections.spawn(from(host), seat, ends.clone().cancelled_owned());
+                let slot = slot(Duration::ZERO);
+                connections.spawn(from(host), slot, ends.clone().cancelled_owned());
             }
         }
         assert!(!connections.admits(v6(1, 999)) && connections.admits(v6(2, 0)));
         assert!(connections.admits(here) && !connections.admits(there));
-        // As a socket of IPv6 tells of them.
+        // A dual-stack socket reports IPv4 peers as IPv4-mapped addresses.
         let mapped = |ip: [u8; 4]| IpAddr::from(Ipv4Addr::from(ip).to_ipv6_mapped());
         assert!(connections.admits(mapped([127, 0, 0, 1])));
         assert!(!connections.admits(mapped([10, 0, 0, 1])));
@@ -310,76 +406,87 @@ mod tests {
         assert!(connections.count.is_empty() && connections.of.is_empty());
     }
 
-    // Whoever sent a line now and then, of whatever kind, once kept a place for good, and 512 of them all.
+    // Sending an occasional line must not hold a slot forever, or 512 such connections would lock
+    // out all miners.
     #[tokio::test]
-    async fn where_all_places_are_taken_the_one_without_shares_makes_way() {
+    async fn idle_connection_is_evicted_when_full() {
         let mut connections = Connections::default();
         let second = Duration::from_secs(1);
-        let seats: Vec<_> = (0..4_u32).map(|at| seat(at * second)).collect();
-        for seat in &seats {
-            let task = seat.close.clone().cancelled_owned();
-            connections.spawn(IpAddr::from([127, 0, 0, 1]), Arc::clone(seat), task);
+        let slots: Vec<_> = (0..4_u32).map(|at| slot(at * second)).collect();
+        for slot in &slots {
+            let task = slot.close.clone().cancelled_owned();
+            connections.spawn(IpAddr::from([127, 0, 0, 1]), Arc::clone(slot), task);
         }
-        seats[0].brought_share(10 * second);
-        seats[1].brought_share(5 * second);
+        slots[0].record_share(10 * second);
+        slots[1].record_share(5 * second);
         let closed = || -> Vec<bool> {
-            let closed = seats.iter().map(|seat| seat.close.is_cancelled());
+            let closed = slots.iter().map(|slot| slot.close.is_cancelled());
             closed.collect()
         };
-        // First those that never brought one, the oldest first; then those whose last one is long ago.
-        let make_way = |now: Duration| connections.make_way([127, 0, 0, 1].into(), now);
-        assert!(!make_way(12 * second), "the third may still bring one");
-        assert!(make_way(14 * second));
+        // Connections without any share are evicted first, oldest first, then those whose last
+        // share is oldest.
+        let evict_for = |now: Duration| connections.evict_for([127, 0, 0, 1].into(), now);
+        assert!(
+            !evict_for(12 * second),
+            "the third is still in its grace period"
+        );
+        assert!(evict_for(14 * second));
         assert_eq!(closed(), [false, false, true, false]);
-        assert!(make_way(14 * second));
+        assert!(evict_for(14 * second));
         assert_eq!(closed(), [false, false, true, true]);
-        assert!(!make_way(14 * second), "two miners");
-        assert!(make_way(SHARE_PATIENCE + 6 * second));
+        assert!(!evict_for(14 * second), "the remaining two submit shares");
+        assert!(evict_for(SHARE_TIMEOUT + 6 * second));
         assert_eq!(closed(), [false, true, true, true]);
         while connections.tasks.len() > 1 {
             connections.ended().await;
         }
     }
 
-    // A share now and then costs next to nothing, and 512 places were so held from four addresses.
+    // Occasional shares are cheap, so without a fair-share limit four addresses could hold all 512
+    // slots.
     #[tokio::test]
-    async fn who_has_many_places_makes_way_although_he_mines() {
+    async fn active_connection_above_fair_share_is_evicted() {
         let now = Duration::from_secs(1);
         let mining = |from: IpAddr| {
             let mut connections = Connections::default();
-            for at in 0..FAIR_PLACES as u64 + 2 {
-                let seat = seat(Duration::ZERO);
-                seat.brought_share(Duration::from_millis(at));
-                let task = seat.close.clone().cancelled_owned();
-                connections.spawn(from, seat, task);
+            for at in 0..FAIR_SHARE_SLOTS as u64 + 2 {
+                let slot = slot(Duration::ZERO);
+                slot.record_share(Duration::from_millis(at));
+                let task = slot.close.clone().cancelled_owned();
+                connections.spawn(from, slot, task);
             }
             connections
         };
         let [many, one] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]));
         let mut connections = mining(many);
-        assert!(!connections.make_way(many, now));
+        assert!(!connections.evict_for(many, now));
         for _ in 0..2 {
-            assert!(connections.make_way(one, now));
+            assert!(connections.evict_for(one, now));
             connections.ended().await;
         }
-        assert!(!connections.make_way(one, now), "a fair part");
-        assert!(!mining(Ipv4Addr::LOCALHOST.into()).make_way(one, now));
+        assert!(
+            !connections.evict_for(one, now),
+            "the group is down to its fair share"
+        );
+        assert!(!mining(Ipv4Addr::LOCALHOST.into()).evict_for(one, now));
     }
 
-    /// What the server says to one that connects; nothing where it says nothing until it closes.
-    fn last_word(address: SocketAddr) -> String {
+    /// Connects and returns everything that the server sends before it closes the connection.
+    fn read_until_closed(address: SocketAddr) -> String {
         let mut text = String::new();
-        let mut stream = std::net::TcpStream::connect(address).expect("it listens");
+        let mut stream = std::net::TcpStream::connect(address).expect("the server is listening");
         stream
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TEST_TIMEOUT))
             .expect("a timeout above 0");
-        stream.read_to_string(&mut text).expect("it closes");
+        stream
+            .read_to_string(&mut text)
+            .expect("the server closes the connection");
         text
     }
 
-    // The answer was once written by tokio, and so hardly ever.
+    // A non-blocking tokio write on a newly accepted socket would hardly ever deliver this error.
     #[test]
-    fn whoever_finds_no_place_is_told_so() {
+    fn connection_over_limit_receives_error() {
         let node = Node::new();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let cancel = CancellationToken::new();
@@ -394,10 +501,54 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
             let clock = Arc::clone(&node.clock);
-            serve(listener, config, chain, mempool, clock, cancel.clone()).expect("it starts")
+            serve(listener, config, chain, mempool, clock, cancel.clone())
+                .expect("the server starts")
         });
-        assert_eq!(last_word(handle.info().listening).as_bytes(), BUSY);
+        assert_eq!(read_until_closed(handle.info().listening).as_bytes(), BUSY);
         cancel.cancel();
         runtime.block_on(task).expect("no panic");
+    }
+
+    // On regtest every second hash solves a block, so unlimited stale blocks would fill the disk.
+    #[test]
+    fn one_stale_block_is_stored_per_tip() {
+        let chain = TestChain::new();
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let context = ServerContext {
+            chain: chain.handle().clone(),
+            clock: chain.as_clock(),
+            started: Instant::now(),
+            payouts: Payouts {
+                address_version: 0,
+                node: None,
+            },
+            next_extra_nonce: AtomicU32::new(0),
+            rejected: mpsc::channel(1).0,
+            stats: Arc::default(),
+            last_fork_tip: Mutex::default(),
+        };
+        let parent = || chain.reader().tip().hash;
+        let siblings = |parent: BlockHash| -> Vec<Block> {
+            let salts = 0..5;
+            salts
+                .map(|salt| chain.block_on(parent, Vec::new(), salt))
+                .collect()
+        };
+        for height in 1..4 {
+            for block in siblings(parent()) {
+                let worker = "worker".into();
+                runtime.block_on(context.submit(FoundBlock { block, worker }));
+            }
+            assert_eq!(chain.reader().tip().height, height);
+            let headers = chain.reader().header_count();
+            assert_eq!(headers, 1 + 2 * height as usize, "one stale block per tip");
+        }
+    }
+
+    #[test]
+    fn extra_nonces_are_unique_and_disjoint_from_cpu_miner() {
+        let all: std::collections::HashSet<_> = (0..70_000).map(extra_nonce1).collect();
+        assert_eq!(all.len(), 70_000);
+        assert!(all.iter().all(|one| one[2] == 0xff));
     }
 }

@@ -1,7 +1,8 @@
-//! A connection's state: what it is told, and what becomes of what it sends. No I/O; time is an argument.
+//! The protocol state machine of one Stratum connection. Performs no I/O; the time is an argument.
 //!
-//! A miner subscribes (and learns its extra nonce) and authorizes a worker (which says whom to pay), in any order; then it gets
-//! jobs. The first worker decides whom the connection's jobs pay; others, as a proxy names them, must be paid alike.
+//! A miner subscribes (receiving its `extranonce1`) and authorizes a worker (selecting the payout
+//! address), in either order, and then receives jobs. The first worker fixes the connection's
+//! payout address. Further workers, as authorized by proxies, must use the same address.
 
 use std::mem;
 use std::sync::Arc;
@@ -10,29 +11,29 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::difficulty::Difficulty;
-use super::jobs::{EXTRA_NONCE1_LEN, Jobs, Rules, Share, Work};
-use super::limits::{IDLE_TIME, MAX_NAMES, MAX_REFUSALS, UNAUTHORIZED_TIME};
+use super::jobs::{EXTRA_NONCE1_LEN, Jobs, Share, ShareRules, Work};
+use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_NAMES, MAX_REJECTIONS};
 use super::payout::Payouts;
 use super::protocol::{
-    self, Call, Code, EXTRA_NONCE2_LEN, Extension, Refusal, Request, Submission,
+    self, Call, Code, EXTRA_NONCE2_LEN, Extension, Rejection, Request, Submission,
 };
 use super::vardiff::Vardiff;
 use crate::consensus::ChainSpec;
 use crate::primitives::{Block, PubkeyHash};
 
-/// The bits of a version that miners may vary (BIP320).
+/// Version bits that miners may roll (BIP320).
 const ROLLABLE: u32 = 0x1fff_e000;
 
-/// The time, on both clocks.
+/// The current wall-clock and monotonic time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Now {
-    /// Seconds since 1970, for blocks.
+    /// Unix time in seconds, for block timestamps.
     pub(super) unix: u64,
-    /// Since the server started, for everything else.
+    /// Monotonic time since the server started, for timeouts and rates.
     pub(super) uptime: Duration,
 }
 
-/// Who mines here.
+/// A connection's payout address and authorized workers.
 #[derive(Debug)]
 struct Account {
     payout: PubkeyHash,
@@ -40,7 +41,7 @@ struct Account {
     names: Vec<Arc<str>>,
 }
 
-/// How far a connection has come.
+/// Progress of the subscribe and authorize handshake.
 #[derive(Debug)]
 enum Stage {
     New,
@@ -49,75 +50,80 @@ enum Stage {
     Mining(Account),
 }
 
-/// What happened to a worker, for its statistics.
+/// A worker event to record in the statistics.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Event {
-    /// It was authorized.
+    /// The worker was authorized.
     Joined { payout: PubkeyHash, agent: String },
-    /// A share was taken.
+    /// A share was accepted.
     Accepted {
         difficulty: Difficulty,
         reached: Difficulty,
     },
-    /// A share came too late.
+    /// A share was rejected as stale.
     Stale,
-    /// A share was refused for another reason.
+    /// A share was rejected for another reason.
     Rejected,
 }
 
-/// A block, to be given to the chain.
+/// A solved block to submit to the chain, and the worker that found it.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct FoundBlock {
     pub(super) block: Block,
     pub(super) worker: Arc<str>,
 }
 
-/// What is to be done, in the order of the fields.
+/// The actions that the connection must perform after a session has handled an input.
 #[derive(Debug, Default)]
-pub(super) struct Reaction {
-    /// A block for the chain.
-    pub(super) block: Option<Found>,
-    /// For the statistics.
+pub(super) struct SessionOutput {
+    /// A block to submit to the chain.
+    pub(super) block: Option<FoundBlock>,
+    /// A worker name and an event to record for that worker.
     pub(super) event: Option<(Arc<str>, Event)>,
-    /// What to send, one line each.
+    /// Lines to send to the miner.
     pub(super) lines: Vec<String>,
-    /// Why the connection is to be closed, once the lines are sent.
+    /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
 }
 
-impl Reaction {
-    /// Whether a share was counted.
+impl SessionOutput {
+    /// Returns whether a share was accepted.
     pub(super) const fn took_share(&self) -> bool {
         matches!(self.event, Some((_, Event::Accepted { .. })))
     }
 
-    /// Whether that share took more work than reading it does. A fast miner sends thousands before it adopts a difficulty that suits
-    /// it: read slowly, they would keep its blocks waiting for minutes, and tell of a slow miner.
-    pub(super) fn was_worked_for(&self) -> bool {
+    /// Returns whether a share was accepted that cost more to find than to process, which exempts
+    /// its line from rate limiting.
+    ///
+    /// A fast miner sends thousands of shares before it switches to a suitable difficulty.
+    /// Throttling them would delay its blocks by minutes and make vardiff underestimate its hash
+    /// rate.
+    pub(super) fn is_exempt_from_throttle(&self) -> bool {
         matches!(&self.event, Some((_, Event::Accepted { difficulty, .. })) if *difficulty >= Difficulty::SLOW_CPU)
     }
 }
 
-/// One connection.
+/// The state of one Stratum connection.
 #[derive(Debug)]
 pub(super) struct Session {
     payouts: Payouts,
-    rules: Rules,
+    rules: ShareRules,
     stage: Stage,
     agent: String,
     vardiff: Vardiff,
-    /// The difficulty that was sent last.
+    /// The difficulty most recently sent in `mining.set_difficulty`.
     sent: Option<Difficulty>,
     jobs: Jobs,
     work: Option<Arc<Work>>,
     began: Duration,
-    heard: Duration,
-    /// Refusals in a row.
-    refusals: u32,
+    last_input: Duration,
+    /// Number of consecutive rejected requests.
+    rejections: u32,
 }
 
 impl Session {
-    /// A new connection. No two have the same `extra_nonce1`, so none repeats another's hashes.
+    /// Creates a session. `extra_nonce1` must be unique per connection, so that no two miners hash
+    /// the same headers.
     pub(super) fn new(
         spec: Arc<ChainSpec>,
         payouts: Payouts,
@@ -127,7 +133,7 @@ impl Session {
     ) -> Self {
         Self {
             payouts,
-            rules: Rules {
+            rules: ShareRules {
                 spec,
                 extra_nonce1,
                 version_mask: 0,
@@ -139,12 +145,12 @@ impl Session {
             jobs: Jobs::default(),
             work,
             began: now.uptime,
-            heard: now.uptime,
-            refusals: 0,
+            last_input: now.uptime,
+            rejections: 0,
         }
     }
 
-    /// The names of the workers that were authorized.
+    /// Returns the names of the authorized workers.
     pub(super) fn names(&self) -> &[Arc<str>] {
         match &self.stage {
             Stage::New | Stage::Subscribed => &[],
@@ -152,97 +158,106 @@ impl Session {
         }
     }
 
-    /// A line has come.
-    pub(super) fn on_line(&mut self, line: &[u8], now: Now) -> Reaction {
-        self.heard = now.uptime;
-        let mut reaction = Reaction::default();
+    /// Handles one line from the miner.
+    pub(super) fn on_line(&mut self, line: &[u8], now: Now) -> SessionOutput {
+        self.last_input = now.uptime;
+        let mut output = SessionOutput::default();
         let (id, result) = match protocol::parse(line) {
-            Ok(None) => return reaction,
+            Ok(None) => return output,
             Ok(Some(Request { id, call })) => {
-                let result = self.answer(call, &mut reaction, now);
+                let result = self.handle_call(call, &mut output, now);
                 (id, result)
             }
-            Err(malformed) => (malformed.id, Err(malformed.refusal)),
+            Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
         match result {
             Ok(result) => {
-                self.refusals = 0;
-                // The answer comes before what follows from it: miners wait for it first.
-                reaction.lines.insert(0, protocol::answer(&id, &result));
+                self.rejections = 0;
+                // Miners expect the response before any notifications that the request triggered.
+                output.lines.insert(0, protocol::response(&id, &result));
             }
-            Err(refusal) => {
-                // A share may come late for no fault of the miner.
-                self.refusals += u32::from(refusal.code != Code::Stale);
-                reaction.lines.insert(0, protocol::refuse(&id, &refusal));
-                if self.refusals >= MAX_REFUSALS {
-                    reaction.close = Some("too many refused requests in a row");
+            Err(rejection) => {
+                // Stale shares are not the miner's error, so they do not count towards
+                // disconnection.
+                self.rejections += u32::from(rejection.code != Code::Stale);
+                output
+                    .lines
+                    .insert(0, protocol::error_response(&id, &rejection));
+                if self.rejections >= MAX_REJECTIONS {
+                    output.close = Some("too many consecutive rejected requests");
                 }
             }
         }
-        reaction
+        output
     }
 
-    /// There is other work, or none for a while. What was sent before stays good: a share of it may be a block.
-    pub(super) fn on_work(&mut self, work: Option<Arc<Work>>, now: Now) -> Reaction {
+    /// Handles new work, or its withdrawal (`None`). Jobs already sent stay valid, because their
+    /// shares may still solve a block.
+    pub(super) fn on_work(&mut self, work: Option<Arc<Work>>, now: Now) -> SessionOutput {
         if self.work.is_none() {
-            // What did not come meanwhile tells nothing about the miner.
+            // A lack of shares while there was no work says nothing about the miner's hash rate.
             self.vardiff.restart(now.uptime);
         }
         self.work = work;
-        let mut reaction = Reaction::default();
-        self.send_job(&mut reaction, now);
-        reaction
+        let mut output = SessionOutput::default();
+        self.send_job(&mut output, now);
+        output
     }
 
-    /// Time has passed.
-    pub(super) fn on_tick(&mut self, now: Now) -> Reaction {
-        let mut reaction = Reaction::default();
+    /// Checks the timeouts and runs vardiff.
+    pub(super) fn on_tick(&mut self, now: Now) -> SessionOutput {
+        let mut output = SessionOutput::default();
         let since = |then: Duration| now.uptime.saturating_sub(then);
         match self.stage {
-            Stage::Mining(_) if since(self.heard) > IDLE_TIME => {
-                reaction.close = Some("nothing came for too long");
+            Stage::Mining(_) if since(self.last_input) > IDLE_TIMEOUT => {
+                output.close = Some("idle timeout");
             }
-            Stage::Mining(_) => self.adjust(&mut reaction, now),
+            Stage::Mining(_) => self.adjust(&mut output, now),
             Stage::New | Stage::Subscribed | Stage::Authorized(_) => {
-                if since(self.began) > UNAUTHORIZED_TIME {
-                    reaction.close = Some("it did not subscribe and authorize in time");
+                if since(self.began) > HANDSHAKE_TIMEOUT {
+                    output.close = Some("subscribe and authorize timeout");
                 }
             }
         }
-        reaction
+        output
     }
 
-    fn answer(&mut self, call: Call, reaction: &mut Reaction, now: Now) -> Result<Value, Refusal> {
+    fn handle_call(
+        &mut self,
+        call: Call,
+        output: &mut SessionOutput,
+        now: Now,
+    ) -> Result<Value, Rejection> {
         match call {
-            Call::Subscribe { agent } => Ok(self.subscribe(agent, reaction, now)),
+            Call::Subscribe { agent } => Ok(self.subscribe(agent, output, now)),
             Call::Authorize { name, password } => {
-                self.authorize(&name, &password, reaction, now)?;
+                self.authorize(&name, &password, output, now)?;
                 Ok(json!(true))
             }
             Call::Submit(submission) => {
-                self.submit(&submission, reaction, now)?;
+                self.submit(&submission, output, now)?;
                 Ok(json!(true))
             }
-            Call::Configure(extensions) => Ok(self.configure(extensions, reaction, now)),
+            Call::Configure(extensions) => Ok(self.configure(extensions, output, now)),
             Call::Suggest(difficulty) => {
                 self.vardiff.suggest(difficulty, now.uptime);
-                self.resend_job(reaction, now);
+                self.resend_job(output, now);
                 Ok(json!(true))
             }
-            // Extra nonces never change, so there is never news of it.
+            // A connection's `extranonce1` never changes, so `mining.set_extranonce` is never sent.
             Call::SubscribeExtraNonce => Ok(json!(true)),
             Call::Ping => Ok(json!("pong")),
             Call::GetVersion => Ok(json!(concat!("Quarry/", env!("CARGO_PKG_VERSION")))),
         }
     }
 
-    fn subscribe(&mut self, agent: String, reaction: &mut Reaction, now: Now) -> Value {
+    fn subscribe(&mut self, agent: String, output: &mut SessionOutput, now: Now) -> Value {
         self.agent = agent;
         self.stage = match mem::replace(&mut self.stage, Stage::New) {
             Stage::New | Stage::Subscribed => Stage::Subscribed,
             Stage::Authorized(account) | Stage::Mining(account) => Stage::Mining(account),
         };
-        self.send_job(reaction, now);
+        self.send_job(output, now);
         let id = hex::encode(self.rules.extra_nonce1);
         json!([
             [["mining.set_difficulty", id], ["mining.notify", id]],
@@ -255,10 +270,10 @@ impl Session {
         &mut self,
         name: &str,
         password: &str,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
-    ) -> Result<(), Refusal> {
-        let unauthorized = |message: String| Refusal::new(Code::Unauthorized, message);
+    ) -> Result<(), Rejection> {
+        let unauthorized = |message: String| Rejection::new(Code::Unauthorized, message);
         let payout = self
             .payouts
             .of(name)
@@ -278,18 +293,18 @@ impl Session {
             account.add(&new, payout).map_err(unauthorized)?;
         }
         if let Some(difficulty) = password_difficulty(password) {
-            self.vardiff.keep(difficulty, now.uptime);
+            self.vardiff.set_fixed(difficulty, now.uptime);
         }
         let agent = self.agent.clone();
-        reaction.event = Some((new, Event::Joined { payout, agent }));
-        self.resend_job(reaction, now);
+        output.event = Some((new, Event::Joined { payout, agent }));
+        self.resend_job(output, now);
         Ok(())
     }
 
     fn configure(
         &mut self,
         extensions: Vec<Extension>,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
     ) -> Value {
         let mut result = serde_json::Map::new();
@@ -302,7 +317,7 @@ impl Session {
                     result.insert("version-rolling.mask".into(), json!(mask));
                 }
                 Extension::MinimumDifficulty(floor) => {
-                    self.vardiff.at_least(floor);
+                    self.vardiff.set_minimum(floor);
                     result.insert("minimum-difficulty".into(), json!(true));
                 }
                 Extension::SubscribeExtraNonce => {
@@ -313,22 +328,22 @@ impl Session {
                 }
             }
         }
-        self.resend_job(reaction, now);
+        self.resend_job(output, now);
         Value::Object(result)
     }
 
     fn submit(
         &mut self,
         submission: &Submission,
-        reaction: &mut Reaction,
+        output: &mut SessionOutput,
         now: Now,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let account = match &self.stage {
             Stage::New | Stage::Authorized(_) => {
-                return Err(Refusal::new(Code::NotSubscribed, "Not subscribed"));
+                return Err(Rejection::new(Code::NotSubscribed, "Not subscribed"));
             }
             Stage::Subscribed => {
-                return Err(Refusal::new(Code::Unauthorized, "Unauthorized worker"));
+                return Err(Rejection::new(Code::Unauthorized, "Unauthorized worker"));
             }
             Stage::Mining(account) => account,
         };
@@ -337,39 +352,40 @@ impl Session {
             .iter()
             .find(|known| ***known == *submission.worker);
         let worker = Arc::clone(
-            known.ok_or_else(|| Refusal::new(Code::Unauthorized, "Unauthorized worker"))?,
+            known.ok_or_else(|| Rejection::new(Code::Unauthorized, "Unauthorized worker"))?,
         );
-        let judged = self.jobs.judge(&self.rules, submission, now.unix);
-        reaction.event = Some((Arc::clone(&worker), event(&judged)));
-        let share = judged?;
-        reaction.block = share.block.map(|block| Found { block, worker });
+        let result = self.jobs.validate(&self.rules, submission, now.unix);
+        output.event = Some((Arc::clone(&worker), event(&result)));
+        let share = result?;
+        output.block = share.block.map(|block| FoundBlock { block, worker });
         self.vardiff.count(share.difficulty);
-        self.adjust(reaction, now);
+        self.adjust(output, now);
         Ok(())
     }
 
-    fn adjust(&mut self, reaction: &mut Reaction, now: Now) {
+    fn adjust(&mut self, output: &mut SessionOutput, now: Now) {
         if let (Some(sent), Some(_)) = (self.sent, &self.work) {
             self.vardiff.adjust(sent, now.uptime);
-            self.resend_job(reaction, now);
+            self.resend_job(output, now);
         }
     }
 
-    /// Sends a job if the difficulty is another now, or none was sent: a difficulty holds from the next job on.
-    fn resend_job(&mut self, reaction: &mut Reaction, now: Now) {
+    /// Sends a job if none was sent yet or the difficulty has changed. A new difficulty takes
+    /// effect only with the next job.
+    fn resend_job(&mut self, output: &mut SessionOutput, now: Now) {
         if self.sent.is_none() || self.sent != self.difficulty() {
-            self.send_job(reaction, now);
+            self.send_job(output, now);
         }
     }
 
-    /// The difficulty that suits miner and work.
+    /// Returns the share difficulty for this miner and the current work, or `None` without work.
     fn difficulty(&self) -> Option<Difficulty> {
         let work = self.work.as_ref()?;
         let block = Difficulty::not_above_block(work.template.target());
         Some(self.vardiff.for_block(block))
     }
 
-    fn send_job(&mut self, reaction: &mut Reaction, now: Now) {
+    fn send_job(&mut self, output: &mut SessionOutput, now: Now) {
         let (Stage::Mining(account), Some(work), Some(difficulty)) =
             (&self.stage, &self.work, self.difficulty())
         else {
@@ -379,12 +395,12 @@ impl Session {
             self.sent = Some(difficulty);
             let params = json!([number(difficulty)]);
             let line = protocol::notify("mining.set_difficulty", &params);
-            reaction.lines.push(line);
+            output.lines.push(line);
         }
         let params = self
             .jobs
             .add(&self.rules.spec, work, account.payout, difficulty, now.unix);
-        reaction
+        output
             .lines
             .push(protocol::notify("mining.notify", &params));
     }
@@ -398,46 +414,52 @@ impl Account {
         }
     }
 
-    /// Takes one more name, unless it is here already.
+    /// Adds a worker name unless it is already present. Fails if the payout differs or the name
+    /// limit is reached.
     fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
         if payout != self.payout {
             return Err(
-                "this connection mines to another address; open one for each address".to_owned(),
+                "this connection already mines to another address; open a separate connection for each address".to_owned(),
             );
         }
         if self.names.contains(name) {
             return Ok(());
         }
         if self.names.len() >= MAX_NAMES {
-            return Err(format!("a connection has at most {MAX_NAMES} workers"));
+            return Err(format!(
+                "too many workers on this connection (limit {MAX_NAMES}); open another connection"
+            ));
         }
         self.names.push(Arc::clone(name));
         Ok(())
     }
 }
 
-/// A difficulty as JSON: whole numbers without a point, for hardware that reads no other.
+/// Encodes a difficulty as JSON, using an integer from 1 upwards because some hardware parses only
+/// integers.
 fn number(difficulty: Difficulty) -> Value {
     let value = difficulty.value();
-    match value < 1.0 {
-        true => json!(value),
-        // Below 10^18, and whole from 1 on.
-        false => json!(value as u64),
+    if value < 1.0 {
+        json!(value)
+    } else {
+        // The cast is lossless: the value is an integer of at most 10^18.
+        json!(value as u64)
     }
 }
 
-fn event(judged: &Result<Share, Refusal>) -> Event {
-    match judged {
+fn event(result: &Result<Share, Rejection>) -> Event {
+    match result {
         Ok(share) => Event::Accepted {
             difficulty: share.difficulty,
             reached: share.reached,
         },
-        Err(refusal) if refusal.code == Code::Stale => Event::Stale,
+        Err(rejection) if rejection.code == Code::Stale => Event::Stale,
         Err(_) => Event::Rejected,
     }
 }
 
-/// The difficulty in a password such as `x` or `d=0.01`, or in one of several parts with commas between.
+/// Extracts the difficulty from a `d=N` option in a comma-separated password, such as `d=0.01` or
+/// `x,d=0.01`.
 fn password_difficulty(password: &str) -> Option<Difficulty> {
     let mut parts = password.split(',').map(str::trim);
     let number = parts.find_map(|part| part.strip_prefix("d="))?;

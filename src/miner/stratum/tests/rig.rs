@@ -1,4 +1,4 @@
-//! A miner written a second time: it knows the protocol from its description alone.
+//! An independent Stratum client for tests, based only on the protocol description.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::jobs::Work;
 use super::super::payout::Payouts;
-use super::super::session::{Now, Reaction, Session};
+use super::super::session::{Now, Session, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::template::Template;
 use crate::primitives::{BlockHash, PubkeyHash, sha256d};
@@ -34,12 +34,12 @@ pub(in super::super) fn work_on(
     let now = u64::from(parent.latest_time) + 10;
     let template = Template::assemble(spec, parent, Vec::new(), PubkeyHash::ZERO, now);
     Arc::new(Work {
-        template: template.expect("the time fits"),
+        template: template.expect("the timestamp is valid"),
         urgent,
     })
 }
 
-/// A job as a miner understands it.
+/// A job as parsed from `mining.notify`.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) id: String,
@@ -55,22 +55,22 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn of(params: &Value) -> Self {
-        let text = |index: usize| params[index].as_str().expect("a text").to_owned();
+        let text = |index: usize| params[index].as_str().expect("a string").to_owned();
         let bytes = |index| hex::decode(text(index)).expect("hex");
         let number = |index| u32::from_str_radix(&text(index), 16).expect("hex");
-        let branch = params[4].as_array().expect("a list").iter();
+        let branch = params[4].as_array().expect("an array").iter();
         Self {
             id: text(0),
             previous: bytes(1),
             head: bytes(2),
             tail: bytes(3),
             branch: branch
-                .map(|node| hex::decode(node.as_str().expect("a text")).expect("hex"))
+                .map(|node| hex::decode(node.as_str().expect("a string")).expect("hex"))
                 .collect(),
             version: number(5),
             bits: number(6),
             time: number(7),
-            clean: params[8].as_bool().expect("a flag"),
+            clean: params[8].as_bool().expect("a boolean"),
         }
     }
 
@@ -100,14 +100,14 @@ pub(super) struct Share {
     pub(super) version_bits: u32,
 }
 
-/// A session, and what its miner has learned.
+/// A server session and the state of the simulated miner connected to it.
 pub(super) struct Rig {
     pub(super) session: Session,
     pub(super) now: Now,
     pub(super) extra_nonce: String,
     pub(super) difficulty: Option<f64>,
     pub(super) jobs: Vec<Job>,
-    pub(super) last: Reaction,
+    pub(super) last: SessionOutput,
 }
 
 impl Rig {
@@ -127,11 +127,12 @@ impl Rig {
             extra_nonce: String::new(),
             difficulty: None,
             jobs: Vec::new(),
-            last: Reaction::default(),
+            last: SessionOutput::default(),
         }
     }
 
-    /// On regtest, where half of all hashes are blocks; subscribed and authorized.
+    /// Returns a subscribed and authorized miner on regtest, where half of all hashes solve a
+    /// block.
     pub(super) fn mining() -> Self {
         let spec = ChainSpec::regtest();
         let mut rig = Self::new(&work_on(&spec, parent(&spec), true), &spec);
@@ -144,10 +145,10 @@ impl Rig {
         self.ok("mining.authorize", json!([name, "x"]));
     }
 
-    /// Takes in what the session wants sent; returns the answer, if there is one.
-    pub(super) fn learn(&mut self, reaction: Reaction) -> Option<Value> {
-        let mut answer = None;
-        for line in &reaction.lines {
+    /// Applies the notifications in the session's output and returns the response, if any.
+    pub(super) fn receive(&mut self, output: SessionOutput) -> Option<Value> {
+        let mut response = None;
+        for line in &output.lines {
             let message: Value = serde_json::from_str(line).expect("JSON");
             match message["method"].as_str() {
                 Some("mining.set_difficulty") => {
@@ -156,43 +157,43 @@ impl Rig {
                 Some("mining.notify") => self.jobs.push(Job::of(&message["params"])),
                 Some(other) => panic!("{other}"),
                 None => {
-                    assert!(answer.is_none(), "one answer");
-                    answer = Some(message);
+                    assert!(response.is_none(), "at most one response");
+                    response = Some(message);
                 }
             }
         }
-        self.last = reaction;
-        answer
+        self.last = output;
+        response
     }
 
-    /// There is other work, or none.
+    /// Publishes new work to the session, or withdraws it.
     pub(super) fn work(&mut self, work: Option<Arc<Work>>) {
-        let reaction = self.session.on_work(work, self.now);
-        self.learn(reaction);
+        let output = self.session.on_work(work, self.now);
+        self.receive(output);
     }
 
-    pub(super) fn ask(&mut self, method: &str, params: Value) -> Value {
+    pub(super) fn request(&mut self, method: &str, params: Value) -> Value {
         let line = json!({ "id": 9, "method": method, "params": params }).to_string();
-        let reaction = self.session.on_line(line.as_bytes(), self.now);
-        self.learn(reaction).expect("an answer")
+        let output = self.session.on_line(line.as_bytes(), self.now);
+        self.receive(output).expect("a response")
     }
 
     #[track_caller]
     pub(super) fn ok(&mut self, method: &str, params: Value) -> Value {
-        let mut answer = self.ask(method, params);
-        assert_eq!(answer["error"], Value::Null, "{method}: {answer}");
+        let mut response = self.request(method, params);
+        assert_eq!(response["error"], Value::Null, "{method}: {response}");
         if method == "mining.subscribe" {
-            self.extra_nonce = answer["result"][1].as_str().expect("hex").to_owned();
-            assert_eq!(answer["result"][2], 4);
+            self.extra_nonce = response["result"][1].as_str().expect("hex").to_owned();
+            assert_eq!(response["result"][2], 4);
         }
-        answer["result"].take()
+        response["result"].take()
     }
 
     pub(super) fn job(&self) -> Job {
         self.jobs.last().expect("a job").clone()
     }
 
-    /// A share of the latest job for which `fits` holds.
+    /// Finds a share for the latest job whose hash satisfies `fits`.
     pub(super) fn find(&self, fits: impl Fn(BlockHash) -> bool) -> Share {
         let job = self.job();
         let share = |nonce| Share {
@@ -205,10 +206,10 @@ impl Rig {
         (0..100_000)
             .map(share)
             .find(|share| fits(hash(*share)))
-            .expect("one of many fits")
+            .expect("a matching share exists")
     }
 
-    /// A share that is a block on regtest.
+    /// Finds a share that solves a block on regtest.
     pub(super) fn good(&self) -> Share {
         self.find(|hash| hash.to_bytes()[31] < 0x7f)
     }
@@ -225,14 +226,14 @@ impl Rig {
         if let (true, Some(list)) = (share.version_bits != 0, params.as_array_mut()) {
             list.push(json!(hex(share.version_bits)));
         }
-        self.ask("mining.submit", params)
+        self.request("mining.submit", params)
     }
 
     pub(super) fn send(&mut self, share: Share) -> Value {
         self.send_to("worker", &self.job().id, share)
     }
 
-    /// The number of the refusal, or 0.
+    /// Submits `share` and returns the error code, or 0 if it was accepted.
     pub(super) fn code(&mut self, share: Share) -> u64 {
         self.send(share)["error"][0].as_u64().unwrap_or(0)
     }
@@ -240,8 +241,8 @@ impl Rig {
     pub(super) fn pass(&mut self, time: Duration) -> Option<&'static str> {
         self.now.uptime += time;
         self.now.unix += time.as_secs();
-        let reaction = self.session.on_tick(self.now);
-        self.learn(reaction);
+        let output = self.session.on_tick(self.now);
+        self.receive(output);
         self.last.close
     }
 }

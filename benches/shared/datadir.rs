@@ -1,0 +1,36 @@
+//! Prepares a data directory with a custom chain spec and imported blocks.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::process::Command;
+
+use quarry::consensus::ChainSpec;
+use quarry::node::write_record;
+use quarry::primitives::{Block, Encode};
+
+use super::node;
+
+/// Writes `spec` to `spec.toml` in `dir`, and imports `blocks` with `quarry import-blocks`.
+pub fn fill(dir: &Path, spec: &ChainSpec, blocks: &[Block]) {
+    let at = dir.join("spec.toml");
+    fs::write(&at, spec.to_toml()).expect("the directory is writable");
+    let file = dir.join("blocks.dat");
+    let mut out = BufWriter::new(File::create(&file).expect("the directory is writable"));
+    for block in blocks {
+        write_record(&mut out, spec.magic(), &block.to_bytes()).expect("the write succeeds");
+    }
+    out.flush().expect("the write succeeds");
+    drop(out);
+    let import = Command::new(node::PROGRAM)
+        .arg("--datadir")
+        .arg(dir)
+        .arg("--chain")
+        .arg(at)
+        .arg("import-blocks")
+        .arg(&file)
+        .output()
+        .expect("the program runs");
+    assert!(import.status.success(), "{import:?}");
+    fs::remove_file(file).expect("the directory is writable");
+}
