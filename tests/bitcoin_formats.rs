@@ -1,5 +1,5 @@
-//! An implementation that was not written here agrees byte for byte: rust-bitcoin on encodings, ids, signature hashes, merkle
-//! roots, targets, addresses and scripts.
+//! Differential tests against rust-bitcoin: serialization, txids, sighashes, merkle roots, targets,
+//! addresses and scripts must match byte for byte.
 
 use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::hashes::Hash;
@@ -26,7 +26,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    // rust-bitcoin refuses values above 2^63 when it prints them, so values stay in the range of money.
+    // rust-bitcoin cannot format values above 2^63, so keep values within `MAX_MONEY`.
     fn output()(value in 0..=Amount::MAX.units(), script_pubkey in script()) -> TxOut {
         TxOut { value: UncheckedAmount(value), script_pubkey }
     }
@@ -66,7 +66,7 @@ prop_compose! {
 }
 
 fn theirs(tx: &Transaction) -> bitcoin::Transaction {
-    deserialize(&tx.to_bytes()).expect("our encoding is theirs")
+    deserialize(&tx.to_bytes()).expect("rust-bitcoin decodes Quarry's encoding")
 }
 
 proptest! {
@@ -107,7 +107,7 @@ proptest! {
         let ours = Transaction::from_bytes(&tx);
         let theirs = deserialize::<bitcoin::Transaction>(&tx);
         match (&ours, &theirs) {
-            // A changed input count of 0 turns the rest into the witness form, which this chain has not.
+            // An input count mutated to 0 reads as the segwit marker, which Quarry rejects.
             (Err(_), Ok(other)) => prop_assert!(other.input.is_empty() || tx[4] == 0),
             _ => prop_assert_eq!(ours.is_ok(), theirs.is_ok()),
         }
@@ -130,7 +130,8 @@ proptest! {
         if let Ok(target) = CompactTarget(bits).to_target() {
             prop_assert_eq!(target.to_be_bytes(), other.to_be_bytes());
             prop_assert_eq!(target.to_compact().0, other.to_compact_lossy().to_consensus());
-            // Of the target 1 rust-bitcoin says 2^256 - 1, and Bitcoin Core (`GetBlockProof`) 2^255, as we do.
+            // For target 1, rust-bitcoin returns work 2^256 - 1. Quarry follows Bitcoin Core's
+            // `GetBlockProof`, which returns 2^255.
             let mut one = [0; 32];
             one[31] = 1;
             if target.to_be_bytes() == one {
@@ -183,7 +184,8 @@ proptest! {
         let secp = bitcoin::secp256k1::Secp256k1::new();
         prop_assert!(secp.verify_ecdsa(&message, &signature.signature, &public).is_ok());
 
-        // And the other way round: what libsecp256k1 signs, we accept, and both derive the nonce by RFC 6979.
+        // Conversely, Quarry accepts libsecp256k1's signature. The two signatures are equal,
+        // because both use RFC 6979 nonces.
         let theirs = bitcoin::secp256k1::SecretKey::from_slice(&secret).unwrap();
         let signed = secp.sign_ecdsa(&message, &theirs).serialize_der().to_vec();
         let ours = Signature::from_der_strict(&signed).unwrap();

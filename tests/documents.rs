@@ -1,4 +1,6 @@
-//! `docs/consensus.md` and the rules in the code name each other, both ways; so do `docs/faults.md` and the tests of its rows.
+//! Keeps documentation and code consistent in both directions: `docs/reference/consensus.md` with
+//! the consensus rules, `tests/faults.md` with the test names, and `docs/rpc.md` with the RPC
+//! table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +20,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// One broken rule of each kind.
+/// Returns one value of every `RuleError` variant.
 fn one_of_each() -> Vec<RuleError> {
     let (bits, root) = (CompactTarget(1), MerkleRoot::ZERO);
     let (outpoint, zero) = (OutPoint::NULL, Amount::ZERO);
@@ -95,7 +97,7 @@ fn one_of_each() -> Vec<RuleError> {
     ]
 }
 
-/// The rows of the table in the section `heading` of a document, as cells.
+/// Returns the cells of the Markdown table in the section `heading`.
 fn table(document: &str, heading: &str) -> Vec<Vec<String>> {
     let section = document
         .split("\n## ")
@@ -109,11 +111,11 @@ fn table(document: &str, heading: &str) -> Vec<Vec<String>> {
             .map(|cell| cell.trim().to_owned())
             .collect()
     };
-    // The first row names the columns.
+    // Skip the header row.
     rows.skip(1).map(cells).collect()
 }
 
-/// The texts between back quotes.
+/// Returns the backquoted spans of a table cell.
 fn quoted(cell: &str) -> Vec<&str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
@@ -139,13 +141,13 @@ fn the_table_of_rules_is_the_code() {
         };
         assert!(!rule.is_empty() && !source.is_empty(), "{row:?}");
         let [variant] = quoted(variant)[..] else {
-            panic!("one rule a row: {row:?}")
+            panic!("expected one rule per row: {row:?}")
         };
         let expected = reasons.get(variant);
         let expected = expected.unwrap_or_else(|| panic!("there is no rule '{variant}'"));
         assert_eq!(quoted(reason), [*expected], "{variant}");
         let [file, function] = quoted(place)[..] else {
-            panic!("a file and a function: {row:?}")
+            panic!("expected a file and a function: {row:?}")
         };
         let code = read(&format!("src/consensus/{file}"));
         let start = code.find(&format!("fn {function}("));
@@ -170,7 +172,7 @@ fn restrictions_are_rules() {
     }
 }
 
-/// The ids at the heads of test names (`b01_…`), as documents write them (`B1`).
+/// Collects the scenario IDs that prefix test names (`b01_…`), in their documented form (`B1`).
 fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
     for entry in fs::read_dir(dir).expect("a source folder can be listed") {
         let path = entry.expect("a source folder can be listed").path();
@@ -214,21 +216,21 @@ fn every_fault_of_the_list_is_tested_and_every_tested_one_listed() {
     assert_eq!(tested, listed);
 }
 
-/// `QUARRY_WRITE_RPC=1` writes the file anew.
+/// Set `QUARRY_WRITE_RPC=1` to regenerate `docs/rpc.md`.
 #[test]
 fn the_reference_of_the_rpc_is_its_table() {
     let made = quarry::rpc::reference();
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
-    let hint = "QUARRY_WRITE_RPC=1 cargo test --release --test documents writes it anew";
+    let hint = "regenerate it with QUARRY_WRITE_RPC=1 cargo test --release --test documents";
     assert!(
         read("docs/rpc.md") == made,
-        "docs/rpc.md is not in step: {hint}"
+        "docs/rpc.md is out of date: {hint}"
     );
 }
 
-/// Each method says what it answers in the notation that the schemas are made from.
+/// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
 #[test]
 fn the_rpc_describes_every_result() {
     let document = quarry::rpc::openrpc();
@@ -238,7 +240,7 @@ fn the_rpc_describes_every_result() {
         let schema = method["result"]["schema"].as_object().expect("a schema");
         assert!(
             !schema.is_empty(),
-            "src/rpc/shape.rs cannot read the result of {}",
+            "cannot parse the result description of {}",
             method["name"]
         );
     }

@@ -1,4 +1,5 @@
-//! Writes the seeds that are not in the tree yet: `cargo run --release --example seeds`. To make all anew, remove them first.
+//! Writes any missing fuzz seeds: `cargo run --release --example seeds`. Existing seeds are kept;
+//! delete them first to regenerate them.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! The target `block_acceptance`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::block_acceptance`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::block_acceptance::run(data));

@@ -1,4 +1,4 @@
-//! The target `chain_operations`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::chain_operations`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::chain_operations::run(data));

@@ -1,4 +1,4 @@
-//! The target `header_chain`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::header_chain`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::header_chain::run(data));

@@ -1,4 +1,4 @@
-//! The target `spec_file`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::spec_file`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::spec_file::run(data));

@@ -1,4 +1,4 @@
-//! The target `text_forms`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::text_forms`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::text_forms::run(data));

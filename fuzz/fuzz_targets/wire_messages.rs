@@ -1,4 +1,4 @@
-//! The target `wire_messages`: see the module of that name.
+//! libFuzzer entry point for `quarry_fuzz::wire_messages`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quarry_fuzz::wire_messages::run(data));

@@ -1,7 +1,9 @@
-//! One block on the base: the engine's verdict is that of the rules written a second time.
+//! Submits one block on top of the base chain and compares the chain engine's validation result
+//! with the reference model's.
 //!
-//! The input is a byte of switches and a block. What the switches do not leave alone is made right, so that the work does not
-//! hide what comes after it: parent, bits, references to coins, signatures, root and nonce.
+//! The input is a flags byte followed by a serialized block. Unless a flag says to keep a field,
+//! the harness fixes it up (parent, bits, time, merkle root, nonce), so that the proof-of-work
+//! check does not mask the later checks. It also resolves placeholder outpoints and signs inputs.
 
 use quarry::chain::PreparedBlock;
 use quarry::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
@@ -9,20 +11,21 @@ use quarry::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
 use crate::model::{Bench, Verdict};
 use crate::node;
 
-/// Switches: what is left as it came.
+/// The `KEEP_*` flags leave the named header field as the fuzzer supplied it.
 const KEEP_ROOT: u8 = 1;
 const KEEP_PARENT: u8 = 2;
 const KEEP_BITS: u8 = 4;
 const KEEP_TIME: u8 = 8;
 const KEEP_NONCE: u8 = 16;
-/// The header comes before the block.
+/// Submit the header before the block.
 const HEADER_FIRST: u8 = 32;
-/// The block comes as bytes that were decoded and checked beforehand, as in an import.
+/// Submit the block as a `PreparedBlock` (decoded and pre-checked), as a block import does.
 const PREPARED: u8 = 64;
 
-/// A txid that begins so refers to an earlier transaction of the block by its last byte.
+/// Txid prefix of a placeholder outpoint. The last byte indexes an earlier transaction of the
+/// block.
 const IN_BLOCK: [u8; 31] = [0xfe; 31];
-/// A txid that begins so refers to the coinbase of a base block by its last byte.
+/// Txid prefix of a placeholder outpoint. The last byte selects the coinbase of a base-chain block.
 const IN_BASE: [u8; 31] = [0xfd; 31];
 
 /// Runs one input.
@@ -53,7 +56,8 @@ pub fn run(data: &[u8]) {
             node::solve(&mut block.header);
         }
         if node.reader().header_info(&block.hash()).is_some() {
-            // Possible where the nonce is kept: an earlier input brought the same block, which the model does not know.
+            // With `KEEP_NONCE`, an earlier input may have submitted this block. The engine then
+            // knows it and the model does not.
             return;
         }
         let handle = node.handle();
@@ -62,7 +66,7 @@ pub fn run(data: &[u8]) {
             let ours = Verdict::of(handle.submit_headers_blocking(vec![block.header]));
             let expected = model.submit_header(&block.header).err();
             assert_eq!(ours, expected.unwrap_or(Verdict::Done), "the header");
-            assert_eq!(checked, ours, "relaying and taking disagree on a header");
+            assert_eq!(checked, ours, "check_header and submit_headers disagree");
         }
         for turn in ["first", "second"] {
             let answer = if keeps(PREPARED) {
@@ -77,13 +81,13 @@ pub fn run(data: &[u8]) {
             };
             let ours = Verdict::of_block(answer);
             let expected = model.submit(&block);
-            assert_eq!(ours, expected, "the {turn} time: {block:?}");
+            assert_eq!(ours, expected, "{turn} submission: {block:?}");
         }
         model.compare(node);
     });
 }
 
-/// Replaces references by the ids that they mean, and signs inputs whose script is empty and whose owner is known.
+/// Resolves placeholder txids, and signs inputs that have an empty scriptSig and a known key.
 fn complete(block: &mut Block) {
     let base = node::base_blocks(&node::spec());
     let mut made: Vec<(OutPoint, Option<PubkeyHash>)> = Vec::new();
@@ -139,7 +143,7 @@ fn reference(kind: [u8; 31], number: u8, vout: u32) -> OutPoint {
     }
 }
 
-/// Valid blocks, and blocks that break one rule each.
+/// Returns valid blocks, and blocks that each violate one consensus rule.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     use node::{coinbase, output, payment};
     let spec = node::spec();

@@ -1,4 +1,5 @@
-//! Block files. The first byte of the input chooses the size of each read, the rest is the file.
+//! Fuzzes the block file reader. The first input byte sets the read buffer size; the rest is the
+//! file.
 
 use std::io::BufReader;
 
@@ -8,7 +9,7 @@ use quarry::primitives::{Block, Encode};
 
 use crate::memory::bounded;
 
-/// The longest block of the network.
+/// Maximum block size passed to the reader, in bytes.
 const LONGEST: u32 = 100_000;
 
 /// Runs one input.
@@ -17,7 +18,8 @@ pub fn run(data: &[u8]) {
         return;
     };
     let magic = ChainSpec::regtest().magic();
-    // A record's length is believed up to the longest block, so that much is taken for it, whatever the file has.
+    // The reader allocates a record's declared length, up to the maximum block size, however short
+    // the file is.
     let (blocks, error) = bounded("file", file.len(), 32, u64::from(LONGEST) + 4096, || {
         read(BlockFileReader::new(file, magic, LONGEST))
     });
@@ -27,11 +29,11 @@ pub fn run(data: &[u8]) {
     }
     assert!(
         file.starts_with(&again),
-        "a record came out otherwise than it went in"
+        "records do not round-trip"
     );
     let rest = &file[again.len()..];
     match &error {
-        None => assert!(rest.iter().all(|byte| *byte == 0), "bytes were passed over"),
+        None => assert!(rest.iter().all(|byte| *byte == 0), "non-zero trailing bytes were skipped"),
         Some(_) => assert!(!rest.is_empty()),
     }
     let small = BufReader::with_capacity(usize::from(*cut) + 1, file);
@@ -40,7 +42,7 @@ pub fn run(data: &[u8]) {
     assert_eq!(
         same_error.map(|error| error.to_string()),
         error.map(|error| error.to_string()),
-        "the error depends on how the file is read"
+        "the error depends on the read buffer size"
     );
 }
 
@@ -57,7 +59,7 @@ fn read<R: std::io::BufRead>(
     }
 }
 
-/// Whole files, and files that end badly.
+/// Returns well-formed, truncated and corrupt block files.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let magic = ChainSpec::regtest().magic();
     let record = |block: &Block| {

@@ -1,4 +1,5 @@
-//! Sequences of blocks, headers, marks and restarts: after each the engine is where the naive model is.
+//! Runs random sequences of block and header submissions, `invalidateblock`, `reconsiderblock` and
+//! restarts. After each operation the chain engine's state must equal the reference model's.
 
 use arbitrary::Unstructured;
 use quarry::chain::PreparedBlock;
@@ -8,9 +9,9 @@ use quarry::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid}
 use crate::model::{Bench, Model, Verdict};
 use crate::node::{self, Node};
 
-/// Commands of one input.
+/// Maximum number of operations per input.
 const MOST_OPERATIONS: usize = 24;
-/// Restarts of one input: each takes as long as many blocks.
+/// Maximum number of restarts per input. A restart costs as much time as many blocks.
 const MOST_RESTARTS: usize = 1;
 
 /// Runs one input.
@@ -43,7 +44,7 @@ pub fn run(data: &[u8]) {
 struct Sequence<'a> {
     node: &'a mut Node,
     model: &'a mut Model,
-    /// Every block that was made, submitted or not.
+    /// Every block generated so far, whether or not its body was submitted.
     blocks: Vec<Block>,
     restarts: usize,
 }
@@ -110,7 +111,8 @@ impl Sequence<'_> {
         self.blocks.push(block.clone());
     }
 
-    /// Several blocks under way at once, as in an import: the outcome is that of one after the other.
+    /// Queues several blocks at once, as an import does. The results must equal those of submitting
+    /// the blocks one by one.
     fn burst(&mut self, input: &mut Unstructured<'_>, count: u8) -> arbitrary::Result<()> {
         let mut expected = Vec::new();
         for _ in 0..count {
@@ -155,14 +157,15 @@ impl Sequence<'_> {
         Ok(self.blocks.iter().rev().nth(back % count).cloned())
     }
 
-    /// A block that may be marked: none of the base.
+    /// Picks a block to invalidate or reconsider. Base-chain blocks are never picked.
     fn choose_marked(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Option<usize>> {
         let back = usize::from(input.arbitrary::<u8>()?);
         let count = self.model.len() - self.model.base();
         Ok((count > 0).then(|| self.model.len() - 1 - back % count))
     }
 
-    /// A block on the tip (0) or on any other, counted from the newest; with payments; perhaps with one fault.
+    /// Builds a block with up to three transactions and possibly one defect. Parent byte 0 selects
+    /// the tip; other values count back from the newest known block.
     fn make(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Block> {
         let parent = match usize::from(input.arbitrary::<u8>()?) {
             0 => self.model.tip(),
@@ -184,7 +187,7 @@ impl Sequence<'_> {
         let units = spec.subsidy_at(height).units();
         let to = u8::try_from(salt % u32::from(node::KEYS)).expect("small") + 1;
         let coinbase = node::coinbase(height, to, units, salt);
-        // The median of eleven rises with every block, and so does this.
+        // Offset from the median time past, so the timestamp is valid and rises along the chain.
         let time = self.model.median_time(parent) + 300;
         let all = [vec![coinbase], payments].concat();
         let mut block = node::block(&spec, self.model.hash(parent), time, all);
@@ -192,7 +195,8 @@ impl Sequence<'_> {
         block
     }
 
-    /// A payment of one or two coins: of those at the tip, of an earlier payment of the block, or of any block ever made.
+    /// Builds a transaction that spends one or two outputs of the base chain, of any generated
+    /// block, or of an earlier transaction in the same block.
     fn pay(
         &self,
         input: &mut Unstructured<'_>,
@@ -253,7 +257,7 @@ impl Sequence<'_> {
     }
 }
 
-/// Makes one thing of a block wrong; most bytes leave it as it is.
+/// Introduces the defect that `how` selects. Most values leave the block unchanged.
 fn spoil(block: &mut Block, how: u8) {
     let header = &mut block.header;
     match how {
@@ -262,12 +266,13 @@ fn spoil(block: &mut Block, how: u8) {
         3 => block.transactions[0].outputs[0].script_pubkey = vec![0x51].into(),
         4 => block.transactions[0].inputs[0].script_sig = vec![0; 3].into(),
         5 => {
-            // A body that the header does not commit to, then the honest one may come.
+            // The body no longer matches the header's merkle root. The genuine body may still
+            // follow.
             block.transactions[0].lock_time = 7;
             return;
         }
         6 => {
-            // A tail that repeats keeps the root.
+            // Duplicating the last transaction can preserve the merkle root (CVE-2012-2459).
             let last = block.transactions[block.transactions.len() - 1].clone();
             block.transactions.push(last);
             return;
@@ -298,9 +303,10 @@ fn spoil(block: &mut Block, how: u8) {
     node::finish(block);
 }
 
-/// Stories: growth, forks, marks, bodies that come late, restarts, each fault.
+/// Returns scenarios for chain growth, forks, invalidation, late block bodies, restarts and each
+/// block defect.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    // A block: kind 0, parent, number of payments, four bytes each, fault.
+    // Block encoding: opcode 0, parent, transaction count, four bytes per transaction, defect.
     let plain = |parent: u8| vec![0, parent, 0, 0];
     let paying = |parent: u8, payment: [u8; 4]| [&[0, parent, 1][..], &payment, &[0]].concat();
     let mut seeds = vec![

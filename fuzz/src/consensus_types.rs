@@ -1,4 +1,5 @@
-//! Every type with a consensus encoding: the first byte of the input chooses the type, the rest is decoded.
+//! Fuzzes every consensus-encoded type against rust-bitcoin. The first input byte selects the type;
+//! the rest is decoded.
 
 use std::fmt::Debug;
 
@@ -13,8 +14,9 @@ use quarry::primitives::{
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of input. A list reserves room for as many items as the rest of the input could hold: 64 bytes
-/// for a transaction, which takes 10 in the input, and within it 32 for an output, which takes 9.
+/// Allowed heap bytes per input byte. A vector preallocates as many items as the remaining input
+/// could hold: 64 bytes per transaction (at least 10 serialized) plus 32 per output (at least 9
+/// serialized).
 const FACTOR: u64 = 16;
 
 /// Runs one input.
@@ -43,7 +45,7 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// Decodes with both; what decodes must encode to the same bytes.
+/// Decodes with Quarry and rust-bitcoin. Both must agree, and a decoded value must round-trip.
 fn same<Ours: Decode + Encode + Debug, Theirs: Decodable>(bytes: &[u8]) -> Option<(Ours, Theirs)> {
     let ours = bounded("decode", bytes.len(), FACTOR, 256, || {
         Ours::from_bytes(bytes)
@@ -58,9 +60,10 @@ fn same<Ours: Decode + Encode + Debug, Theirs: Decodable>(bytes: &[u8]) -> Optio
         }
         (Err(_), Err(_)) => None,
         (Ok(ours), Err(theirs)) => panic!("we decode {ours:?}, rust-bitcoin says {theirs}"),
-        // Witnesses and empty input lists are not part of this chain, and rust-bitcoin reads the second as the first.
+        // Quarry supports neither witnesses nor empty input lists. rust-bitcoin reads an empty
+        // input list as the segwit marker.
         (Err(DecodeError::WitnessMarker), Ok(_)) => None,
-        (Err(ours), Ok(_)) => panic!("rust-bitcoin decodes what we refuse: {ours}"),
+        (Err(ours), Ok(_)) => panic!("rust-bitcoin decodes bytes that Quarry rejects: {ours}"),
     }
 }
 
@@ -70,7 +73,7 @@ fn transaction(bytes: &[u8]) {
     };
     assert_eq!(ours.txid().to_string(), theirs.compute_txid().to_string());
     assert_eq!(ours.is_coinbase(), theirs.is_coinbase());
-    // A signature hash takes the whole transaction: some inputs are enough.
+    // Each legacy sighash covers the whole transaction, so check only the first few inputs.
     let cache = SighashCache::new(&ours);
     let reference = bitcoin::sighash::SighashCache::new(&theirs);
     for index in 0..ours.inputs.len().min(3) {
@@ -93,9 +96,9 @@ fn block(bytes: &[u8]) {
     };
     assert_eq!(ours.hash().to_string(), theirs.block_hash().to_string());
     let (again, txids) = Block::from_bytes_hashed(bytes).expect("the same bytes");
-    assert_eq!(again, ours, "hashing on the way changes the block");
+    assert_eq!(again, ours, "from_bytes_hashed and from_bytes disagree");
     let expected: Vec<Txid> = ours.transactions.iter().map(Transaction::txid).collect();
-    assert_eq!(txids, expected, "the ids hashed on the way");
+    assert_eq!(txids, expected, "txids computed during decoding");
     let (root, _) = ours.compute_merkle_root();
     match theirs.compute_merkle_root() {
         Some(expected) => assert_eq!(root.to_string(), expected.to_string()),
@@ -124,7 +127,8 @@ fn compact_size(bytes: &[u8]) {
     }
 }
 
-/// rust-bitcoin gives a target of 1 all the work there is; 2^256 / (1 + 1), as Bitcoin Core computes it (`GetBlockProof`), is 2^255.
+/// Compares the work of a target with rust-bitcoin's. For target 1, rust-bitcoin returns 2^256 - 1,
+/// while Quarry follows Bitcoin Core's `GetBlockProof`: 2^256 / (1 + 1) = 2^255.
 fn same_work(ours: Target, theirs: bitcoin::Target) {
     let mut expected = theirs.to_work().to_be_bytes();
     if theirs == bitcoin::Target::from_be_bytes(ONE) {
@@ -134,14 +138,14 @@ fn same_work(ours: Target, theirs: bitcoin::Target) {
     assert_eq!(ours.work().to_be_bytes(), expected);
 }
 
-/// 1 as a target.
+/// The target 1, big-endian.
 const ONE: [u8; 32] = {
     let mut bytes = [0; 32];
     bytes[31] = 1;
     bytes
 };
 
-/// Targets: compact form, work, scaling.
+/// Checks compact encoding, work and scaling of targets.
 fn target(bytes: &[u8]) {
     let Some((first, rest)) = bytes.split_first_chunk::<4>() else {
         return;
@@ -180,7 +184,8 @@ fn target(bytes: &[u8]) {
     }
 }
 
-/// Lists without a frame: what a claimed length may cost, and that all that is left is told.
+/// Checks that a forged vector length cannot cause a large allocation, and that decoding a vector
+/// consumes input.
 fn lists(bytes: &[u8]) {
     bounded("list of transactions", bytes.len(), FACTOR, 256, || {
         let mut reader = Reader::new(bytes);
@@ -196,12 +201,13 @@ fn lists(bytes: &[u8]) {
     });
 }
 
-/// Proofs that transactions are in a block: both find the same ones, or nothing.
+/// Checks that Quarry and rust-bitcoin extract the same txids from a merkle proof, or both reject
+/// it.
 fn proof(bytes: &[u8]) {
     let Some((ours, theirs)) = same::<MerkleProof, bitcoin::MerkleBlock>(bytes) else {
         return;
     };
-    // Blocks of other networks may have more transactions than Bitcoin's.
+    // A custom chain may allow more transactions per block than Bitcoin's limit.
     if ours.count > 16_666 {
         return;
     }
@@ -214,7 +220,7 @@ fn proof(bytes: &[u8]) {
     assert_eq!(found, expected);
 }
 
-/// One of each type, the built-in first blocks among them.
+/// Returns a sample of each type, including the built-in genesis blocks.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut seeds = Vec::new();
     let mut add = |name: &str, choice: u8, bytes: Vec<u8>| {

@@ -1,4 +1,5 @@
-//! Headers on a network that retargets: the engine's tree against the rules written a second time.
+//! Fuzzes header validation on a chain with difficulty adjustment. Compares the engine's block
+//! index with an independent implementation of the header rules.
 
 use arbitrary::Unstructured;
 use bitcoin::consensus::serialize;
@@ -8,9 +9,9 @@ use quarry::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot};
 use crate::model::Verdict;
 use crate::node::{self, NOW, Node};
 
-/// Headers of one input.
+/// Maximum number of headers per input.
 const MOST_HEADERS: usize = 32;
-/// Headers that an engine may collect before a new one takes its place.
+/// Block index size at which the reused engine is replaced by a fresh one.
 const MOST_KNOWN: usize = 4_000;
 const SPACING: u32 = 10;
 const HALF_LIFE: u32 = 60;
@@ -32,7 +33,7 @@ fn spec() -> ChainSpec {
     }
 }
 
-/// A header that was taken.
+/// An accepted header.
 struct Known {
     header: BlockHeader,
     hash: BlockHash,
@@ -59,7 +60,7 @@ pub fn run(data: &[u8]) {
             Some(_) | None => Node::new(spec()),
         };
         let mut tree = Tree::new();
-        // Nothing to tell where the bytes end: they then read as zeros.
+        // `Unstructured` yields zeros once the input is exhausted.
         tree.grow(&node, &mut Unstructured::new(data))
             .expect("reading cannot fail");
         *slot = Some(node);
@@ -85,7 +86,7 @@ impl Tree {
         }
     }
 
-    /// Submits headers one by one or in batches; a batch ends at the first that is wrong.
+    /// Submits headers singly or in batches. A batch stops at its first invalid header.
     fn grow(&mut self, node: &Node, input: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         let mut batch = Vec::new();
         for _ in 0..MOST_HEADERS {
@@ -132,14 +133,15 @@ impl Tree {
         assert_eq!(Verdict::of(answer), expected);
     }
 
-    /// What the tree says of every header, and that none of them is better than its best.
+    /// Checks the block index entry of each accepted header, and that no header has more work than
+    /// the best header.
     fn compare(&self, node: &Node) {
         let reader = node.reader();
         let best = reader.best_header();
         for (at, known) in self.known.iter().enumerate() {
             let info = reader
                 .header_info(&known.hash)
-                .expect("the header was taken");
+                .expect("the header was accepted");
             assert_eq!(info.height, known.height);
             assert_eq!(
                 info.chainwork.to_be_bytes(),
@@ -149,7 +151,7 @@ impl Tree {
             assert_eq!(info.median_time_past, self.median_time(at));
             assert!(!info.is_invalid && info.chainwork <= best.chainwork);
         }
-        assert_eq!(reader.tip().height, 0, "no body came");
+        assert_eq!(reader.tip().height, 0, "no block body was submitted");
     }
 
     fn chain(&self, at: usize) -> impl Iterator<Item = &Known> {
@@ -171,8 +173,9 @@ impl Tree {
         times[times.len() / 2]
     }
 
-    /// The bits that a child of `at` with a time must have, and its base, by the product's function on contexts made here; and
-    /// whether that function is near what floating-point numbers say.
+    /// Returns the required bits and the base target for a child of `at` with timestamp `time`.
+    /// Calls Quarry's `required_bits` with an independently built context, and checks the result
+    /// against a floating-point computation.
     fn required(&self, at: usize, time: u32) -> (CompactTarget, CompactTarget) {
         let parent = &self.known[at];
         let before = (at != 0).then(|| self.known[parent.parent].latest);
@@ -202,7 +205,7 @@ impl Tree {
         (required.bits, required.base)
     }
 
-    /// The verdict on a header; what becomes of it, if it is new.
+    /// Validates a header. Returns its index entry if it is new, or `None` if it is already known.
     fn judge(&self, header: &BlockHeader) -> Result<Option<Known>, Verdict> {
         let hash = header.hash();
         if self.known.iter().any(|known| known.hash == hash) {
@@ -241,7 +244,8 @@ impl Tree {
         }))
     }
 
-    /// A child of `parent`; time in steps of 3 seconds from the median, perhaps with one fault.
+    /// Builds a child of `parent` with at most one defect. `steps` sets the timestamp: in 3 s steps
+    /// after the chain's latest time, in seconds after the median time past, or at the drift limit.
     fn header(&self, parent: usize, steps: u8, fault: u8) -> BlockHeader {
         let mut header = BlockHeader {
             version: BLOCK_VERSION,
@@ -282,7 +286,7 @@ fn target(bits: CompactTarget) -> bitcoin::Target {
     bitcoin::Target::from_compact(bitcoin::CompactTarget::from_consensus(bits.0))
 }
 
-/// The hash as the number that the target limits.
+/// Returns the header's hash as a 256-bit number, for comparison with a target.
 fn hash_of(header: &BlockHeader) -> bitcoin::Target {
     bitcoin::Target::from_le_bytes(header.hash().to_bytes())
 }
@@ -298,7 +302,7 @@ fn as_f64(bits: CompactTarget) -> f64 {
     f64::from(bits.0 & 0x007f_ffff) * 256_f64.powi(exponent - 3)
 }
 
-/// Chains that are on time, early, late, overdue; forks, batches, and each fault.
+/// Returns chains with on-time, early, late and overdue blocks, forks, batches and each defect.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut seeds: Vec<(String, Vec<u8>)> = [
         ("on-time", [0, 3, 0, 0]),

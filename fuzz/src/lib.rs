@@ -1,22 +1,23 @@
-//! What the fuzz targets do, one module a target; the programs in `fuzz_targets` only hand it to libFuzzer.
+//! The fuzz harnesses, one module per target. The binaries in `fuzz_targets` only pass libFuzzer's
+//! input to them.
 //!
-//! Every target is a function of bytes that panics where a law of the product does not hold. None keeps anything that decides
-//! an outcome from one call to the next, so what was found is found again from its bytes alone.
+//! Each harness is a function of bytes that panics if an invariant is violated. No state that
+//! affects the result carries over between calls, so a failure reproduces from its input alone.
 //!
-//! | target | what it holds to |
+//! | target | invariants |
 //! |---|---|
-//! | `consensus_types` | encoding is the inverse of decoding; memory; rust-bitcoin decodes and hashes alike |
-//! | `wire_messages` | the same for what peers send, under the limits |
-//! | `text_forms` | addresses, amounts, hashes, keys, input scripts, parameters of a command line |
-//! | `spec_file` | a spec that is taken is within all ranges and is written as it was read |
-//! | `stratum_line` | a line of an external miner is a request or refused, at bounded memory |
-//! | `stratum_session` | a connection of one: no share counts twice, no block is lost, every line is right |
-//! | `wallet_file` | a wallet file is refused, or opened the same every time, at bounded cost |
-//! | `mempool_file` | a file of waiting transactions is read as far as it is whole, and written again as it was |
-//! | `block_file` | records come out as they went in, however the file is cut into reads |
-//! | `header_chain` | headers: the tree of the engine against rules written a second time |
-//! | `block_acceptance` | one block: the engine's verdict against rules written a second time |
-//! | `chain_operations` | sequences of blocks, marks and restarts against a naive model |
+//! | `consensus_types` | round trip; bounded memory; same decoding and hashes as rust-bitcoin |
+//! | `wire_messages` | P2P messages round-trip and respect the size limits |
+//! | `text_forms` | addresses, amounts, hashes, keys, scriptSigs and CLI parameters parse correctly |
+//! | `spec_file` | an accepted chain spec is within all ranges and round-trips |
+//! | `stratum_line` | a Stratum line is parsed or rejected in bounded memory |
+//! | `stratum_session` | no share counts twice, no block is lost, every response is well-formed |
+//! | `wallet_file` | a wallet file is rejected or opens deterministically, at bounded cost |
+//! | `mempool_file` | the intact prefix of `mempool.dat` loads and round-trips |
+//! | `block_file` | records round-trip for any read buffer size |
+//! | `header_chain` | the block index matches an independent implementation of the header rules |
+//! | `block_acceptance` | a block's validation result matches an independent implementation |
+//! | `chain_operations` | submissions, invalidations and restarts match a reference model |
 
 #![forbid(unsafe_code)]
 
@@ -37,13 +38,13 @@ pub mod text_forms;
 pub mod wallet_file;
 pub mod wire_messages;
 
-/// A target: its name, what it does with one input, and the seeds it starts from.
+/// A fuzz target and its seed generator.
 pub struct Target {
-    /// The name of its program and of its folder of seeds.
+    /// Name of the target's binary and of its seed directory.
     pub name: &'static str,
     /// Runs one input.
     pub run: fn(&[u8]),
-    /// Makes the seeds, each with its file name; they differ only where the product's formats do.
+    /// Generates `(file name, bytes)` seeds. They change only if Quarry's formats change.
     pub seeds: fn() -> Vec<(String, Vec<u8>)>,
 }
 

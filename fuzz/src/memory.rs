@@ -1,8 +1,8 @@
-//! How much memory a call takes, measured by an allocator that counts.
+//! Peak heap usage checks, using a counting allocator.
 
-/// Runs `call` and fails where it held more than `factor` bytes for each byte of input, above `fixed`, at any one time.
+/// Runs `call` and panics if its peak heap usage exceeds `fixed + factor * input` bytes.
 ///
-/// Only the calling thread is counted.
+/// Only allocations of the calling thread are counted.
 pub fn bounded<T>(
     what: &str,
     input: usize,
@@ -15,7 +15,7 @@ pub fn bounded<T>(
     let allowed = fixed + factor * u64::try_from(input).expect("a length fits in 64 bits");
     assert!(
         used <= allowed,
-        "{what}: {used} bytes of memory for {input} bytes of input, {allowed} are allowed"
+        "{what}: allocated {used} bytes for {input} bytes of input (limit {allowed})"
     );
-    result.expect("the call was made")
+    result.expect("the closure ran")
 }

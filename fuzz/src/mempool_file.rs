@@ -1,16 +1,16 @@
-//! The file of waiting transactions, `mempool.dat`. The first byte of the input says whether the checksums of its records are put right,
-//! so that what is behind them is reached; the rest is the file.
+//! Fuzzes the `mempool.dat` loader. The first input byte selects whether record checksums are
+//! recomputed, so that the code behind the checksum test is reached. The rest is the file.
 
 use quarry::mempool::{Saved, read_saved, write_saved};
 use quarry::primitives::sha256d;
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of a file: a transaction of many short outputs takes the most.
+/// Allowed heap bytes per file byte. The worst case is a transaction with many short outputs.
 const FACTOR: u64 = 32;
-/// The longest transaction, whose length is believed, and some more.
+/// The loader allocates a record's declared length, up to the maximum transaction size; plus slack.
 const FIXED: u64 = 4_000_000 + (64 << 10);
-/// Bytes of the file's head, of a record before the transaction, and of the checksum behind it.
+/// Sizes in bytes of the file header, a record's header, and a record's trailing checksum.
 const HEAD: usize = 16;
 const RECORD_HEAD: usize = 21;
 const CHECKSUM: usize = 4;
@@ -24,7 +24,7 @@ pub fn run(data: &[u8]) {
     if choice % 2 == 1 {
         put_checksums_right(&mut file);
     }
-    let read = |mut file: &[u8]| read_saved(&mut file).expect("memory has no failures but its end");
+    let read = |mut file: &[u8]| read_saved(&mut file).expect("reading from a slice cannot fail");
     let (saved, damage) = bounded("file", file.len(), FACTOR, FIXED, || read(&file));
     let mut again = Vec::new();
     write_saved(&mut again, saved.iter()).expect("memory takes every byte");
@@ -33,14 +33,14 @@ pub fn run(data: &[u8]) {
     }
     assert!(
         file.starts_with(&again),
-        "a record came out otherwise than it went in"
+        "records do not round-trip"
     );
-    // What is whole is everything, or what follows is damaged.
+    // Corruption is reported exactly when bytes remain after the intact records.
     assert_eq!(damage.is_none(), file.len() == again.len());
     assert_eq!(read(&again), (saved, None));
 }
 
-/// Gives each record, as far as their lengths lead, the checksum of its bytes.
+/// Recomputes the checksum of each record that the length fields lead to.
 fn put_checksums_right(file: &mut [u8]) {
     let mut at = HEAD;
     while let Some(length) = file.get(at..).and_then(<[u8]>::first_chunk) {
@@ -61,7 +61,7 @@ fn put_checksums_right(file: &mut [u8]) {
     }
 }
 
-/// Whole files, and files with one fault each, their checksums right and wrong.
+/// Returns valid files and files with one defect each, with and without recomputed checksums.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let blocks = crate::node::sample_blocks();
     let transactions = blocks.iter().flat_map(|block| &block.transactions);

@@ -1,4 +1,5 @@
-//! A naive model of the engine: every block in one list, the coins folded anew for each, the best chain found by looking at all.
+//! A naive reference model of the chain engine. It keeps all blocks in one list, derives a separate
+//! UTXO set for each block, and finds the best chain by exhaustive search.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
@@ -12,7 +13,7 @@ use quarry::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
 use crate::node::{KEYS, NOW, Node, base_blocks, key_hash};
 use crate::rules::{self, Coins, Refusal};
 
-/// What becomes of a block or a command.
+/// Result of submitting a block or header, or of invalidating or reconsidering a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     NewTip,
@@ -29,7 +30,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The engine's verdict on a block.
+    /// Converts the engine's result of a block submission.
     pub fn of_block(answer: Result<BlockAccepted, SubmitError>) -> Self {
         match answer {
             Ok(BlockAccepted::NewTip { .. }) => Self::NewTip,
@@ -39,7 +40,7 @@ impl Verdict {
         }
     }
 
-    /// The engine's verdict on anything else.
+    /// Converts the engine's result of any other operation.
     pub fn of<T>(answer: Result<T, SubmitError>) -> Self {
         match answer {
             Ok(_) => Self::Done,
@@ -69,17 +70,18 @@ struct Entry {
     children: Vec<usize>,
     height: u32,
     body: Option<Rc<bitcoin::Block>>,
-    /// It broke a rule, or somebody asked to treat it so.
+    /// Set if the block violated a consensus rule or was invalidated manually.
     is_invalid: bool,
-    /// When its whole chain of bodies was there; none before.
+    /// Sequence number, assigned once the block and all its ancestors have bodies. Breaks ties
+    /// between chains of equal work.
     received: Option<u32>,
-    /// The place of its body among those that came since the engine was opened.
+    /// Arrival order of the block's body since the engine was last opened.
     arrival: u32,
-    /// The coins after it, or the rule that it breaks when connected; none until somebody asks.
+    /// The UTXO set after this block, or the rule that connecting it violates. Computed lazily.
     after: Option<Result<Rc<Coins>, &'static str>>,
 }
 
-/// The model. Its first entry is the first block, the next are the base.
+/// The reference model. Entry 0 is the genesis block, followed by the base chain.
 #[derive(Clone)]
 pub struct Model {
     spec: ChainSpec,
@@ -92,7 +94,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// The first block and the base.
+    /// Creates a model that holds the genesis block and the base chain.
     pub fn new(spec: &ChainSpec) -> Self {
         let genesis = spec.genesis_block();
         let hash = genesis.hash();
@@ -108,7 +110,7 @@ impl Model {
                 is_invalid: false,
                 received: Some(0),
                 arrival: 0,
-                // Bitcoin's first output is no P2PKH, so it is no coin.
+                // Bitcoin's genesis output is not P2PKH, so it does not enter the UTXO set.
                 after: Some(Ok(Rc::default())),
             }],
             places: HashMap::from([(hash, 0)]),
@@ -124,18 +126,18 @@ impl Model {
         model
     }
 
-    /// How many blocks are known.
+    /// Returns the number of known blocks.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// How many of them are the first block and the base. Marks leave them alone: a mark that is taken back would bring the
-    /// branches of earlier inputs back with it.
+    /// Returns the number of base-chain blocks, including genesis. They are never invalidated,
+    /// because reconsidering one would also revive the branches of earlier fuzz inputs.
     pub const fn base(&self) -> usize {
         self.base
     }
 
-    /// The place of the tip.
+    /// Returns the entry index of the tip.
     pub const fn tip(&self) -> usize {
         self.tip
     }
@@ -148,7 +150,7 @@ impl Model {
         self.entries[at].height
     }
 
-    /// Blocks after the base that build on it or on what is below.
+    /// Returns the blocks outside the base chain whose parent is in it.
     pub fn on_base(&self) -> Vec<BlockHash> {
         let after = self.entries[self.base..].iter();
         after
@@ -157,7 +159,7 @@ impl Model {
             .collect()
     }
 
-    /// The chain from the first block to `at`.
+    /// Returns the entry indexes from the genesis block to `at`.
     fn chain(&self, at: usize) -> Vec<usize> {
         let mut chain = vec![at];
         while let Some(last) = chain.last().copied().filter(|last| *last != 0) {
@@ -167,7 +169,7 @@ impl Model {
         chain
     }
 
-    /// The median time of a block and the ten before it.
+    /// Returns the median time past: the median timestamp of a block and its ten ancestors.
     pub fn median_time(&self, at: usize) -> u32 {
         let chain = self.chain(at);
         let mut times: Vec<u32> = chain
@@ -192,7 +194,7 @@ impl Model {
         }
     }
 
-    /// The coins after a block, if its whole chain obeys all rules.
+    /// Returns the UTXO set after a block, or the first rule that its chain violates.
     pub fn coins(&mut self, at: usize) -> Result<Rc<Coins>, &'static str> {
         if let Some(after) = &self.entries[at].after {
             return after.clone();
@@ -200,7 +202,7 @@ impl Model {
         let before = self.coins(self.entries[at].parent)?;
         let chain = self.chain(at);
         let entry = &self.entries[at];
-        let block = entry.body.clone().expect("only whole chains are folded");
+        let block = entry.body.clone().expect("only chains with all bodies are connected");
         let median = |height: u32| {
             let height = usize::try_from(height).expect("32 bits fit");
             self.median_time(chain[height])
@@ -210,7 +212,7 @@ impl Model {
         after
     }
 
-    /// Takes a header.
+    /// Validates and stores a header. Returns its entry index.
     pub fn submit_header(&mut self, header: &BlockHeader) -> Result<usize, Verdict> {
         let hash = header.hash();
         if let Some(at) = self.places.get(&hash) {
@@ -263,7 +265,7 @@ impl Model {
         Ok(at)
     }
 
-    /// Takes a block.
+    /// Validates and stores a block, then activates the best chain.
     pub fn submit(&mut self, block: &Block) -> Verdict {
         let known = self.places.get(&block.hash()).copied();
         if let Some(at) = known.filter(|at| self.entries[*at].body.is_some()) {
@@ -301,8 +303,8 @@ impl Model {
         }
     }
 
-    /// Counts the blocks as received whose whole chain is there now: `at` and what builds on it, height by height, and those
-    /// after one parent in the order in which their bodies came.
+    /// Assigns sequence numbers to `at` and those descendants whose ancestors now all have bodies.
+    /// Proceeds breadth-first, with siblings in the arrival order of their bodies.
     fn link(&mut self, at: usize) {
         let mut queue = VecDeque::from([at]);
         while let Some(at) = queue.pop_front() {
@@ -321,7 +323,7 @@ impl Model {
         }
     }
 
-    /// Goes over to the best chain. Returns the blocks that turned out invalid.
+    /// Activates the best valid chain. Returns the blocks that failed to connect.
     fn activate(&mut self) -> Vec<usize> {
         let mut rejected = Vec::new();
         loop {
@@ -334,7 +336,7 @@ impl Model {
                         Reverse(self.entries[*at].received),
                     )
                 })
-                .expect("the first block is always there");
+                .expect("the genesis block is always a candidate");
             let chain = self.chain(best);
             match chain.into_iter().find(|at| self.coins(*at).is_err()) {
                 Some(bad) => {
@@ -349,7 +351,7 @@ impl Model {
         }
     }
 
-    /// Treats a block as invalid.
+    /// Models `invalidateblock`.
     pub fn invalidate(&mut self, at: usize) -> Verdict {
         if at == 0 {
             return Verdict::UnknownBlock;
@@ -359,7 +361,7 @@ impl Model {
         Verdict::Done
     }
 
-    /// Takes that back, of a block and all below and above it.
+    /// Models `reconsiderblock`: clears the invalid flag of a block, its ancestors and descendants.
     pub fn reconsider(&mut self, at: usize) -> Verdict {
         let mut family = self.descendants(at);
         family.extend(self.chain(at).into_iter().rev());
@@ -390,7 +392,8 @@ impl Model {
         found
     }
 
-    /// The engine was opened again: it learns the headers in the order of their hashes, and forgets in which order bodies came.
+    /// Models a restart. The engine reloads headers in hash order and forgets the arrival order of
+    /// block bodies.
     pub fn restart(&mut self) {
         self.next_arrival = 0;
         for at in 0..self.entries.len() {
@@ -401,7 +404,7 @@ impl Model {
         }
     }
 
-    /// Compares everything that the engine says about its state.
+    /// Asserts that the engine's tip, active chain, UTXO set and address index match the model.
     pub fn compare(&mut self, node: &Node) {
         let reader = node.reader();
         let tip = reader.tip();
@@ -421,19 +424,19 @@ impl Model {
                 "height {height}"
             );
         }
-        let coins = self.coins(self.tip).expect("the tip obeys all rules");
+        let coins = self.coins(self.tip).expect("the active chain is valid");
         let stats = reader.coin_stats().expect("the disk answers");
         let total: u64 = coins.values().map(|coin| coin.value).sum();
         let count = u64::try_from(coins.len()).expect("a length fits");
         assert_eq!(
             (stats.tip, stats.coins, stats.total),
             (tip.hash, count, total),
-            "the stats"
+            "UTXO set statistics"
         );
         let created: u128 = (1..=tip.height)
             .map(|h| u128::from(self.spec.subsidy_at(h).units()))
             .sum();
-        assert!(u128::from(total) <= created, "more coins than were created");
+        assert!(u128::from(total) <= created, "the UTXO set holds more than the total subsidy");
         let outpoints: Vec<OutPoint> = coins.keys().map(ours).collect();
         let found = reader.coins(&outpoints).expect("the disk answers");
         for ((outpoint, expected), found) in coins.iter().zip(found) {
@@ -489,17 +492,18 @@ fn ours(outpoint: &bitcoin::OutPoint) -> OutPoint {
     }
 }
 
-/// An engine and a model of its base, used for many inputs: opening a database takes longer than most inputs.
+/// A chain engine and a model of its base chain. Reused across inputs, because opening a database
+/// takes longer than running most inputs.
 pub struct Bench {
     node: Node,
     base: Model,
 }
 
-/// Headers that an engine may collect before a new one takes its place: what is refused stays in its tree.
+/// Block index size at which the engine is replaced. Invalid blocks stay in the index.
 const MOST_HEADERS: usize = 300;
 
 impl Bench {
-    /// A new engine with the base.
+    /// Starts a fresh engine and submits the base chain.
     pub fn new() -> Self {
         let spec = crate::node::spec();
         let node = Node::new(spec.clone());
@@ -511,13 +515,14 @@ impl Bench {
         Self { node, base }
     }
 
-    /// Runs one input on an engine whose active chain is the base, and takes the engine back to it.
+    /// Runs one input on an engine whose active chain is the base chain, then rewinds the engine to
+    /// it.
     pub fn run(input: impl FnOnce(&mut Node, &mut Model)) {
         thread_local! {
             static BENCH: std::cell::RefCell<Option<Bench>> = const { std::cell::RefCell::new(None) };
         }
         BENCH.with_borrow_mut(|slot| {
-            // Taken out while it runs, so that no state survives a panic.
+            // Moved out of the slot during the run, so that no state survives a panic.
             let mut bench = match slot.take() {
                 Some(bench) if bench.node.reader().header_count() < MOST_HEADERS => bench,
                 Some(_) | None => Self::new(),

@@ -1,4 +1,5 @@
-//! A chain for the targets: a running engine on a network with trivial work and small limits, and blocks made to order.
+//! Fixtures for the fuzz targets: a chain engine with trivial proof of work and small limits, and
+//! builders for blocks and transactions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -13,15 +14,15 @@ use quarry::primitives::{
 };
 use tempfile::TempDir;
 
-/// The engine's clock: a day after the first block. It stands still, and blocks are so old that the engine takes them as it does
-/// while catching up.
+/// The engine's fixed clock: one day after the genesis block. The test blocks are old enough that
+/// the engine treats them as initial block download.
 pub const NOW: u32 = 1_296_688_602 + 86_400;
-/// Blocks on which everything else is built; the first of them are mature.
+/// Length of the base chain that all inputs build on. Its earliest coinbases are mature.
 pub const BASE: u32 = 5;
-/// How many keys there are; their numbers count from 1.
+/// Number of test keys. Keys are numbered from 1.
 pub const KEYS: u8 = 3;
 
-/// Regtest with limits that small inputs reach.
+/// Returns a regtest chain spec with limits low enough for small inputs to reach.
 pub fn spec() -> ChainSpec {
     ChainSpec {
         name: "fuzz".to_owned(),
@@ -33,7 +34,7 @@ pub fn spec() -> ChainSpec {
     }
 }
 
-/// A running engine in a temporary folder.
+/// A running chain engine in a temporary directory.
 pub struct Node {
     running: Option<(ChainHandle, ChainWriter)>,
     folder: TempDir,
@@ -41,7 +42,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens a new chain of the network.
+    /// Starts an engine with an empty database.
     pub fn new(spec: ChainSpec) -> Self {
         let folder = TempDir::new().expect("a temporary folder can be made");
         let mut node = Self {
@@ -64,61 +65,63 @@ impl Node {
 
     fn stop(&mut self) {
         if let Some((handle, writer)) = self.running.take() {
-            // It ends with its last handle. A command would need locals of this thread, which at its end may be gone.
+            // Dropping the last handle stops the engine. A stop command would need thread-locals,
+            // which may already be destroyed when this runs at thread exit.
             drop(handle);
-            writer.join().expect("the chain ends without an error");
+            writer.join().expect("the chain engine stops cleanly");
         }
     }
 
-    /// Stops the engine and opens its folder again.
+    /// Stops the engine and reopens its database.
     pub fn restart(&mut self) {
         self.stop();
         self.start();
     }
 
-    /// The engine.
+    /// Returns the handle for sending commands to the engine.
     pub fn handle(&self) -> &ChainHandle {
         &self
             .running
             .as_ref()
-            .expect("it runs until it is dropped")
+            .expect("the engine runs until the node is dropped")
             .0
     }
 
-    /// What it knows.
+    /// Returns the read-only view of the chain.
     pub fn reader(&self) -> &ChainReader {
         self.handle().reader()
     }
 }
 
 impl Drop for Node {
-    /// Waits for the engine: a database that still closes while the process exits finds RocksDB's globals destroyed, and aborts.
+    /// Waits for the engine to stop. A database that is still closing at process exit finds
+    /// RocksDB's globals destroyed, and aborts.
     fn drop(&mut self) {
-        // A second panic would abort, and hide what the first one says.
+        // A second panic would abort and hide the first panic's message.
         if !std::thread::panicking() {
             self.stop();
         }
     }
 }
 
-/// The secret key of a number from 1.
+/// Returns test key `number`, counted from 1.
 pub fn key(number: u8) -> SecretKey {
-    SecretKey::from_bytes(&[number; 32]).expect("small numbers are keys")
+    SecretKey::from_bytes(&[number; 32]).expect("a small repeated byte is a valid secret key")
 }
 
-/// What pays to it.
+/// Returns the public key hash of test key `number`.
 pub fn key_hash(number: u8) -> PubkeyHash {
     key(number).public_key().pubkey_hash()
 }
 
-/// The key that a hash belongs to.
+/// Returns the test key with this public key hash, if any.
 pub fn key_of(hash: &PubkeyHash) -> Option<SecretKey> {
     (1..=KEYS)
         .find(|number| key_hash(*number) == *hash)
         .map(key)
 }
 
-/// The push of a height that begins a coinbase, as rust-bitcoin writes it.
+/// Returns the BIP34 height push that starts a coinbase script, as rust-bitcoin encodes it.
 pub fn height_script(height: u32) -> Vec<u8> {
     Builder::new()
         .push_int(i64::from(height))
@@ -126,7 +129,7 @@ pub fn height_script(height: u32) -> Vec<u8> {
         .into_bytes()
 }
 
-/// A coinbase that takes `units` for a key; `salt` makes it unlike others.
+/// Builds a coinbase that pays `units` satoshis to test key `to`. `salt` makes its txid unique.
 pub fn coinbase(height: u32, to: u8, units: u64, salt: u32) -> Transaction {
     let mut script = height_script(height);
     script.push(4);
@@ -143,7 +146,7 @@ pub fn coinbase(height: u32, to: u8, units: u64, salt: u32) -> Transaction {
     }
 }
 
-/// An output to a key.
+/// Builds a P2PKH output to test key `to`.
 pub fn output(to: u8, units: u64) -> TxOut {
     TxOut {
         value: UncheckedAmount(units),
@@ -151,7 +154,7 @@ pub fn output(to: u8, units: u64) -> TxOut {
     }
 }
 
-/// An unsigned payment of coins.
+/// Builds an unsigned transaction that spends `coins`.
 pub fn payment(coins: &[OutPoint], outputs: Vec<TxOut>) -> Transaction {
     let inputs = coins.iter().map(|coin| TxIn {
         previous_output: *coin,
@@ -166,7 +169,7 @@ pub fn payment(coins: &[OutPoint], outputs: Vec<TxOut>) -> Transaction {
     }
 }
 
-/// Signs each input with the key of the coin it spends, given in the same order.
+/// Signs each input with the test key of the corresponding entry in `owners`.
 pub fn sign(tx: &mut Transaction, owners: &[PubkeyHash]) {
     for (index, owner) in owners.iter().enumerate() {
         if let Some(key) = key_of(owner) {
@@ -175,7 +178,7 @@ pub fn sign(tx: &mut Transaction, owners: &[PubkeyHash]) {
     }
 }
 
-/// A block with these transactions; its root and work are still missing.
+/// Builds a block without a merkle root or proof of work.
 pub fn block(
     spec: &ChainSpec,
     parent: BlockHash,
@@ -195,20 +198,20 @@ pub fn block(
     }
 }
 
-/// Another number at each call. It goes into what is hashed, so that one content makes a new block whenever it is used: an engine
-/// that lives through many inputs meets each as if it were the first.
+/// Returns a different number on each call. It is mixed into headers so that the same input yields
+/// new block hashes, which a reused engine has not seen before.
 pub fn turn() -> u32 {
     static TURN: AtomicU32 = AtomicU32::new(0);
     TURN.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Finds a nonce; about two hashes. Each call begins elsewhere, see [`turn`].
+/// Finds a valid nonce (about two hashes). The start nonce differs per call; see [`next_salt`].
 pub fn solve(header: &mut BlockHeader) {
     header.nonce = turn().wrapping_mul(1 << 8);
     solve_from(header);
 }
 
-/// Finds the next nonce that meets the target, if the target is one that a few hashes meet.
+/// Advances the nonce until the target is met. Gives up after 2^14 attempts.
 pub fn solve_from(header: &mut BlockHeader) {
     if let Ok(target) = header.bits.to_target() {
         for _ in 0..1 << 14 {
@@ -220,13 +223,13 @@ pub fn solve_from(header: &mut BlockHeader) {
     }
 }
 
-/// Puts the root of its transactions into a block and finds its nonce.
+/// Sets the block's merkle root and finds a valid nonce.
 pub fn finish(block: &mut Block) {
     block.header.merkle_root = block.compute_merkle_root().0;
     solve(&mut block.header);
 }
 
-/// The blocks that everything is built on: one coinbase each, for key 1, 2, 3, 1, …
+/// Returns the base chain. Each block holds only a coinbase, paying keys 1, 2, 3, 1, … in turn.
 pub fn base_blocks(spec: &ChainSpec) -> Vec<Block> {
     let genesis = spec.genesis_block();
     let mut parent = genesis.hash();
@@ -244,12 +247,12 @@ pub fn base_blocks(spec: &ChainSpec) -> Vec<Block> {
         .collect()
 }
 
-/// The time of a block after the base at a height.
+/// Returns the timestamp of an on-schedule block at `height`.
 pub fn time_at(height: u32) -> u32 {
     1_296_688_602 + 600 * height
 }
 
-/// Some valid blocks with payments, for seeds: always the same.
+/// Returns a few deterministic valid blocks with transactions, for use in seeds.
 pub fn sample_blocks() -> Vec<Block> {
     let spec = spec();
     let base = base_blocks(&spec);

@@ -1,4 +1,5 @@
-//! The rules of blocks written a second time, on rust-bitcoin's types and libsecp256k1, as plainly as can be.
+//! An independent, deliberately simple implementation of the block rules, built on rust-bitcoin and
+//! libsecp256k1.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -8,7 +9,7 @@ use bitcoin::{Block, OutPoint, Script, ScriptBuf, Transaction, TxMerkleNode};
 use quarry::consensus::ChainSpec;
 use quarry::primitives::MAX_MONEY;
 
-/// A coin.
+/// An unspent transaction output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Coin {
     pub value: u64,
@@ -17,19 +18,19 @@ pub struct Coin {
     pub is_coinbase: bool,
 }
 
-/// All coins of a chain.
+/// The UTXO set.
 pub type Coins = BTreeMap<OutPoint, Coin>;
 
-/// Why a body is refused.
+/// Reason for rejecting a block body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// It is not the body that the header commits to.
+    /// The body is not the one that the header commits to.
     Mutated(&'static str),
-    /// The block breaks a rule.
+    /// The block violates a consensus rule.
     Invalid(&'static str),
 }
 
-/// The rules that need no coins.
+/// Checks the block rules that do not need the UTXO set.
 pub fn check_body(
     spec: &ChainSpec,
     block: &Block,
@@ -92,7 +93,7 @@ fn limit(value: u32) -> usize {
     usize::try_from(value).expect("32 bits fit")
 }
 
-/// Two equal nodes side by side under one parent (CVE-2012-2459).
+/// Detects two identical sibling nodes in the merkle tree (CVE-2012-2459).
 fn has_equal_siblings(level: &[[u8; 32]]) -> bool {
     if level.len() < 2 {
         return false;
@@ -148,7 +149,8 @@ fn check_transaction(tx: &Transaction) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// The coins after a block, or the rule that it breaks. `median_time_at` is the median time past of the block at a height.
+/// Connects a block. Returns the new UTXO set or the violated rule. `median_time_at` returns the
+/// median time past of the block at a given height.
 pub fn connect(
     spec: &ChainSpec,
     block: &Block,
@@ -178,7 +180,7 @@ pub fn connect(
             let paid_in: u128 = spent.iter().map(|coin| u128::from(coin.value)).sum();
             let paid_out: u128 = tx.output.iter().map(|o| u128::from(o.value.to_sat())).sum();
             if paid_out > paid_in {
-                return Err("money from nothing");
+                return Err("outputs exceed inputs");
             }
             fees += paid_in - paid_out;
             check_signatures(tx, &spent)?;
@@ -207,7 +209,7 @@ pub fn connect(
     Ok(coins)
 }
 
-/// BIP68.
+/// Checks an input's BIP68 relative lock time.
 fn check_relative_lock(
     version: i32,
     sequence: u32,
@@ -249,7 +251,8 @@ fn check_signatures(tx: &Transaction, spent: &[Coin]) -> Result<(), &'static str
     Ok(())
 }
 
-/// The parts of the one form of an input script. Strict DER is what libsecp256k1 writes again byte for byte.
+/// Parses the only valid scriptSig form, `<signature> <compressed key>`. A signature counts as
+/// strict DER if libsecp256k1 re-serializes it to the same bytes.
 pub fn signature_and_key(script: &[u8]) -> Option<(ecdsa::Signature, PublicKey)> {
     let (length, rest) = script.split_first()?;
     let length = usize::from(*length);

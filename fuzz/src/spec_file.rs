@@ -1,17 +1,17 @@
-//! Chain spec files: the input is the text.
+//! Fuzzes the chain spec parser. The input is the TOML text.
 
 use quarry::consensus::{ChainSpec, Retarget, SpecError};
 use quarry::primitives::{Block, Decode, Encode, MAX_MONEY, PubkeyHash};
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of text: the parser's tree of it, and an error that shows the place.
+/// Allowed heap bytes per input byte, for the TOML tree and an error that quotes the source.
 const FACTOR: u64 = 1000;
 const FIXED: u64 = 256 << 10;
-/// On a network with Bitcoin Core's easiest target a nonce fits with odds of one half.
+/// Genesis nonces to try. At regtest difficulty each succeeds with probability 1/2.
 const NONCES: u32 = 8;
 
-/// Runs one input. A text that is right but for the work of its first block gets a nonce that fits, where one is soon found.
+/// Runs one input. If only the genesis proof of work is invalid, retries with a few other nonces.
 pub fn run(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else {
         return;
@@ -40,9 +40,9 @@ fn with_nonce(text: &str, nonce: u32) -> Option<ChainSpec> {
     ChainSpec::from_toml(&table.to_string()).ok()
 }
 
-/// What every part of the program relies on in a spec that was taken.
+/// Checks the invariants that the rest of Quarry assumes of an accepted chain spec.
 fn check(spec: &ChainSpec) {
-    let again = ChainSpec::from_toml(&spec.to_toml()).expect("what is written is read");
+    let again = ChainSpec::from_toml(&spec.to_toml()).expect("a serialized spec parses");
     assert_eq!(again, *spec);
     assert_eq!(again.chain_id(), spec.chain_id());
     assert_eq!(again.differences(spec), [""; 0]);
@@ -59,7 +59,7 @@ fn check(spec: &ChainSpec) {
         .genesis
         .bits
         .to_target()
-        .expect("a spec's target is one");
+        .expect("the genesis bits encode a valid target");
     assert!(target.is_met_by(&genesis.hash()) && target <= spec.pow_limit_target());
     assert!((1..=32).contains(&spec.name.len()) && !spec.name.contains(['/', '.', '\\']));
     assert!(spec.target_spacing > 0 && spec.halving_interval > 0 && spec.coinbase_maturity > 0);
@@ -70,7 +70,7 @@ fn check(spec: &ChainSpec) {
             u128::from(spec.subsidy_at(height).units()) * u128::from(spec.halving_interval)
         })
         .sum();
-    assert!(supply <= u128::from(MAX_MONEY), "{supply} units in all");
+    assert!(supply <= u128::from(MAX_MONEY), "total supply is {supply} satoshis");
     if let Retarget::Exponential {
         half_life,
         stall_after,
@@ -81,7 +81,7 @@ fn check(spec: &ChainSpec) {
     }
 }
 
-/// The built-in specs, one with a public key, and texts that break one rule each.
+/// Returns the built-in chain specs, custom ones, and specs that each violate one rule.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let easy = ChainSpec {
         name: "easy-1".to_owned(),
@@ -112,7 +112,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("rule", "\"exponential\"", "\"fixed\""),
         ("bits", "1e07ffff", "1e80ffff"),
     ] {
-        assert!(dev.contains(from), "the form of a spec has changed: {from}");
+        assert!(dev.contains(from), "the chain spec format no longer contains {from}");
         seeds.push((name, dev.replacen(from, to, 1)));
     }
     seeds

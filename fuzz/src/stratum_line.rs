@@ -1,11 +1,11 @@
-//! Lines of external miners: the input is one line.
+//! Fuzzes the Stratum request parser. The input is one line.
 
 use quarry::miner::check_line;
 use serde_json::Value;
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of a line: the parser's tree of it, and an error that names what was expected.
+/// Allowed heap bytes per input byte, for the JSON tree and the error message.
 const FACTOR: u64 = 200;
 const FIXED: u64 = 64 << 10;
 
@@ -13,7 +13,7 @@ const FIXED: u64 = 64 << 10;
 pub fn run(line: &[u8]) {
     let is_request = |line: &[u8]| bounded("line", line.len(), FACTOR, FIXED, || check_line(line));
     let verdict = is_request(line);
-    // Some end their lines as terminals do; the verdict is about what is between the ends.
+    // Some miners end lines with CRLF. Surrounding whitespace must not change the result.
     assert_eq!(verdict, is_request(&[b" ", line, b"\r"].concat()));
     if !verdict {
         return;
@@ -24,13 +24,13 @@ pub fn run(line: &[u8]) {
     assert!(method.starts_with("mining."), "{method}");
     let id = fields.get("id").unwrap_or(&Value::Null);
     assert!(id.is_null() || id.is_number() || id.is_string(), "{id}");
-    // What an answer repeats of it is JSON again, on one line.
+    // The response echoes the ID, so the ID must serialize to single-line JSON.
     let again: Value = serde_json::from_str(&id.to_string()).expect("an id is JSON");
     assert_eq!(again, *id);
     assert!(!id.to_string().contains('\n'));
 }
 
-/// Each request as miners send it, and others that break one rule each.
+/// Returns each request as real miners send it, and malformed variants.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let request = |method: &str, params: &str| {
         format!(r#"{{"id": 1, "method": "mining.{method}", "params": {params}}}"#)

@@ -1,7 +1,8 @@
-//! Connections of external miners: what a miner, a clock and a node do in any order, against a miner written a second time.
+//! Fuzzes a Stratum session with miner requests, clock ticks and template changes in any order. An
+//! independent miner implementation checks the server's responses.
 //!
-//! The first byte of an input chooses how hard blocks are. Then each command is a byte and what it needs; an exhausted input reads
-//! as zeros.
+//! The first input byte selects the chain and block difficulty. Each following command is an opcode
+//! byte plus its arguments. An exhausted input reads as zeros.
 
 use std::collections::HashSet;
 
@@ -14,14 +15,16 @@ use serde_json::{Value, json};
 
 use crate::memory::bounded;
 
-/// Commands of one input.
+/// Maximum number of commands per input.
 const MOST_COMMANDS: usize = 96;
-/// Jobs that the miner keeps, all of the latest tip: fewer than a connection may answer.
+/// Maximum number of jobs that the miner keeps, all on the latest tip. Lower than the number for
+/// which the server accepts shares.
 const MOST_JOBS: usize = 8;
-/// Bytes of memory for each byte of a line, and for a job: the answer, and the job's coinbase.
+/// Allowed heap bytes per request byte, plus a fixed allowance for the response and a job's
+/// coinbase.
 const FACTOR: u64 = 400;
 const FIXED: u64 = 256 << 10;
-/// Nonces that are tried for a share.
+/// Maximum number of nonces tried per share.
 const MOST_TRIES: u8 = 32;
 
 /// Runs one input.
@@ -51,7 +54,7 @@ impl<'a> Input<'a> {
         taken
     }
 
-    /// A positive number of any size that matters: a power of two from 2^-40 to 2^87, or nearly.
+    /// Reads a share difficulty: a power of two from 2^-40 to 2^87, optionally times 1.3.
     fn difficulty(&mut self) -> f64 {
         let byte = self.next();
         let factor = if byte >= 128 { 1.3 } else { 1.0 };
@@ -59,7 +62,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// A job as it was told.
+/// A job as received in `mining.notify`.
 #[derive(Clone)]
 struct Job {
     id: String,
@@ -69,7 +72,7 @@ struct Job {
     version: u32,
     bits: u32,
     time: u32,
-    /// The difficulty that was told before it.
+    /// The share difficulty in force when the job was received.
     difficulty: f64,
 }
 
@@ -85,12 +88,12 @@ struct Miner {
     session: Rehearsal,
     extra_nonce1: Vec<u8>,
     difficulty: Option<f64>,
-    /// The latest ones, all on one parent.
+    /// The most recent jobs. All build on the same parent block.
     jobs: Vec<Job>,
-    /// The hashes of shares on that parent that were taken.
+    /// Hashes of the shares accepted on that parent block.
     taken: HashSet<[u8; 32]>,
     ids: u64,
-    /// Whether there is no work.
+    /// Set while the server has no block template.
     paused: bool,
     closed: bool,
 }
@@ -99,10 +102,10 @@ impl Miner {
     fn new(kind: u8) -> Self {
         let spec = match kind % 2 {
             0 => ChainSpec::regtest(),
-            // Where the target follows the time.
+            // The `dev` chain's target depends on the block timestamp.
             _ => ChainSpec::dev(),
         };
-        // Half of all hashes are blocks, or one of 2^20 is, or of 2^32.
+        // One hash in 2, 2^20 or 2^32 meets the block target.
         let base = [
             spec.pow_limit,
             CompactTarget(0x1e0f_ffff),
@@ -133,7 +136,7 @@ impl Miner {
             }
             1 => {
                 let answer = self.ask("mining.subscribe", json!(["fuzz/1"]));
-                let nonce = answer["result"][1].as_str().expect("it never refuses");
+                let nonce = answer["result"][1].as_str().expect("mining.subscribe always succeeds");
                 self.extra_nonce1 = hex::decode(nonce).expect("hex");
                 assert_eq!(answer["result"][2], 4);
             }
@@ -160,7 +163,7 @@ impl Miner {
                 let options = json!({ "version-rolling.mask": format!("{mask:08x}") });
                 let answer = self.ask("mining.configure", json!([["version-rolling"], options]));
                 let agreed = answer["result"]["version-rolling.mask"].as_str();
-                let agreed = u32::from_str_radix(agreed.expect("it is given"), 16).expect("hex");
+                let agreed = u32::from_str_radix(agreed.expect("it is given"), 16).expect("the response has a mask");
                 assert_eq!(agreed, mask & 0x1fff_e000);
             }
             5 => {
@@ -203,14 +206,15 @@ impl Miner {
         let session = &mut self.session;
         let reply = bounded("line", line.len(), FACTOR, FIXED, || session.line(line));
         if reply.took_share {
-            // A share that was written out byte by byte, which is not looked into.
+            // The raw bytes happened to be a valid share. The model cannot track it, so end the
+            // session.
             self.closed = true;
             return;
         }
-        // Whatever it was: it has one answer, or none.
+        // Any line gets at most one response.
         let answers = self.learn(reply, None);
         assert!(answers.len() <= 1, "{answers:?}");
-        // It may have been a request that changes what shares are judged by.
+        // A successful raw request may have changed how shares are validated, so end the session.
         if answers.iter().any(|answer| answer["error"].is_null()) {
             self.closed = true;
         }
@@ -227,15 +231,15 @@ impl Miner {
         self.answer(reply, None)
     }
 
-    /// The one answer to the latest request.
+    /// Returns the single response to the latest request.
     fn answer(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Value {
         assert!(
             !reply
                 .lines
                 .first()
-                .expect("an answer")
+                .expect("the request has a response")
                 .contains("\"method\""),
-            "the answer comes first"
+            "the response must precede notifications"
         );
         let mut answers = self.learn(reply, share);
         assert_eq!(answers.len(), 1, "{answers:?}");
@@ -258,7 +262,7 @@ impl Miner {
             nonce: u32::from(input.next()),
             version_bits: rolled,
         };
-        // Some nonces on, one that is good.
+        // Scan a few nonces for one that meets the share target.
         for _ in 0..input.next() % MOST_TRIES {
             if self.is_share(&job, share) {
                 break;
@@ -288,14 +292,15 @@ impl Miner {
         match answer["error"][0].as_u64() {
             None => assert!(took && is_new && self.is_share(&job, share)),
             Some(22) => assert!(!is_new),
-            Some(23) => assert!(!self.is_share_for_sure(&job, share), "no block is too low"),
-            // Out of range, or too many; no worker of that name; not subscribed.
+            Some(23) => assert!(!self.is_share_for_sure(&job, share), "a valid share was rejected as low difficulty"),
+            // 20: out of range or rate limited; 24: unauthorized worker; 25: not subscribed.
             Some(20 | 24 | 25) => {}
-            other => panic!("{other:?}: the job is among the latest"),
+            other => panic!("unexpected error {other:?} for a current job"),
         }
     }
 
-    /// Takes in what was sent; returns the answers. What a share found is a block exactly where its hash says so.
+    /// Processes the server's output and returns the responses in it. Checks that an accepted share
+    /// yields a block exactly when its hash meets the block target.
     fn learn(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Vec<Value> {
         if let Some((job, share)) = share.filter(|_| reply.took_share) {
             let hash = self.hash(job, share);
@@ -339,7 +344,7 @@ impl Miner {
             version: number(5),
             bits: number(6),
             time: number(7),
-            difficulty: self.difficulty.expect("a difficulty comes before"),
+            difficulty: self.difficulty.expect("mining.set_difficulty precedes the first job"),
         };
         assert!(self.jobs.iter().all(|other| other.id != job.id));
         if self.jobs.iter().any(|other| other.previous != job.previous) {
@@ -347,7 +352,7 @@ impl Miner {
         }
         if self.jobs.is_empty() {
             self.taken.clear();
-            assert_eq!(params[8], true, "nothing of another tip is worth keeping");
+            assert_eq!(params[8], true, "clean_jobs must be set on a new tip");
         }
         if self.jobs.len() == MOST_JOBS {
             self.jobs.remove(0);
@@ -358,7 +363,7 @@ impl Miner {
     fn hash(&self, job: &Job, share: Share) -> [u8; 32] {
         let extra_nonce2 = share.extra_nonce2.to_be_bytes();
         let coinbase = [&job.head[..], &self.extra_nonce1, &extra_nonce2, &job.tail].concat();
-        // There are no other transactions.
+        // The block has only a coinbase, so its txid is the merkle root.
         let root = sha256d::Hash::hash(&coinbase).to_byte_array();
         let mut header = (job.version | share.version_bits).to_le_bytes().to_vec();
         for word in job.previous.chunks(4) {
@@ -371,7 +376,7 @@ impl Miner {
         sha256d::Hash::hash(&header).to_byte_array()
     }
 
-    /// Whether the hash suffices, give or take what floating-point numbers do.
+    /// Returns whether the hash meets the share target, allowing for floating-point error.
     fn is_share(&self, job: &Job, share: Share) -> bool {
         self.suffices(job, share, 1.0 + 1e-6)
     }
@@ -397,9 +402,9 @@ fn is_block(job: &Job, hash: [u8; 32]) -> bool {
     bitcoin::Target::from_compact(bits).is_met_by(hash)
 }
 
-/// Miners that do what they should, in the orders that real ones do, and some that do not.
+/// Returns sessions in the request orders that real miners use, and some invalid sessions.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    // Commands: work on a tip, subscribe, authorize, shares of the newest jobs.
+    // Command encodings: new template, subscribe, authorize, submit a share.
     let work = [13, 0, 0];
     let (subscribe, authorize) = ([1], [2, 0, 2]);
     let share = |job: u8, nonce: u8| [7, job, 0, 0, 0, nonce, 31];
@@ -416,7 +421,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("twice", then(&[&share(0, 0), &share(0, 0)])),
         (
             "twice-by-two-jobs",
-            // The least difficulty of the hardware is another one, so the work is sent again.
+            // Changing the minimum difficulty makes the server resend the work as a new job.
             then(&[&share(0, 0), &[5, 45], &share(0, 0), &share(1, 0)]),
         ),
         (

@@ -1,4 +1,5 @@
-//! What people and programs write as text, and the input script. The first byte of the input chooses the form.
+//! Fuzzes the parsers for addresses, amounts, hashes, keys, scriptSigs and CLI parameters. The
+//! first input byte selects the parser.
 
 use std::str::FromStr;
 
@@ -34,7 +35,7 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// The one form of an input script: what is taken has one encoding, and libsecp256k1 takes signature and key too.
+/// An accepted scriptSig has exactly one encoding, and libsecp256k1 accepts its signature and key.
 fn script_sig(bytes: &[u8]) {
     let ours = parse_script_sig(&Script::from(bytes.to_vec()));
     let theirs = rules::signature_and_key(bytes);
@@ -78,7 +79,7 @@ fn address(text: &str) {
             Address::parse(text, version)
         }) {
             Ok(address) => {
-                assert_eq!(address.to_string(), text, "an address has one form");
+                assert_eq!(address.to_string(), text, "an address has one encoding");
                 let payload = theirs.as_ref().expect("rust-bitcoin reads it too");
                 assert_eq!(payload[0], version);
                 assert_eq!(payload[1..], address.pubkey_hash().to_bytes());
@@ -90,7 +91,7 @@ fn address(text: &str) {
                 assert!(!right || text.len() > 64, "{text}: {error}");
                 assert!(
                     error.to_string().len() < 600,
-                    "an error quotes no more than it must"
+                    "the error message quotes too much input"
                 );
             }
         }
@@ -104,7 +105,7 @@ fn amount(text: &str) {
     assert!(amount.units() <= MAX_MONEY);
     assert_eq!(amount.to_string().parse(), Ok(amount));
     assert_eq!(amount.to_decimal_string8().parse(), Ok(amount));
-    // The same number by another way: whole coins and the first eight decimals, each as an integer.
+    // Recompute the amount independently from its integer part and first eight decimals.
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = |text: &str| text.bytes().fold(0, |n, b| n * 10 + u64::from(b - b'0'));
     let decimals: String = fraction.chars().chain("00000000".chars()).take(8).collect();
@@ -127,7 +128,7 @@ fn hashes(text: &str) {
     }
 }
 
-/// A method and its parameters, a line each, as the command line passes them on.
+/// Parses an RPC method name and its command-line parameters, one per line.
 fn parameters(text: &str, named: bool) {
     let mut lines = text.lines();
     let method = lines.next().unwrap_or_default();
@@ -141,7 +142,7 @@ fn parameters(text: &str, named: bool) {
     }
 }
 
-/// Right and almost right ones.
+/// Returns valid and nearly valid inputs.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut seeds = Vec::new();
     let mut add = |name: &str, choice: u8, bytes: &[u8]| {

@@ -1,4 +1,5 @@
-//! Wallet files. The first byte of the input says whether the file gets a checksum that fits, the rest is the file.
+//! Fuzzes the wallet file loader. The first input byte selects whether the checksum is recomputed;
+//! the rest is the file.
 
 use std::collections::HashSet;
 use std::fs::{self, OpenOptions};
@@ -13,13 +14,13 @@ use tempfile::TempDir;
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of a file.
+/// Allowed heap bytes per file byte.
 const FACTOR: u64 = 64;
-/// For deriving the keys of a phrase.
+/// Fixed heap allowance for deriving keys from the recovery phrase.
 const FIXED: u64 = 64 << 10;
-/// KiB times passes that an unlocking may cost here; the product's own limit is 2^22.
+/// Highest KDF cost (KiB times passes) that this target will run. Quarry's own limit is 2^22.
 const MOST_WORK: u64 = 256;
-/// The product's limit on the memory of an unlocking, in KiB.
+/// Quarry's limit on KDF memory, in KiB.
 const LIMIT_KIB: u64 = 1 << 20;
 const PASSPHRASE: &str = "fuzz";
 /// BIP39's first test vector.
@@ -49,7 +50,7 @@ fn open(path: &Path, bytes: &[u8]) {
             let text = format!("{error} {error:?}");
             assert!(
                 !text.contains("abandon"),
-                "an error tells the phrase: {text}"
+                "an error leaks the recovery phrase: {text}"
             );
             return;
         }
@@ -62,8 +63,8 @@ fn open(path: &Path, bytes: &[u8]) {
     let addresses = addresses(&wallet, bytes);
     assert_eq!(wallet.is_encrypted(), wallet.is_locked());
     if wallet.is_encrypted() {
-        let cost = cost.expect("an encrypted wallet says what it costs");
-        assert!(cost.memory_kib <= LIMIT_KIB, "a cost of {cost:?} was taken");
+        let cost = cost.expect("an encrypted wallet has KDF parameters");
+        assert!(cost.memory_kib <= LIMIT_KIB, "excessive KDF cost {cost:?} was accepted");
         if cost.memory_kib.saturating_mul(cost.passes) > MOST_WORK {
             return;
         }
@@ -76,24 +77,25 @@ fn open(path: &Path, bytes: &[u8]) {
             Err(other) => panic!("unlocking failed with {other:?}"),
         }
     }
-    // The secret is known: it restores the same addresses.
-    let phrase = wallet.recovery_phrase().expect("it is unlocked");
+    // Restoring from the recovery phrase must derive the same addresses.
+    let phrase = wallet.recovery_phrase().expect("the wallet is unlocked");
     let other = path.with_extension("again");
     let _ = fs::remove_file(&other);
     let _ = fs::remove_file(path.with_extension("again.sent"));
-    let mut again = Wallet::restore(&other, &phrase, None).expect("a phrase in a wallet is one");
+    let mut again = Wallet::restore(&other, &phrase, None).expect("a stored recovery phrase is valid");
     for address in &addresses {
         let made = if address.is_change() {
             again.new_change_address(address.coin_type)
         } else {
             again.new_address(address.coin_type)
         };
-        // A plain file is trusted for its addresses until one of them signs; a sealed one is checked at once.
+        // An unencrypted wallet's addresses are verified only when signing. An encrypted wallet's
+        // addresses are verified on unlock.
         if wallet.is_encrypted() {
             assert_eq!(
                 made.ok(),
                 Some(address.hash),
-                "a foreign address was let in"
+                "the wallet accepted an address that its seed does not derive"
             );
         }
     }
@@ -101,20 +103,21 @@ fn open(path: &Path, bytes: &[u8]) {
         Ok(new) => {
             assert!(
                 addresses.iter().all(|known| known.hash != new),
-                "handed out twice"
+                "an address was revealed twice"
             );
-            let again = Wallet::open(path).expect("what the wallet wrote opens");
+            let again = Wallet::open(path).expect("the updated wallet file opens");
             assert!(again.owns(&new));
         }
-        // The next address may be one that the file already has, under a wrong place: then what would be written is refused.
+        // The file may already list the next address under a wrong index. The wallet then rejects
+        // the write.
         Err(error) => drop(error),
     }
 }
 
-/// All addresses in the file, as the wallet tells them.
+/// Returns the wallet's addresses for every account in the file.
 fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry::wallet::OwnedAddress> {
     let file: Value = serde_json::from_slice(bytes).expect("a wallet file is JSON");
-    let accounts = file["accounts"].as_array().expect("it lists accounts");
+    let accounts = file["accounts"].as_array().expect("a wallet file lists accounts");
     let coin_types = accounts.iter().map(|account| {
         let number = account["coin_type"].as_u64();
         number
@@ -130,7 +133,7 @@ fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry::wallet::OwnedAddress>
     all
 }
 
-/// What the file says that unlocking costs.
+/// The KDF parameters declared in a wallet file.
 #[derive(Debug)]
 struct Cost {
     memory_kib: u64,
@@ -150,19 +153,20 @@ impl Cost {
 
 fn write(path: &Path, bytes: &[u8]) {
     let _ = fs::remove_file(path);
-    // The log of an earlier wallet.
+    // Remove the journal left by an earlier input.
     let _ = fs::remove_file(path.with_extension("json.sent"));
     let file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path);
-    let mut file = file.expect("the temporary folder is writable");
+    let mut file = file.expect("the temporary directory is writable");
     file.write_all(bytes)
-        .expect("the temporary folder has room");
+        .expect("the temporary directory has free space");
 }
 
-/// The same file with a checksum that fits, in the product's layout; none where it is no object with a checksum.
+/// Returns the file with a recomputed checksum, in Quarry's formatting. Returns `None` unless the
+/// file is a JSON object with a `checksum` field.
 fn with_checksum(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut file: Value = serde_json::from_slice(bytes).ok()?;
     *file.get_mut("checksum")? = Value::from("");
@@ -173,10 +177,11 @@ fn with_checksum(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(fixed)
 }
 
-/// Wallets in clear and sealed, with and without addresses, and what must be refused before it costs anything.
+/// Returns plain and encrypted wallets with and without addresses, and invalid files that must be
+/// rejected before the KDF runs.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let folder = TempDir::new().expect("a temporary folder can be made");
-    let cheap = KdfParams::new(8, 1, 1).expect("the least cost");
+    let cheap = KdfParams::new(8, 1, 1).expect("the minimum KDF cost is valid");
     let mut files = Vec::new();
     for (name, passphrase, coin_types) in [
         ("plain-empty", None, &[][..]),
@@ -225,7 +230,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     ] {
         assert!(
             sealed.contains(from),
-            "the form of a wallet has changed: {from}"
+            "the wallet format no longer contains {from}"
         );
         files.push((name.to_owned(), sealed.replacen(from, to, 1)));
     }
@@ -237,7 +242,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     ] {
         assert!(
             plain.contains(from),
-            "the form of a wallet has changed: {from}"
+            "the wallet format no longer contains {from}"
         );
         files.push((name.to_owned(), plain.replacen(from, to, 1)));
     }

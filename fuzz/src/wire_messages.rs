@@ -1,4 +1,5 @@
-//! Every message that peers send. The first byte of the input chooses the message, the rest are its bytes.
+//! Fuzzes every P2P message decoder. The first input byte selects the message type; the rest is the
+//! message.
 
 use quarry::primitives::Encode;
 use quarry::primitives::{BlockHash, ChainId, ShortId, Work};
@@ -15,11 +16,11 @@ use std::sync::Arc;
 
 use crate::memory::bounded;
 
-/// Bytes of memory for each byte of a message: its copy by protobuf and what `consensus_types` allows for the decoded value.
+/// Allowed heap bytes per message byte: protobuf's copy plus the allowance of `consensus_types`.
 const FACTOR: u64 = 24;
-/// Numbers and lengths of the fields of an announcement, and its nonce.
+/// Bytes of protobuf tags, lengths and nonce around a compact block announcement.
 const FRAME: usize = 30;
-/// For errors, and for lists, which start with room for a few entries.
+/// Fixed heap allowance for errors and the initial capacity of vectors.
 const FIXED: u64 = 8 << 10;
 
 /// Runs one input.
@@ -49,7 +50,7 @@ fn measured<T>(bytes: &[u8], decode: impl FnOnce() -> T) -> T {
     bounded("message", bytes.len(), FACTOR, FIXED, decode)
 }
 
-/// Protobuf has many encodings of one request, ours is one of them: reading it gives the same request.
+/// Protobuf encodings are not canonical, so this checks that re-encoding preserves the value.
 fn request(protocol: Protocol, bytes: &[u8]) {
     let Ok(request) = measured(bytes, || Request::decode(protocol, bytes)) else {
         return;
@@ -67,7 +68,7 @@ fn request(protocol: Protocol, bytes: &[u8]) {
         Request::Mempool(_) | Request::Addresses(_) => {}
     }
     let ours = request.encode();
-    assert!(ours.len() <= protocol.max_request(), "we could not send it");
+    assert!(ours.len() <= protocol.max_request(), "the re-encoded request exceeds the size limit");
     let again = Request::decode(protocol, &ours).expect("what we encode decodes");
     assert_eq!(again, request);
 }
@@ -93,11 +94,11 @@ fn response(protocol: Protocol, bytes: &[u8]) {
     assert_eq!(again.encode(protocol), ours);
     if let Response::Blocks(blocks) = &response {
         let raw = Response::RawBlocks(blocks.iter().map(|block| block.to_bytes()).collect());
-        assert_eq!(raw.encode(protocol), ours, "raw blocks have another form");
+        assert_eq!(raw.encode(protocol), ours, "raw blocks encode differently");
     }
 }
 
-/// It goes to logs and pages.
+/// The user agent appears in logs and web pages, so it must be short, printable ASCII.
 fn check_status(status: &Status) {
     assert!(status.agent.len() <= MAX_AGENT);
     assert!(
@@ -108,7 +109,7 @@ fn check_status(status: &Status) {
     );
 }
 
-/// Gossip has one encoding alone: whatever decodes is byte for byte what we would send.
+/// Gossip encoding is canonical: any message that decodes must re-encode to the same bytes.
 fn block_gossip(bytes: &[u8]) {
     let Ok(message) = measured(bytes, || BlockGossip::decode(bytes)) else {
         return;
@@ -118,7 +119,7 @@ fn block_gossip(bytes: &[u8]) {
         BlockGossip::Whole(block) => assert!(block.encoded_len() <= MAX_GOSSIP_BLOCK),
         BlockGossip::Compact(_) => assert!(bytes.len() <= MAX_COMPACT_BLOCK + FRAME),
         BlockGossip::Header(header) => {
-            assert_eq!(bytes[2..], header.to_array(), "the frame takes two bytes");
+            assert_eq!(bytes[2..], header.to_array(), "the protobuf framing is two bytes");
         }
     }
 }
@@ -128,15 +129,15 @@ fn transaction_batch(bytes: &[u8]) {
         return;
     };
     assert!((1..=MAX_BATCH_TRANSACTIONS).contains(&transactions.len()));
-    // The round comes last and is not told; without it the rest is ours.
+    // The decoder drops the trailing rebroadcast round field. Everything before it must round-trip.
     let ours = encode_transaction_batch(&transactions, 0);
     let round = bytes
         .strip_prefix(&ours[..])
         .expect("a batch has one encoding");
-    assert!(round.len() <= 6, "{round:?} is no round");
+    assert!(round.len() <= 6, "invalid round field {round:?}");
 }
 
-/// One of each message, and answers that refuse.
+/// Returns one message of each type, and rate-limit responses.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let blocks = crate::node::sample_blocks();
     let hashes: Vec<BlockHash> = blocks.iter().map(|block| block.hash()).collect();
@@ -169,7 +170,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     };
     let asked = BlockTransactionsRequest::new(hashes[0], vec![0, 1, 5, 300])
         .map(Request::BlockTransactions)
-        .expect("ascending places");
+        .expect("the indexes are ascending");
     let mut seeds = vec![
         (
             "request-status",

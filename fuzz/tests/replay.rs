@@ -1,4 +1,4 @@
-//! Every seed runs through its target without a failure: the fuzz targets as plain tests, without libFuzzer.
+//! Replays every seed through its fuzz target as a plain test, without libFuzzer.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,9 +15,9 @@ fn folder(target: &str) -> PathBuf {
 fn every_seed_passes() {
     for target in TARGETS {
         let mut count = 0;
-        for entry in fs::read_dir(folder(target.name)).expect("every target has a folder of seeds")
+        for entry in fs::read_dir(folder(target.name)).expect("every target has a seed directory")
         {
-            let path = entry.expect("the folder is readable").path();
+            let path = entry.expect("the seed directory is readable").path();
             println!("{}", path.display());
             (target.run)(&fs::read(&path).expect("a seed is a readable file"));
             count += 1;
@@ -27,7 +27,7 @@ fn every_seed_passes() {
     }
 }
 
-/// What the generator makes is in the tree: `cargo run --release --example seeds` writes what is missing.
+/// Every generated seed is committed. `cargo run --release --example seeds` writes missing ones.
 #[test]
 fn the_generators_seeds_are_in_the_tree() {
     for target in TARGETS {

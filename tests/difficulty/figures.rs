@@ -1,15 +1,16 @@
-//! The plots of `docs/difficulty.md`: what happens to the network, its difficulty, and its blocks.
+//! Generates the plots of `docs/reference/difficulty.md`: hash rate, difficulty and block
+//! intervals.
 
 use crate::plot::{BLUE, GREEN, Mark, ORANGE, Panel, Series, draw, reference};
 use crate::scenarios::*;
 use crate::simulation::{Dating, Found, Simulation};
 
-/// The seed of what is drawn.
+/// RNG seed of the plotted runs.
 const SEED: u64 = 1;
-/// How many blocks the moving mean of the interval is over.
+/// Window of the moving average of block intervals, in blocks.
 const MEAN_OVER: usize = 20;
 
-/// All plots, by the names of their files.
+/// Returns every plot as `(file stem, SVG)`.
 pub fn all() -> Vec<(&'static str, String)> {
     let today = Constants::today();
     let start = |rate| alone(today, SEED, rate, HOUR);
@@ -44,7 +45,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         (
             "down-without-stall-rule",
             network_plot(
-                "Hash rate ÷100, without the stall rule",
+                "Hash rate ÷100, without the emergency adjustment",
                 &step(today.without_stall_rule(), SEED, 0.01, 4.0 * HOUR),
                 EVENT,
                 (-5.0, 115.0),
@@ -53,7 +54,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         (
             "leave",
             network_plot(
-                "90 % of the hash rate leave",
+                "90 % of the hash rate leaves",
                 &step(today, SEED, 0.1, HOUR),
                 EVENT,
                 (-5.0, 55.0),
@@ -62,7 +63,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         (
             "week",
             network_plot(
-                "Switched off for a week",
+                "No mining for a week",
                 &pause(today, SEED, (0.0, Dating::True), WEEK, HOUR),
                 EVENT + WEEK,
                 (-2.0, 28.0),
@@ -71,7 +72,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         (
             "visitors",
             network_plot(
-                "Visitors with ten times the hash rate, who come when it is easy",
+                "Coin hoppers with ten times the resident hash rate",
                 &visitors(today, SEED, 10.0, (1.0, 1.5), Dating::True, HOUR),
                 EVENT,
                 (-5.0, 55.0),
@@ -80,7 +81,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         (
             "start",
             network_plot(
-                "One miner of 10 MH/s begins a network",
+                "One miner of 10 MH/s starts a network",
                 &start(1e7),
                 0.0,
                 (0.0, 30.0),
@@ -88,20 +89,21 @@ pub fn all() -> Vec<(&'static str, String)> {
         ),
         (
             "liars-late",
-            liars_plot("30 % of the miners date as late as allowed", Dating::Late),
+            liars_plot("30 % of miners use the latest valid timestamp", Dating::Late),
         ),
         (
             "liars-early",
-            liars_plot("30 % of the miners date as early as allowed", Dating::Early),
+            liars_plot("30 % of miners use the earliest valid timestamp", Dating::Early),
         ),
     ]
 }
 
-/// Hash rate, hashes a block, and intervals over `x` minutes since `event`.
+/// Plots hash rate, expected hashes per block and block intervals. `x` is the range in minutes
+/// since `event`.
 fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64)) -> String {
     let minutes = |at: f64| (at - event) / MINUTE;
     let rates = &simulation.rates;
-    // While nobody mines there is no place on a logarithmic axis; the lowest stands for it.
+    // A log axis cannot show a hash rate of zero, so it is drawn at the bottom of the axis.
     let rate_steps = rates
         .iter()
         .map(|(at, rate)| (minutes(*at), rate.max(1e5)))
@@ -122,7 +124,7 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
             series: vec![series("", Mark::Steps, GREEN, rate_steps)],
         },
         Panel {
-            label: "hashes a block",
+            label: "hashes per block",
             decades: Some((6, 12)),
             series: vec![
                 Series {
@@ -131,13 +133,13 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
                     ..reference("hash rate × 10 s", fair)
                 },
                 line(
-                    "a block that is not overdue",
+                    "base target",
                     ORANGE,
                     &simulation.blocks,
                     &minutes,
                     |block| block.base_cost,
                 ),
-                dots("an overdue block", BLUE, &eased, &minutes, |block| {
+                dots("emergency target", BLUE, &eased, &minutes, |block| {
                     block.cost
                 }),
             ],
@@ -147,7 +149,8 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
     draw(title, "minutes", x, &panels)
 }
 
-/// How far header times are from the truth, hashes a block, and intervals over an hour of a network with 30 % liars.
+/// Plots timestamp error, expected hashes per block and block intervals over one hour in which 30 %
+/// of the hash rate manipulates timestamps.
 fn liars_plot(title: &str, lie: Dating) -> String {
     let mut simulation = settled(Constants::today(), SEED, network(0.3, lie, 1.0));
     simulation.run_until(EVENT + HOUR);
@@ -171,19 +174,19 @@ fn liars_plot(title: &str, lie: Dating) -> String {
             label: "header time − true time, s",
             decades: None,
             series: vec![
-                series("truthful", Mark::Dots, BLUE, off(0)),
-                series("liars", Mark::Dots, ORANGE, off(1)),
+                series("honest", Mark::Dots, BLUE, off(0)),
+                series("attackers", Mark::Dots, ORANGE, off(1)),
             ],
         },
         Panel {
-            label: "hashes a block",
+            label: "hashes per block",
             decades: Some((8, 10)),
             series: vec![
                 reference(
                     "hash rate × 10 s",
                     vec![(x.0, RATE * 10.0), (x.1, RATE * 10.0)],
                 ),
-                line("a block", ORANGE, blocks, &minutes, |block| block.base_cost),
+                line("base target", ORANGE, blocks, &minutes, |block| block.base_cost),
             ],
         },
         intervals(blocks, &minutes, x),

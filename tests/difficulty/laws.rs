@@ -1,5 +1,7 @@
-//! What the retarget rule promises, for several seeds. Each law is a function of the constants, so that the same law also shows
-//! that it can fail: without the stall rule, or on another clock, it does.
+//! Properties of the difficulty adjustment, checked over several seeds.
+//!
+//! Properties take the constants as a parameter, so that negative controls can show them failing,
+//! for example without the emergency adjustment.
 
 use quarry::chain::{ChainOptions, open};
 use quarry::consensus::ChainSpec;
@@ -19,7 +21,7 @@ fn holds(what: &str, value: f64, range: std::ops::RangeInclusive<f64>) -> Result
     }
 }
 
-/// Spacing and cost of blocks of a network that nothing happens to.
+/// Checks block spacing and difficulty variation at a constant hash rate.
 fn steady_law(constants: Constants, seed: u64) -> Result<(), String> {
     let day = step(constants, seed, 1.0, DAY);
     holds(
@@ -27,11 +29,12 @@ fn steady_law(constants: Constants, seed: u64) -> Result<(), String> {
         DAY / after(&day).len() as f64,
         9.9..=10.1,
     )?;
-    holds("variation of the cost", variation(&day), 0.0..=0.25)
+    holds("variation of the difficulty", variation(&day), 0.0..=0.25)
 }
 
-/// After a hundredfold rise the spacing is right within 12 minutes (6 half-lives), and at most 9 doublings' worth of blocks came
-/// too early: 100 is 6.6 doublings, each takes half-life / spacing = 12 blocks; the rest is luck before and after.
+/// After a 100× rise in hash rate, spacing recovers within 12 minutes (6 half-lives) and the chain
+/// gets at most 9 doublings' worth of blocks ahead of schedule. A 100× rise is 6.6 doublings of
+/// half-life / spacing = 12 blocks each; the rest allows for variance.
 fn rise_law(constants: Constants, seed: u64) -> Result<(), String> {
     let outcome = Outcome::of((step(constants, seed, 100.0, 2.0 * HOUR), EVENT));
     holds(
@@ -42,8 +45,8 @@ fn rise_law(constants: Constants, seed: u64) -> Result<(), String> {
     holds("blocks ahead of schedule", outcome.ahead, 0.0..=108.0)
 }
 
-/// After a fall to a hundredth no wait is longer than four minutes, the spacing is right within half an hour, and no storm of
-/// easy blocks follows.
+/// After a 100× drop in hash rate, no block takes over four minutes, spacing recovers within half
+/// an hour, and no burst of easy blocks follows.
 fn fall_law(constants: Constants, seed: u64) -> Result<(), String> {
     let outcome = Outcome::of((step(constants, seed, 0.01, 4.0 * HOUR), EVENT));
     holds("longest wait in seconds", outcome.longest, 0.0..=240.0)?;
@@ -60,8 +63,8 @@ fn fall_law(constants: Constants, seed: u64) -> Result<(), String> {
     )
 }
 
-/// After a week without miners the next block comes at once, and the lost week gives at most what the two stalls that count are
-/// worth (24 blocks), and as many for luck.
+/// After a week without mining, the next block is found at once. The chain gets at most 24 blocks
+/// ahead of schedule (the solve time cap of 2 × `stall_after`), plus 24 for variance.
 fn week_law(constants: Constants, seed: u64) -> Result<(), String> {
     let simulation = pause(constants, seed, (0.0, Dating::True), WEEK, 2.0 * HOUR);
     let outcome = Outcome::of((simulation, EVENT + WEEK));
@@ -74,9 +77,9 @@ fn week_law(constants: Constants, seed: u64) -> Result<(), String> {
     )
 }
 
-/// Whoever lies about time finds no more blocks for his hashes, and does not change the spacing.
+/// Timestamp manipulation neither raises a miner's blocks per hash nor changes the block spacing.
 fn liar_law(simulation: &Simulation) -> Result<(), String> {
-    holds("blocks gained by lying", gain(simulation, 1), -0.03..=0.01)?;
+    holds("gain from timestamp manipulation", gain(simulation, 1), -0.03..=0.01)?;
     let blocks = between(&simulation.blocks, EVENT, f64::INFINITY);
     holds(
         "mean spacing in seconds",
@@ -89,7 +92,7 @@ fn liar_law(simulation: &Simulation) -> Result<(), String> {
         .map(|miners| miners.refused)
         .sum::<u64>();
     holds(
-        "blocks that came too early for their time",
+        "blocks rejected as too far in the future",
         refused as f64,
         0.0..=5.0,
     )
@@ -122,7 +125,7 @@ fn h04_the_stall_rule_is_what_saves_a_network_that_fell() {
         let broken = fall_law(Constants::today().without_stall_rule(), seed);
         assert!(
             broken.is_err(),
-            "seed {seed}: the law holds without the rule"
+            "seed {seed}: the property holds without the emergency adjustment"
         );
     }
 }
@@ -162,7 +165,8 @@ fn h04_one_miner_can_begin_a_network() {
     }
 }
 
-/// A chain cannot be easier than its limit: who has less hash rate than one limit every ten seconds waits accordingly, no longer.
+/// Difficulty cannot fall below the proof-of-work limit. With less hash rate than the limit
+/// requires for 10 s spacing, blocks take proportionally longer, but no more.
 #[test]
 fn h04_at_the_limit_blocks_come_as_fast_as_the_hash_rate_allows() {
     let rate = 1e5;
@@ -193,7 +197,7 @@ fn h04_visitors_do_not_change_the_spacing_nor_stop_the_chain() {
             );
             let spacing = DAY / after(&day).len() as f64;
             holds("mean spacing in seconds", spacing, 9.85..=10.15).unwrap();
-            holds("what visitors gain", advantage(&day), -0.2..=0.3).unwrap();
+            holds("gain of the coin hoppers", advantage(&day), -0.2..=0.3).unwrap();
             let outcome = Outcome::of((day, EVENT));
             holds("longest wait in seconds", outcome.longest, 0.0..=240.0).unwrap();
         }
@@ -212,7 +216,8 @@ fn h07_lying_about_time_gains_nothing_in_a_steady_network() {
     }
 }
 
-/// Decision 5: on the parent's own time, a block dated early makes the next one overdue for its maker alone.
+/// Negative control for decision 5. If time were measured from the parent's timestamp, backdating a
+/// block would trigger the emergency adjustment early, for the attacker only.
 #[test]
 fn h07_on_the_parents_time_lying_would_pay() {
     for seed in SEEDS.take(4) {
@@ -227,12 +232,13 @@ fn h07_on_the_parents_time_lying_would_pay() {
         let broken = liar_law(&simulation);
         assert!(
             broken.is_err(),
-            "seed {seed}: the law holds on the parent's time"
+            "seed {seed}: the property holds with parent timestamps"
         );
     }
 }
 
-/// Why the check of chain specs wants six spacings between the drift and `stall_after`: just below, late dates would pay.
+/// Shows why chain spec validation requires six target spacings between `max_future_drift` and
+/// `stall_after`: with a smaller gap, future timestamps are profitable.
 #[test]
 fn h07_a_drift_just_below_the_stall_would_pay() {
     let near = Constants {
@@ -243,12 +249,13 @@ fn h07_a_drift_just_below_the_stall_would_pay() {
         let broken = liar_law(&lying(near, seed, 0.3, Dating::Sly, 1.0, DAY));
         assert!(
             broken.is_err(),
-            "seed {seed}: the law holds with a drift of 119 s"
+            "seed {seed}: the property holds with a drift of 119 s"
         );
     }
 }
 
-/// While a fallen network recovers, eased targets are open to late dates a drift earlier. That is a few blocks, not a hold on it.
+/// After a hash rate drop, future timestamps reach the emergency target one drift period early.
+/// That wins a few blocks, but not a lasting share.
 #[test]
 fn h07_liars_do_not_keep_a_network_that_fell() {
     for (share, most) in [(0.3, 0.34), (0.49, 0.53)] {
@@ -262,8 +269,10 @@ fn h07_liars_do_not_keep_a_network_that_fell() {
     }
 }
 
-/// Who dates his blocks into a week that was not mined, in steps, has its target eased at each. The first true date ends that, so
-/// it is worth at most the way to the limit: 9 doublings of 12 blocks, two stalls (24), and luck. Not the 60,480 blocks of a week.
+/// After a week without mining, an attacker can step timestamps through the gap and trigger the
+/// emergency adjustment at each step, until the first honest timestamp. The gain is bounded by the
+/// distance to the proof-of-work limit (9 doublings of 12 blocks), the solve time cap (24 blocks)
+/// and variance. It is far below the week's 60,480 blocks.
 #[test]
 fn h07_liars_cannot_mine_a_week_that_is_over() {
     for seed in SEEDS.take(3) {
@@ -275,8 +284,8 @@ fn h07_liars_cannot_mine_a_week_that_is_over() {
     }
 }
 
-/// The simulation keeps a chain's times and targets itself. The chain's engine, given the same headers with real proof of work,
-/// would refuse the first whose target it sees otherwise.
+/// The simulation tracks timestamps and targets itself. This cross-checks it: the chain engine,
+/// given the same headers with real proof of work, would reject any whose target differs.
 #[test]
 fn the_engine_takes_every_header_that_the_simulation_made() {
     let spec = ChainSpec {
@@ -285,7 +294,8 @@ fn the_engine_takes_every_header_that_the_simulation_made() {
         genesis: ChainSpec::regtest().genesis,
         ..ChainSpec::dev()
     };
-    // From the limit up, then a fall that needs easing, with every way of dating: all branches of the rule.
+    // Start at the proof-of-work limit, then drop the hash rate, with every timestamp strategy.
+    // This covers all branches of the retarget rule.
     let part = |share: f64| {
         move |view: &crate::simulation::View| {
             share * if view.elapsed < 3_000.0 { 100.0 } else { 1.0 }
@@ -303,7 +313,7 @@ fn the_engine_takes_every_header_that_the_simulation_made() {
         .count();
     assert!(
         headers.len() > 300 && eased > 3,
-        "{} headers, {eased} eased",
+        "{} headers, {eased} with an emergency target",
         headers.len()
     );
 

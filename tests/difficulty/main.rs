@@ -1,7 +1,7 @@
-//! How difficulty follows the hash rate: a simulation in virtual time on the product's own rules.
+//! Simulates difficulty adjustment in virtual time, using Quarry's own consensus functions.
 //!
-//! `laws` holds what the rule promises. `docs/difficulty.md` shows figures and plots of the same simulation, and a test here keeps
-//! them what it gives today; `make difficulty` writes them anew.
+//! `properties` checks what the retarget rule guarantees. The tests in this file check that the
+//! tables and plots in the documentation match the simulation; `make difficulty` regenerates them.
 
 mod figures;
 mod laws;
@@ -13,24 +13,24 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-/// Set to write the document's tables and plots instead of comparing them.
+/// Set this variable to regenerate the tables and plots instead of comparing them.
 const WRITE: &str = "QUARRY_WRITE_DIFFICULTY";
 
 fn docs() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs")
 }
 
-/// Compares a file with what it should be, or makes it so.
+/// Asserts that a file under `docs/` has the expected content, or writes it if [`WRITE`] is set.
 fn check(path: &str, expected: &str) {
     let path = docs().join(path);
     if std::env::var_os(WRITE).is_some() {
-        fs::create_dir_all(path.parent().expect("it is in docs")).unwrap();
+        fs::create_dir_all(path.parent().expect("the path is inside docs")).unwrap();
         fs::write(&path, expected).unwrap();
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         found == expected,
-        "{} is not what the simulation gives; `make difficulty` writes it",
+        "{} differs from the simulation; regenerate it with `make difficulty`",
         path.display()
     );
 }

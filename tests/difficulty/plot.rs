@@ -1,7 +1,7 @@
-//! Plots as SVG text: panels above each other with one time axis.
+//! Renders SVG plots as stacked panels with a shared time axis.
 //!
-//! The same input gives the same bytes everywhere: logarithms come from `libm`, and text is not measured with the fonts of the
-//! machine. The background is white, so that a page's own may be dark.
+//! Output is byte-identical on every machine: logarithms come from `libm`, and text is not measured
+//! with system fonts. The background is white, so that plots are legible on dark pages.
 
 use std::ops::Range;
 
@@ -12,24 +12,24 @@ const WIDTH: u32 = 900;
 const PANEL_HEIGHT: u32 = 220;
 const TITLE_HEIGHT: u32 = 40;
 
-/// A colour that is told from the others also by those who see fewer (Okabe and Ito).
+/// Colours from the Okabe-Ito palette, which colour-blind readers can distinguish.
 pub const BLUE: RGBColor = RGBColor(0, 114, 178);
 pub const ORANGE: RGBColor = RGBColor(213, 94, 0);
 pub const GREEN: RGBColor = RGBColor(0, 158, 115);
 const GREY: RGBColor = RGBColor(90, 90, 90);
 
-/// How points are drawn.
+/// Drawing style of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mark {
     Dots,
     Line,
-    /// A line that keeps each value until the next.
+    /// A step line that holds each value until the next point.
     Steps,
-    /// A reference: dashed and grey.
+    /// A dashed grey reference line.
     Dashes,
 }
 
-/// Points in the order of their x, in the units of the axes.
+/// A data series. Points are sorted by x and given in axis units.
 pub struct Series {
     pub label: &'static str,
     pub mark: Mark,
@@ -37,7 +37,7 @@ pub struct Series {
     pub points: Vec<(f64, f64)>,
 }
 
-/// A dashed line with the name of what it stands for.
+/// Builds a labelled, dashed reference line.
 pub fn reference(label: &'static str, points: Vec<(f64, f64)>) -> Series {
     Series {
         label,
@@ -47,11 +47,11 @@ pub fn reference(label: &'static str, points: Vec<(f64, f64)>) -> Series {
     }
 }
 
-/// One of the panels.
+/// One panel of a plot.
 pub struct Panel {
-    /// What is measured, with its unit.
+    /// Label of the y axis, including the unit.
     pub label: &'static str,
-    /// The powers of ten at both ends, for a logarithmic axis.
+    /// Lowest and highest power of ten of a logarithmic y axis; `None` for a linear axis.
     pub decades: Option<(i32, i32)>,
     pub series: Vec<Series>,
 }
@@ -77,7 +77,7 @@ pub fn draw(title: &str, x_label: &str, x: (f64, f64), panels: &[Panel]) -> Stri
         }
         root.present().expect("a string takes all");
     }
-    // Without what is so anyway, and without spaces at the ends of lines.
+    // Strip default-valued attributes and trailing whitespace.
     svg.lines()
         .map(|line| format!("{}\n", line.trim_end()))
         .collect::<String>()
@@ -188,7 +188,8 @@ fn draw_panel(
         if !series.label.is_empty() {
             let dots = series.mark == Mark::Dots;
             legend.label(series.label).legend(move |(x, y)| {
-                // A legend is one kind of element, so dots are a short line in it.
+                // All legend entries must have the same element type, so a dot is drawn as a short
+                // line.
                 let from = if dots { x + 8 } else { x };
                 PathElement::new(
                     vec![(from, y), (from + if dots { 4 } else { 18 }, y)],
@@ -206,7 +207,7 @@ fn draw_panel(
         .expect("a string takes all");
 }
 
-/// The points inside of the axes, few enough for a small file: of those that fall on one pixel, the first.
+/// Clips a series to the axes, and keeps one point per pixel so that the file stays small.
 fn visible(
     series: &Series,
     x: (f64, f64),
@@ -214,7 +215,7 @@ fn visible(
     height: impl Fn(f64) -> f64,
 ) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
-    // A line begins with the last point before the axis, moved onto it.
+    // Start a line at the last point left of the plot area, clamped to the axis.
     let first = match series.mark {
         Mark::Dots => 0,
         _ => series
@@ -251,7 +252,7 @@ fn visible(
     points
 }
 
-/// The ends of a linear axis that shows all points, and the step of its labels.
+/// Returns the bounds and tick step of a linear axis that covers all points.
 fn linear_range(panel: &Panel) -> (f64, f64, f64) {
     let values = || {
         panel
@@ -260,7 +261,7 @@ fn linear_range(panel: &Panel) -> (f64, f64, f64) {
             .flat_map(|series| &series.points)
             .map(|point| point.1)
     };
-    // With room for the legend, so that no point lies under it or on the frame.
+    // Leave a margin, so that no point is hidden by the legend or the frame.
     let (low, high) = (
         values().fold(-1.0, f64::min),
         values().fold(1.0, f64::max) + 1.0,
@@ -273,7 +274,7 @@ fn linear_range(panel: &Panel) -> (f64, f64, f64) {
     )
 }
 
-/// A round step of which at most `most` fit into `span`.
+/// Returns a round tick step that divides `span` into at most `most` parts.
 fn tick_step(span: f64, most: f64) -> f64 {
     [1.0, 2.0, 5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 240.0]
         .into_iter()
@@ -285,7 +286,7 @@ fn plain(value: f64) -> String {
     format!("{value:.0}")
 }
 
-/// A power of ten as people write it.
+/// Formats a power of ten as an axis label.
 fn power(exponent: i32) -> String {
     match exponent {
         -2 => "0.01".into(),

@@ -1,19 +1,19 @@
-//! What happens to a network: who mines, with how many hashes, and what they say the time is.
+//! Simulated scenarios (hash rate changes, timestamp manipulation, coin hopping) and their metrics.
 
 use quarry::consensus::{ChainSpec, Retarget};
 
 use crate::simulation::{Dating, Found, Miners, Simulation};
 
-/// The hash rate of the network before anything happens: ten computers of 10 MH/s.
+/// Baseline network hash rate in H/s: ten machines of 10 MH/s.
 pub const RATE: f64 = 1e8;
-/// When it happens: after an hour in which the chain has settled.
+/// Time of each scenario's event, after a one-hour warm-up.
 pub const EVENT: f64 = HOUR;
 pub const MINUTE: f64 = 60.0;
 pub const HOUR: f64 = 3_600.0;
 pub const DAY: f64 = 86_400.0;
 pub const WEEK: f64 = 604_800.0;
 
-/// The constants that the sweep varies.
+/// The retarget constants that the parameter sweeps vary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Constants {
     pub half_life: u32,
@@ -23,7 +23,7 @@ pub struct Constants {
 }
 
 impl Constants {
-    /// Those of `dev`.
+    /// Returns the constants of the `dev` chain.
     pub fn today() -> Self {
         let spec = ChainSpec::dev();
         match spec.retarget {
@@ -41,7 +41,7 @@ impl Constants {
         }
     }
 
-    /// `dev` with these.
+    /// Returns the `dev` chain spec with these constants.
     pub fn spec(self) -> ChainSpec {
         ChainSpec {
             retarget: Retarget::Exponential {
@@ -54,7 +54,7 @@ impl Constants {
         }
     }
 
-    /// The same without easing: nothing is ever as late as a year.
+    /// Disables the emergency adjustment by delaying it for a year.
     pub fn without_stall_rule(self) -> Self {
         Self {
             stall_after: 31_536_000,
@@ -63,7 +63,8 @@ impl Constants {
     }
 }
 
-/// Truthful miners and liars, who have `share` of the hash rate, which is `factor` times the usual one after the event.
+/// Returns honest miners, plus attackers with `share` of the hash rate. At the event, the total
+/// hash rate is multiplied by `factor`.
 pub fn network(share: f64, lie: Dating, factor: f64) -> Vec<Miners> {
     let part = move |share: f64| {
         move |view: &crate::simulation::View| {
@@ -77,7 +78,7 @@ pub fn network(share: f64, lie: Dating, factor: f64) -> Vec<Miners> {
     miners
 }
 
-/// A settled network until the event.
+/// Runs the warm-up period, up to the event.
 pub fn settled(constants: Constants, seed: u64, miners: Vec<Miners>) -> Simulation {
     let spec = constants.spec();
     let spacing = f64::from(spec.target_spacing);
@@ -87,14 +88,14 @@ pub fn settled(constants: Constants, seed: u64, miners: Vec<Miners>) -> Simulati
     simulation
 }
 
-/// A settled network whose hash rate is `factor` times as high from the event on, for `length` seconds.
+/// Multiplies the hash rate by `factor` at the event, then runs for `length` seconds.
 pub fn step(constants: Constants, seed: u64, factor: f64, length: f64) -> Simulation {
     let mut simulation = settled(constants, seed, network(0.0, Dating::True, factor));
     simulation.run_until(EVENT + length);
     simulation
 }
 
-/// A settled network that is switched off at the event, for `pause` seconds, and runs for `length` seconds more.
+/// Stops all mining at the event for `pause` seconds, then runs for `length` seconds.
 pub fn pause(
     constants: Constants,
     seed: u64,
@@ -117,8 +118,8 @@ pub fn pause(
     simulation
 }
 
-/// Visitors with `times` the hash rate of the residents, who come when a block costs less than `come` times what residents alone
-/// would pay, and leave when it costs more than `leave` times that.
+/// Simulates coin hoppers with `times` the resident hash rate. They join when difficulty falls
+/// below `come` times the residents' equilibrium, and leave when it exceeds `leave` times that.
 pub fn visitors(
     constants: Constants,
     seed: u64,
@@ -145,7 +146,7 @@ pub fn visitors(
     simulation
 }
 
-/// One miner that begins a network at the easiest target.
+/// Simulates one miner who starts a chain at the proof-of-work limit.
 pub fn alone(constants: Constants, seed: u64, rate: f64, length: f64) -> Simulation {
     let miners = vec![Miners::steady(Dating::True, rate)];
     let mut simulation = Simulation::new(constants.spec(), seed, miners);
@@ -153,19 +154,19 @@ pub fn alone(constants: Constants, seed: u64, rate: f64, length: f64) -> Simulat
     simulation
 }
 
-/// The blocks found from `from` on and before `to`.
+/// Returns the blocks found in the interval `from..to`.
 pub fn between(blocks: &[Found], from: f64, to: f64) -> &[Found] {
     let first = blocks.partition_point(|block| block.at < from);
     let last = blocks.partition_point(|block| block.at < to);
     &blocks[first..last]
 }
 
-/// The expected spacing of a block that is not overdue.
+/// Returns a block's expected solve time at its base target.
 fn expected_spacing(block: &Found) -> f64 {
     block.base_cost / block.rate
 }
 
-/// Seconds from `event` until a block's expected spacing is within a fifth of `spacing`.
+/// Returns the seconds from `event` until the expected spacing is within 20 % of `spacing`.
 fn recovery(blocks: &[Found], event: f64, spacing: f64) -> Option<f64> {
     blocks
         .iter()
@@ -173,7 +174,7 @@ fn recovery(blocks: &[Found], event: f64, spacing: f64) -> Option<f64> {
         .map(|block| block.at - event)
 }
 
-/// The shortest time that any `count` blocks in a row took, each.
+/// Returns the lowest mean interval over any `count` consecutive blocks.
 fn fastest_run(blocks: &[Found], count: usize) -> f64 {
     blocks
         .windows(count + 1)
@@ -181,7 +182,7 @@ fn fastest_run(blocks: &[Found], count: usize) -> f64 {
         .fold(f64::INFINITY, f64::min)
 }
 
-/// How much more blocks a group can expect for a hash than the whole network: 0.05 is 5 % more.
+/// Returns a group's expected blocks per hash relative to the whole network: 0.05 is 5 % more.
 pub fn gain(simulation: &Simulation, group: usize) -> f64 {
     let sum = |value: fn(&Miners) -> f64| simulation.miners.iter().map(value).sum::<f64>();
     let own = &simulation.miners[group];
@@ -189,15 +190,15 @@ pub fn gain(simulation: &Simulation, group: usize) -> f64 {
     blocks / (own.hashes / sum(|miners| miners.hashes)) - 1.0
 }
 
-/// How many blocks more for a hash the visitors got than the residents: 0.05 is 5 % more.
+/// Returns the coin hoppers' expected blocks per hash relative to the residents: 0.05 is 5 % more.
 pub fn advantage(simulation: &Simulation) -> f64 {
     let [residents, visitors] = &simulation.miners[..] else {
-        panic!("there are residents and visitors");
+        panic!("expected two groups: residents and coin hoppers");
     };
     (visitors.expected / visitors.hashes) / (residents.expected / residents.hashes) - 1.0
 }
 
-/// A settled network with liars, whose hash rate is `factor` times as high from the event on, for `length` seconds.
+/// Like [`step`], with `share` of the hash rate manipulating timestamps.
 pub fn lying(
     constants: Constants,
     seed: u64,
@@ -211,12 +212,12 @@ pub fn lying(
     simulation
 }
 
-/// The blocks since the event.
+/// Returns the blocks found since the event.
 pub fn after(simulation: &Simulation) -> &[Found] {
     between(&simulation.blocks, EVENT, f64::INFINITY)
 }
 
-/// Which part of the first `count` blocks since the event the second group found, over all simulations.
+/// Returns miner group 1's share of the first `count` blocks after the event, over all simulations.
 pub fn share_of_blocks(simulations: &[Simulation], count: usize) -> f64 {
     let (mut own, mut all) = (0, 0);
     for simulation in simulations {
@@ -228,7 +229,7 @@ pub fn share_of_blocks(simulations: &[Simulation], count: usize) -> f64 {
     own as f64 / f64::from(all)
 }
 
-/// The standard deviation of what a block costs, as a part of it.
+/// Returns the relative standard deviation of the base difficulty.
 pub fn variation(simulation: &Simulation) -> f64 {
     let logs = || {
         after(simulation)
@@ -240,23 +241,23 @@ pub fn variation(simulation: &Simulation) -> f64 {
     (logs().map(|log| (log - mean) * (log - mean)).sum::<f64>() / count).sqrt()
 }
 
-/// What became of a network after something happened to it.
+/// Metrics of a network's response to an event.
 #[derive(Debug, Clone, Copy)]
 pub struct Outcome {
     /// Seconds until the next block.
     pub next: f64,
-    /// Seconds until the expected spacing is within a fifth of the right one; infinite where it never was.
+    /// Seconds until the expected spacing is within 20 % of the target; infinite if it never is.
     pub recovery: f64,
-    /// How many more blocks than scheduled there were at the worst moment.
+    /// Largest number of blocks ahead of schedule.
     pub ahead: f64,
-    /// The shortest time that 30 blocks in a row took, each.
+    /// Lowest mean interval over 30 consecutive blocks, in seconds.
     pub fastest: f64,
-    /// The longest time without a block.
+    /// Longest interval without a block, in seconds.
     pub longest: f64,
 }
 
 impl Outcome {
-    /// Of a simulation in which something happened at `event`.
+    /// Computes the metrics for an event at time `event`.
     pub fn of((simulation, event): (Simulation, f64)) -> Self {
         let spacing = f64::from(simulation.spec().target_spacing);
         let blocks = between(&simulation.blocks, event, f64::INFINITY);

@@ -1,8 +1,8 @@
-//! A chain of headers made in virtual time, under the product's own rules.
+//! Mines a header chain in virtual time under Quarry's consensus rules.
 //!
-//! Only the miners and the clock are invented. Which target a header must have is `required_bits`, whether it is valid
-//! `check_header_in_parent_context`. What is left out: proof of work itself (blocks come as a Poisson process with the rate that
-//! hash rate and target give), propagation (a block is everywhere at once, so there are no forks), and bodies.
+//! Only miners and the clock are simulated; targets and header validity come from Quarry's own
+//! functions. Blocks arrive as a Poisson process whose rate follows from hash rate and target.
+//! Propagation is instant, so there are no forks, and blocks have no bodies.
 
 use std::collections::VecDeque;
 
@@ -14,40 +14,41 @@ use quarry::primitives::{BlockHeader, CompactTarget, MerkleRoot};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-/// Which time a miner puts into its headers.
+/// A miner's strategy for choosing block timestamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dating {
-    /// The product's: the true time, or one second after the median of eleven where that is later (`miner::template`).
+    /// Honest, like Quarry's miner: the current time, or median time past + 1 if that is later.
     True,
-    /// As late as nodes take it: the true time and the drift.
+    /// The latest valid timestamp: the current time plus the maximum future drift.
     Late,
-    /// As early as the rules allow: one second after the median of eleven.
+    /// The earliest valid timestamp: median time past + 1.
     Early,
-    /// The easiest target that any allowed time gives, and of the times that give it the earliest: it takes an eased target as soon
-    /// as a late date reaches one, and else leaves the chain's clock behind, so that the next one is eased sooner.
+    /// The earliest timestamp that yields the easiest reachable target. This uses an emergency
+    /// target as soon as a future timestamp reaches one. Otherwise it holds the chain's clock back,
+    /// so that the next block reaches one sooner.
     Sly,
 }
 
-/// What a miner sees when it decides how much to mine.
+/// The information from which a miner chooses its hash rate.
 pub struct View {
     /// Seconds since the simulation began.
     pub elapsed: f64,
-    /// The hashes that a block costs that is not overdue.
+    /// Expected hashes per block at the base target.
     pub cost: f64,
 }
 
-/// Hashes a second, asked for again every second and after every block.
+/// A hash rate in H/s, re-evaluated every second and after every block.
 pub type Rate = Box<dyn FnMut(&View) -> f64>;
 
-/// Miners that act alike.
+/// A group of miners with the same strategy.
 pub struct Miners {
     pub dating: Dating,
     pub rate: Rate,
-    /// What they have hashed.
+    /// Total hashes computed.
     pub hashes: f64,
-    /// The blocks that they could expect to find: as many as they found, without the luck.
+    /// Expected number of blocks found, which is free of sampling noise.
     pub expected: f64,
-    /// Blocks that their own node did not take, because the time was too far ahead.
+    /// Blocks rejected because their timestamp was too far in the future.
     pub refused: u64,
 }
 
@@ -62,26 +63,26 @@ impl Miners {
         }
     }
 
-    /// Miners whose hash rate never changes.
+    /// Creates a group with a constant hash rate.
     pub fn steady(dating: Dating, rate: f64) -> Self {
         Self::new(dating, move |_| rate)
     }
 }
 
-/// A block, and what was so when it was found.
+/// A mined block and the network's state at that moment.
 #[derive(Debug, Clone, Copy)]
 pub struct Found {
     /// True time, in seconds since the simulation began.
     pub at: f64,
-    /// True time since the block before.
+    /// True time since the previous block, in seconds.
     pub interval: f64,
-    /// Whose it is.
+    /// Index of the miner group that found the block.
     pub by: usize,
-    /// The hashes that its target asked for.
+    /// Expected hashes at the block's actual target.
     pub cost: f64,
-    /// The hashes that its target would have asked for without easing.
+    /// Expected hashes at the base target, without the emergency adjustment.
     pub base_cost: f64,
-    /// The hash rate of all at that time.
+    /// Total network hash rate.
     pub rate: f64,
     pub header: BlockHeader,
 }
@@ -91,7 +92,7 @@ pub struct Simulation {
     spec: ChainSpec,
     random: ChaCha8Rng,
     parent: ParentContext,
-    /// Times of the last blocks, for the median.
+    /// Timestamps of the latest blocks, for the median time past.
     times: VecDeque<u32>,
     elapsed: f64,
     /// When the last block was found.
@@ -99,16 +100,16 @@ pub struct Simulation {
     start: u64,
     solve: bool,
     parents_time: bool,
-    /// The last target whose cost was asked for.
+    /// Cache of the last target and its expected hashes.
     cost: (CompactTarget, f64),
     pub miners: Vec<Miners>,
     pub blocks: Vec<Found>,
-    /// The hash rate of all, from when on.
+    /// History of the total hash rate, as `(start time, H/s)`.
     pub rates: Vec<(f64, f64)>,
 }
 
 impl Simulation {
-    /// A chain that has its first block only, which was made at this moment.
+    /// Starts a chain at its genesis block, with the clock at the genesis timestamp.
     pub fn new(spec: ChainSpec, seed: u64, miners: Vec<Miners>) -> Self {
         let genesis = spec.genesis_block().header;
         Self {
@@ -135,7 +136,7 @@ impl Simulation {
         }
     }
 
-    /// Begins with blocks that cost `hashes`, instead of the easiest.
+    /// Starts at a difficulty of `hashes` per block instead of at the proof-of-work limit.
     pub fn at_cost(mut self, hashes: f64) -> Self {
         const ONE: f64 = (1_u64 << 40) as f64;
         let factor = (cost_of(self.spec.pow_limit) / hashes * ONE) as u64;
@@ -144,13 +145,14 @@ impl Simulation {
         self
     }
 
-    /// Finds a nonce for every header, so that the chain's engine takes them.
+    /// Computes real proof of work for every header, so that the chain engine accepts it.
     pub fn solving(mut self) -> Self {
         self.solve = true;
         self
     }
 
-    /// Measures time from the parent's own time instead of the chain's clock: the rule that decision 5 replaced.
+    /// Measures time from the parent's timestamp instead of the highest timestamp so far. This is
+    /// the alternative that decision 5 rejects.
     pub fn on_parents_time(mut self) -> Self {
         self.parents_time = true;
         self
@@ -164,14 +166,14 @@ impl Simulation {
         self.elapsed
     }
 
-    /// Counts hashes, expected and refused blocks from now on.
+    /// Resets the counters of hashes, expected blocks and rejected blocks.
     pub fn count_anew(&mut self) {
         for miners in &mut self.miners {
             (miners.hashes, miners.expected, miners.refused) = (0.0, 0.0, 0);
         }
     }
 
-    /// The same chain with other miners, who know nothing of what this one finds from now on.
+    /// Forks the chain at its tip. The given miners extend the fork independently.
     pub fn fork(&self, seed: u64, miners: Vec<Miners>) -> Self {
         Self {
             spec: self.spec.clone(),
@@ -191,10 +193,11 @@ impl Simulation {
         }
     }
 
-    /// Goes on to the next block that somebody finds, at most to `end`.
+    /// Advances to the next block found, or to `end` if that comes first.
     ///
-    /// Within one second of the true time no date and so no target changes, and hash rates are asked for once. So the rate of a
-    /// Poisson process is constant from one second to the next, and a block comes when its integral reaches an exponential number.
+    /// Timestamps, targets and hash rates are constant within each second, so the Poisson rate is
+    /// piecewise constant. A block is found when the rate's integral reaches an exponentially
+    /// distributed sample.
     fn mine(&mut self, end: f64) {
         let mut left = -libm::log(self.uniform());
         while self.elapsed < end {
@@ -228,14 +231,14 @@ impl Simulation {
                     choice -= offer.hazard;
                     choice <= 0.0
                 })
-                // Where rounding made the sum a little larger than its parts.
+                // Floating-point rounding can leave `choice` slightly above zero.
                 .unwrap_or(offers.len() - 1);
             self.found(by, offers[by].time, total);
             return;
         }
     }
 
-    /// What each group works on now, and how often that succeeds.
+    /// Returns each group's current hash rate, timestamp and block rate.
     fn offers(&mut self) -> Vec<Offer> {
         let base = required_bits(&self.spec, &self.parent, self.parent.latest_time).base;
         let view = View {
@@ -267,7 +270,8 @@ impl Simulation {
             Dating::Sly => {
                 let bits = |time| required_bits(&self.spec, &self.parent, time).bits;
                 let (easiest, mut first, mut last) = (bits(latest), earliest, latest);
-                // Targets only get easier with time, so the first time that gives the easiest is found by halving.
+                // Targets only get easier with time, so binary search finds the earliest timestamp
+                // with the easiest target.
                 while first < last {
                     let middle = first + (last - first) / 2;
                     if bits(middle) == easiest {
@@ -281,7 +285,8 @@ impl Simulation {
         }
     }
 
-    /// Adds a block, as the chain's engine does (`chain::shared::header_record`, `chain::tree::parent_context`).
+    /// Appends a block and derives the next `ParentContext`, as the chain engine's block index
+    /// does.
     fn found(&mut self, by: usize, time: u32, rate: f64) {
         let required = required_bits(&self.spec, &self.parent, time);
         let mut header = BlockHeader {
@@ -298,9 +303,9 @@ impl Simulation {
                 self.miners[by].refused += 1;
                 return;
             }
-            Err(error) => panic!("the simulation broke a rule: {error}"),
+            Err(error) => panic!("the simulation violated a consensus rule: {error}"),
         }
-        let target = header.bits.to_target().expect("a required target is one");
+        let target = header.bits.to_target().expect("required_bits returns a valid target");
         while self.solve && !target.is_met_by(&header.hash()) {
             header.nonce += 1;
         }
@@ -330,7 +335,7 @@ impl Simulation {
         };
     }
 
-    /// Seconds since 1970, as the nodes' clocks show them.
+    /// Returns the simulated Unix time, in seconds.
     fn now(&self) -> u64 {
         self.start + self.elapsed as u64
     }
@@ -342,7 +347,7 @@ impl Simulation {
         self.cost.1
     }
 
-    /// Above 0 and at most 1.
+    /// Returns a uniform sample from (0, 1].
     fn uniform(&mut self) -> f64 {
         ((self.random.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64
     }
@@ -355,10 +360,10 @@ struct Offer {
     hazard: f64,
 }
 
-/// Expected hashes until one meets the target.
+/// Returns the expected number of hashes needed to meet a target.
 pub fn cost_of(bits: CompactTarget) -> f64 {
     bits.to_target()
-        .expect("only targets are simulated")
+        .expect("simulated bits encode a valid target")
         .work()
         .to_f64()
 }

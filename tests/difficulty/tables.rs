@@ -1,12 +1,12 @@
-//! The tables of `docs/difficulty.md`, as Markdown: means over seeds, and the worst of them.
+//! Generates the Markdown tables of the difficulty documentation: mean and worst case over seeds.
 
 use crate::scenarios::*;
 use crate::simulation::{Dating, Miners, Simulation};
 
-/// A name, and what makes the table.
+/// A table's name and generator.
 type Table = (&'static str, fn() -> String);
 
-/// All tables, by the names of their marks in the document.
+/// Returns every table, keyed by the name in its `<!-- table NAME -->` marker.
 pub fn all() -> Vec<(&'static str, String)> {
     let tables: [Table; 7] = [
         ("events", events),
@@ -26,7 +26,7 @@ pub fn all() -> Vec<(&'static str, String)> {
     })
 }
 
-/// What happens to an honest network with the constants of `dev`.
+/// Tabulates an honest `dev` network's response to hash rate changes.
 fn events() -> String {
     let today = Constants::today();
     let step = |factor| move |seed| (step(today, seed, factor, 2.0 * HOUR), EVENT);
@@ -72,10 +72,10 @@ fn events() -> String {
     table
 }
 
-/// A simulation, and when in it something happened.
+/// Maps a seed to a finished simulation and the time of its event.
 type Event<'a> = &'a dyn Fn(u64) -> (Simulation, f64);
 
-/// What liars get, all the time and in a network that loses most of its hash rate.
+/// Tabulates the gain from timestamp manipulation, at a steady hash rate and after a 100× drop.
 fn liars() -> String {
     let today = Constants::today();
     let mut table = heading(&[
@@ -123,7 +123,8 @@ fn liars() -> String {
     table
 }
 
-/// How often a chain that is mined in secret, from the settled tip on, ever gets ahead of the public one within four hours.
+/// Tabulates how often a private chain, forked at the tip, overtakes the public chain within four
+/// hours.
 fn private() -> String {
     const TRIALS: u64 = 60;
     let today = Constants::today();
@@ -194,7 +195,7 @@ fn private() -> String {
     table
 }
 
-/// What those get who come when it is easy, and what the others suffer.
+/// Tabulates the gain of coin hoppers and their effect on block spacing.
 fn hoppers() -> String {
     let today = Constants::today();
     let mut table = heading(&[
@@ -241,7 +242,8 @@ fn hoppers() -> String {
     table
 }
 
-/// The half-life, all else as in `dev`; and aserti3-2d's, scaled from 600 s blocks to 10 s ones.
+/// Sweeps the half-life, with `dev`'s other constants. The last row is aserti3-2d, scaled from 600
+/// s to 10 s blocks.
 fn half_lives() -> String {
     let today = Constants::today();
     let scaled = Constants {
@@ -306,7 +308,7 @@ fn half_lives() -> String {
     table
 }
 
-/// When easing begins and how fast it goes, all else as in `dev`.
+/// Sweeps the emergency adjustment's delay and doubling interval, with `dev`'s other constants.
 fn stall_rules() -> String {
     let today = Constants::today();
     let rows = [
@@ -332,7 +334,7 @@ fn stall_rules() -> String {
     })
 }
 
-/// How far ahead a block may be dated, all else as in `dev`.
+/// Sweeps the maximum future drift, with `dev`'s other constants.
 fn drifts() -> String {
     let today = Constants::today();
     let rows = [5, 15, 30, 60, 119].map(|drift| Constants { drift, ..today });
@@ -413,7 +415,7 @@ fn dates(dating: Dating) -> &'static str {
     }
 }
 
-/// Mean and extremes of a figure over seeds.
+/// Mean, minimum and maximum of a metric over seeds.
 struct Figures {
     mean: f64,
     least: f64,
@@ -455,7 +457,7 @@ fn signed_percent(value: f64) -> String {
     if value.is_nan() {
         return "never come".into();
     }
-    // No "-0.0".
+    // Adding 0.0 turns -0.0 into 0.0.
     let tenths = (value * 1000.0).round() / 10.0 + 0.0;
     format!("{tenths:+.1} %")
 }

@@ -1,7 +1,8 @@
-//! Quarry as programs for Bitcoin Core meet it: one running node on chain `regtest`, known by its address and its cookie file.
+//! Harness for testing Quarry with unmodified Bitcoin Core clients. It starts a `regtest` node and
+//! exposes its RPC address and cookie file.
 //!
-//! The program is taken from the target folder that this workspace shares with the product's, where `cargo build --release` of
-//! the product leaves it; `make test` does that first.
+//! The `quarry` binary comes from the target directory shared with the main workspace. Build it
+//! with `cargo build --release`; `make test` does so first.
 
 mod minerd;
 #[path = "../../shared/skipped.rs"]
@@ -21,10 +22,10 @@ pub use minerd::{Minerd, Mining};
 pub use skipped::skipped;
 use watchdog::{Watchdog, output_of};
 
-/// How long the node may take until its RPC answers. A busy machine is slow.
+/// Timeout for the node's RPC server to start. Generous, to allow for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A running node with an empty chain; it ends when it is dropped.
+/// A running node that starts with an empty chain. Killed on drop.
 pub struct Node {
     dir: TempDir,
     child: Child,
@@ -33,35 +34,35 @@ pub struct Node {
     peer_address: String,
 }
 
-/// Where a node says that it answers.
+/// The listen addresses that a node publishes in `node.json`.
 struct Places {
     rpc: String,
     p2p: String,
 }
 
 impl Node {
-    /// Starts a node that neither mines nor looks for peers.
+    /// Starts a node with mining and mDNS discovery disabled.
     ///
     /// # Panics
-    /// Where the program is missing or does not come up.
+    /// If the binary is missing or the node does not start in time.
     pub fn start() -> Self {
         Self::start_with(&[])
     }
 
-    /// The same with more flags.
+    /// Like [`Self::start`], with additional flags.
     ///
     /// # Panics
-    /// Where the program is missing or does not come up.
+    /// If the binary is missing or the node does not start in time.
     pub fn start_with(flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let program = program();
         assert!(
             program.exists(),
-            "{} is missing: `cargo build --release --bin quarry` makes it",
+            "{} is missing: build it with `cargo build --release --bin quarry`",
             program.display()
         );
         let mut command = Command::new(program);
-        // Settings of the machine must not reach the tests.
+        // Keep the host's `QUARRY_*` settings out of the test.
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
             command.env_remove(name);
         }
@@ -76,7 +77,7 @@ impl Node {
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let child = command.spawn().expect("the program starts");
-        // From here on it ends with this, also where it does not come up.
+        // Construct the guard first, so that the child is killed even if startup times out.
         let mut node = Self {
             dir,
             _watchdog: Watchdog::over(&child),
@@ -89,7 +90,7 @@ impl Node {
             if let Some(places) = places(node.dir.path()) {
                 break places;
             }
-            assert!(begun.elapsed() < PATIENCE, "the node does not come up");
+            assert!(begun.elapsed() < PATIENCE, "the node did not start in time");
             sleep(Duration::from_millis(50));
         };
         node.address = rpc;
@@ -97,25 +98,25 @@ impl Node {
         node
     }
 
-    /// `127.0.0.1:PORT` of the JSON-RPC.
+    /// Returns the JSON-RPC address, `127.0.0.1:PORT`.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// What another node is given with `--peer`.
+    /// Returns the P2P address, for another node's `--peer` flag.
     #[must_use]
     pub fn peer_address(&self) -> &str {
         &self.peer_address
     }
 
-    /// The file with user and password.
+    /// Returns the path of the RPC cookie file.
     #[must_use]
     pub fn cookie_file(&self) -> PathBuf {
         self.dir.path().join("regtest").join(".cookie")
     }
 
-    /// A folder for the test's own files.
+    /// Returns the node's data directory, where a test may also keep its own files.
     #[must_use]
     pub fn folder(&self) -> &Path {
         self.dir.path()
@@ -124,27 +125,27 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// The program, beside the folder of the test's own executable.
+/// Returns the path of the `quarry` binary, relative to the test executable.
 ///
 /// # Panics
-/// In a test that has no executable of its own.
+/// If the test executable's path cannot be determined.
 #[must_use]
 pub fn program() -> PathBuf {
-    let test = std::env::current_exe().expect("a running test has a file");
+    let test = std::env::current_exe().expect("the test executable has a path");
     let release = test
         .ancestors()
         .nth(2)
-        .expect("it is in target/release/deps");
+        .expect("the test executable is in target/release/deps");
     release.join(format!("quarry{}", std::env::consts::EXE_SUFFIX))
 }
 
-/// Where the node says that it answers; it writes that when it does.
+/// Reads the listen addresses from `node.json`, which the node writes once it is serving.
 fn places(datadir: &Path) -> Option<Places> {
     let text = std::fs::read_to_string(datadir.join("regtest").join("node.json")).ok()?;
     let node: Value = serde_json::from_str(&text).ok()?;
@@ -154,19 +155,19 @@ fn places(datadir: &Path) -> Option<Places> {
     })
 }
 
-/// A Python of its own, with packages from PyPI.
+/// A temporary Python virtual environment with packages from PyPI.
 pub struct Python {
     folder: TempDir,
 }
 
 impl Python {
-    /// Makes a virtual environment and installs `packages` into it.
+    /// Creates a virtual environment and installs `packages` into it.
     ///
     /// # Errors
-    /// Why this machine has no usable Python.
+    /// Returns the reason if this machine has no usable Python.
     ///
     /// # Panics
-    /// Where there is one, and the packages cannot be installed.
+    /// If the packages cannot be installed.
     pub fn with_packages(packages: &[&str]) -> Result<Self, String> {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let made = output_of(
@@ -174,10 +175,10 @@ impl Python {
                 .args(["-m", "venv"])
                 .arg(folder.path()),
         )
-        .map_err(|error| format!("python3 does not start: {error}"))?;
+        .map_err(|error| format!("cannot start python3: {error}"))?;
         if !made.status.success() {
             return Err(format!(
-                "python3 makes no virtual environment: {}",
+                "python3 cannot create a virtual environment: {}",
                 told(&made)
             ));
         }
@@ -189,10 +190,10 @@ impl Python {
         Ok(python)
     }
 
-    /// Runs a script with arguments; returns what it printed.
+    /// Runs a script and returns its standard output.
     ///
     /// # Panics
-    /// Where it fails.
+    /// If the script fails.
     pub fn run(&self, script: &Path, arguments: &[&str]) -> String {
         let output = output_of(self.command().arg(script).args(arguments))
             .expect("the environment's python starts");

@@ -1,4 +1,4 @@
-//! pooler's cpuminer, `minerd`, where this machine has it.
+//! Runs pooler's cpuminer (`minerd`), if it is installed.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -9,43 +9,43 @@ use tempfile::TempDir;
 use crate::told;
 use crate::watchdog::{Watchdog, output_of};
 
-/// The program.
+/// A `minerd` executable.
 pub struct Minerd {
     program: PathBuf,
 }
 
 impl Minerd {
-    /// The one that `QUARRY_TEST_MINERD` names, else the one on the `PATH`.
+    /// Locates `minerd` through `QUARRY_TEST_MINERD`, or else on the `PATH`.
     ///
     /// # Errors
-    /// There is none.
+    /// If it is not found.
     ///
     /// # Panics
-    /// Where the variable names something else.
+    /// If `QUARRY_TEST_MINERD` names a program that is not cpuminer.
     pub fn find() -> Result<Self, String> {
         if let Some(named) = std::env::var_os("QUARRY_TEST_MINERD").map(PathBuf::from) {
             let shown = named.display();
-            assert!(works(&named), "QUARRY_TEST_MINERD: {shown} is no minerd");
+            assert!(works(&named), "QUARRY_TEST_MINERD: {shown} is not cpuminer");
             return Ok(Self { program: named });
         }
         let on_path = PathBuf::from("minerd");
         match works(&on_path) {
             true => Ok(Self { program: on_path }),
-            false => Err("minerd is not on the PATH, and QUARRY_TEST_MINERD names none".to_owned()),
+            false => Err("minerd is not on the PATH, and QUARRY_TEST_MINERD is not set".to_owned()),
         }
     }
 
-    /// Lets one thread mine with these arguments.
+    /// Starts mining on one thread with these arguments.
     ///
     /// # Panics
-    /// Where it does not start.
+    /// If the process cannot be started.
     pub fn mine(&self, arguments: &[&str]) -> Mining {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let log = File::create(folder.path().join("log")).expect("a log");
         let child = Command::new(&self.program)
             .args(["-a", "sha256d", "-t", "1", "-R", "1"])
             .args(arguments)
-            // Whatever proxy the environment names.
+            // Ignore any proxy configured in the environment.
             .env("no_proxy", "*")
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a second handle of the log"))
@@ -60,7 +60,7 @@ impl Minerd {
     }
 }
 
-/// A `minerd` that mines until this is dropped.
+/// A running `minerd` process. Killed on drop.
 pub struct Mining {
     child: Child,
     _watchdog: Watchdog,
@@ -68,7 +68,7 @@ pub struct Mining {
 }
 
 impl Mining {
-    /// What it has said.
+    /// Returns the miner's output so far.
     #[must_use]
     pub fn said(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
@@ -77,13 +77,13 @@ impl Mining {
 
 impl Drop for Mining {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Whether a program says that it is cpuminer.
+/// Returns whether `program --version` identifies itself as cpuminer.
 fn works(program: &Path) -> bool {
     let output = output_of(Command::new(program).arg("--version"));
     output.is_ok_and(|output| output.status.success() && told(&output).starts_with("cpuminer "))

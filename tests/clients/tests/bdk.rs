@@ -1,5 +1,5 @@
-//! BDK: a wallet of a `pkh(…)` descriptor that follows the chain through the RPC, builds and signs payments itself, and gives
-//! them to the node.
+//! A BDK wallet with a `pkh(…)` descriptor syncs over RPC, builds and signs its own transactions,
+//! and broadcasts them through the node.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use bdk_wallet::bitcoin::{Amount, FeeRate, Network};
 use bdk_wallet::{KeychainKind, SignOptions, Wallet};
 use quarry_clients::Node;
 
-/// Blocks after which the first coinbase may be spent in the next one.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 
 fn wallet(seed: u8) -> Wallet {
@@ -22,7 +22,7 @@ fn wallet(seed: u8) -> Wallet {
         .expect("a descriptor of this network")
 }
 
-/// Takes in all blocks and waiting transactions that the wallet has not seen.
+/// Applies all blocks and mempool transactions that the wallet has not seen yet.
 fn sync(wallet: &mut Wallet, client: &Arc<Client>) {
     let tip = wallet.latest_checkpoint();
     let mut emitter = Emitter::new(Arc::clone(client), tip, 0, NO_EXPECTED_MEMPOOL_TXS);
@@ -40,7 +40,7 @@ fn sync(wallet: &mut Wallet, client: &Arc<Client>) {
 #[test]
 #[expect(
     deprecated,
-    reason = "programs in use sign so, whatever BDK advises new ones"
+    reason = "existing applications still sign through this deprecated BDK API"
 )]
 fn a_wallet_of_bdk_syncs_pays_and_is_paid() {
     let node = Node::start();
@@ -66,10 +66,10 @@ fn a_wallet_of_bdk_syncs_pays_and_is_paid() {
     builder
         .add_recipient(to.script_pubkey(), amount)
         .fee_rate(rate);
-    let mut psbt = builder.finish().expect("there are coins enough");
+    let mut psbt = builder.finish().expect("the wallet has enough funds");
     let finished = alice
         .sign(&mut psbt, SignOptions::default())
-        .expect("the keys are there");
+        .expect("the wallet has the keys");
     assert!(finished, "every input is signed");
     let fee = psbt.fee().expect("the inputs are known");
     let tx = psbt.extract_tx().expect("the fee is sensible");
@@ -78,14 +78,14 @@ fn a_wallet_of_bdk_syncs_pays_and_is_paid() {
         .expect("sendrawtransaction");
     assert_eq!(txid, tx.compute_txid());
 
-    // Both see it while it waits…
+    // Both wallets see the unconfirmed transaction.
     sync(&mut alice, &client);
     sync(&mut bob, &client);
     assert_eq!(bob.balance().untrusted_pending, amount);
     let rest = Amount::from_int_btc(50) - amount - fee;
     assert_eq!(alice.balance().trusted_pending, rest);
 
-    // … and when it is confirmed, in a block that pays its fee to the miner.
+    // Both see it confirm, in a block that pays its fee to the miner.
     client
         .generate_to_address(1, &to)
         .expect("generatetoaddress");
@@ -96,7 +96,7 @@ fn a_wallet_of_bdk_syncs_pays_and_is_paid() {
     // One more coinbase of Alice's has matured.
     assert_eq!(alice.balance().confirmed, rest + Amount::from_int_btc(50));
 
-    // A reorg takes the payment back into the mempool, and both follow.
+    // A reorg returns the transaction to the mempool, and the next block confirms it again.
     let tip = client.get_best_block_hash().expect("getbestblockhash");
     client.invalidate_block(&tip).expect("invalidateblock");
     client

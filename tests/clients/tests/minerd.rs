@@ -1,6 +1,7 @@
-//! pooler's cpuminer, as it is: it mines by Stratum and by `getblocktemplate`, and a second node takes the blocks that it finds.
+//! Unmodified pooler cpuminer mines over Stratum and `getblocktemplate`, and a second node accepts
+//! its blocks.
 //!
-//! Where there is none, the test says so and does nothing.
+//! The test is skipped with a notice if `minerd` is not installed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,13 +10,13 @@ use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::{Minerd, Mining, Node, skipped};
 use serde_json::{Value, json};
 
-/// Who is paid.
+/// The coinbase payout address.
 const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
-/// How long something may take. The miner's thread has the lowest priority there is: on a busy machine it has little time.
+/// Timeout for each step. cpuminer runs at the lowest priority, so it is slow on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// A node and its RPC.
+/// A node and an RPC client connected to it.
 struct Asked {
     node: Node,
     client: Client,
@@ -56,14 +57,14 @@ fn is_in_time(condition: impl Fn() -> bool) -> bool {
     false
 }
 
-/// The miner finds blocks, and the other node has them in the end, with the reward where it belongs.
+/// Asserts that the miner finds a block, and that the other node syncs it with the right payout.
 fn assert_mines(mining: Mining, served: &Asked, other: &Asked) {
     let before = served.height();
     let found = is_in_time(|| served.height() > before);
-    assert!(found, "minerd finds no block:\n{}", mining.said());
+    assert!(found, "minerd found no block:\n{}", mining.said());
     drop(mining);
     let followed = is_in_time(|| other.tip() == served.tip());
-    assert!(followed, "the other node has another tip");
+    assert!(followed, "the second node did not sync to the same tip");
     let block = other.call("getblock", &[other.tip(), json!(2)]);
     let payee = &block["tx"][0]["vout"][0]["scriptPubKey"]["address"];
     assert_eq!(*payee, json!(ADDRESS));

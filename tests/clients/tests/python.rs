@@ -1,6 +1,7 @@
-//! Python libraries from PyPI: `python-bitcoinlib` as client and signer, `embit` as a signer that never meets the node.
+//! Tests with Python libraries from PyPI: `python-bitcoinlib` as RPC client and signer, and `embit`
+//! as an offline signer.
 //!
-//! Where there is no Python that makes virtual environments, the tests say so and do nothing.
+//! The tests are skipped with a notice if Python cannot create a virtual environment.
 
 use std::path::PathBuf;
 
@@ -8,7 +9,7 @@ use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::{Node, Python, skipped};
 use serde_json::{Value, json};
 
-/// Blocks until the first coinbase may be spent.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 
 fn script(name: &str) -> PathBuf {

@@ -1,4 +1,5 @@
-//! `bitcoincore-rpc`, a Rust client for Bitcoin Core, as it is: each call is read into the client's own types.
+//! Tests with the unmodified `bitcoincore-rpc` crate, which deserializes each result into its own
+//! types.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,10 +10,10 @@ use bitcoincore_rpc::json::{GetBlockTemplateModes, GetBlockTemplateRules};
 use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::Node;
 
-/// Blocks after which the first coinbase may be spent in the next one.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 
-/// An address whose key nobody here has.
+/// An address that belongs to no wallet in the test.
 const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 fn client(node: &Node) -> Client {
@@ -30,7 +31,7 @@ fn on_regtest(address: Address<NetworkUnchecked>) -> Address {
 fn a_payment_goes_from_the_wallet_to_a_block() {
     let node = Node::start();
     let client = client(&node);
-    // The node has no wallet until one is made, as Bitcoin Core has none until createwallet.
+    // As in Bitcoin Core, the node has no wallet until one is created.
     let mut words = std::process::Command::new(quarry_clients::program());
     words
         .arg("--datadir")
@@ -41,7 +42,8 @@ fn a_payment_goes_from_the_wallet_to_a_block() {
     client
         .generate_to_address(MATURITY + 1, &mine)
         .expect("generatetoaddress");
-    // As Bitcoin Core's wallet counts: the second coin may be spent by the rule, and has a block to wait.
+    // Like Bitcoin Core's wallet, Quarry's counts a coinbase as mature one block later than
+    // consensus does, so only the first coinbase is in the balance.
     assert_eq!(
         client.get_balance(None, None).expect("getbalance"),
         Amount::from_int_btc(50)
@@ -76,7 +78,7 @@ fn a_payment_goes_from_the_wallet_to_a_block() {
     assert_eq!(client.get_mempool_info().expect("getmempoolinfo").size, 0);
 }
 
-/// The client reads every answer into a type of its own, and fails where one lacks a field.
+/// The client deserializes each result into a struct, and fails if a required field is missing.
 #[test]
 fn answers_fit_the_types_of_the_client() {
     let node = Node::start();
@@ -138,7 +140,7 @@ fn answers_fit_the_types_of_the_client() {
 
     let begun = Instant::now();
     while client.get_connection_count().expect("getconnectioncount") == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(60), "nobody comes");
+        assert!(begun.elapsed() < Duration::from_secs(60), "no peer connected");
         sleep(Duration::from_millis(50));
     }
     let peers = client.get_peer_info().expect("getpeerinfo");
