@@ -1,5 +1,5 @@
-//! A clock that is set while a node runs (row H8): by a day and a year, both ways, and to before the first block. The clock that
-//! never goes back is left alone.
+//! Scenario H8: the wall clock jumps under a running node, by a day or a year in either direction,
+//! and to before the genesis block. The monotonic clock is not changed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use crate::fixtures::wallet_template;
 use crate::support::{Folder, Process, SOMEBODY, mine, tip};
 
 const DAY: i64 = 86_400;
-/// How soon a jump is told; the node looks each five seconds.
+/// Timeout for a clock jump to be logged. The node checks the clock every five seconds.
 const TOLD_WITHIN: Duration = Duration::from_secs(30);
 
-/// Waits until the node tells of one jump more than `told`, of one to `offset`; how many it has told of.
+/// Waits until the node has logged more than `logged` clock jumps, and returns the new count.
 fn await_told(node: &mut Process, told: usize, offset: i64) -> usize {
     let start = Instant::now();
     loop {
@@ -27,7 +27,7 @@ fn await_told(node: &mut Process, told: usize, offset: i64) -> usize {
         assert!(node.has_ended().is_none(), "{said}");
         assert!(
             start.elapsed() < TOLD_WITHIN,
-            "{offset} is not told:\n{said}"
+            "the clock jump to offset {offset} was not logged:\n{said}"
         );
         sleep(Duration::from_millis(50));
     }
@@ -41,13 +41,13 @@ fn h08_a_clock_that_is_set_stops_nothing_and_is_told() {
     let folder = Folder::copy_of(&wallet_template().folder.path);
     let mut node = clock.up_behind(&folder, &[], &[]);
     let client = node.client();
-    // A peer whose clock is right, and stays so.
+    // A peer whose clock stays correct.
     let file = NodeFile::read(&folder.network()).expect("node.json");
     let address = file.expect("the node runs").p2p[0].clone();
     let peer_folder = Folder::new();
     let mut peer = peer_folder.up(&["--peer", &address]);
     let judge = peer.client();
-    // The tip is of now, so that a clock that goes back is behind it.
+    // Mine a block at the current time, so that any backward jump puts the clock behind the tip.
     mine(&client, SOMEBODY).expect("the clock is right");
     let now = std::time::SystemTime::UNIX_EPOCH
         .elapsed()
@@ -65,7 +65,7 @@ fn h08_a_clock_that_is_set_stops_nothing_and_is_told() {
     ] {
         clock.set(offset);
         told = await_told(&mut node, told, offset);
-        // Whatever it says, it answers; blocks it takes or refuses by name.
+        // The RPC must keep working: mining either succeeds or returns an error.
         let before = tip(&client).height;
         let mined = mine(&client, SOMEBODY);
         let ahead_of_tip = offset < -7_200;
@@ -85,7 +85,7 @@ fn h08_a_clock_that_is_set_stops_nothing_and_is_told() {
         ] {
             client.call(method, json!([])).expect("the node answers");
         }
-        // Blocks far in the future must not get into the chain for good.
+        // Remove blocks with far-future timestamps, which the peer would never accept.
         if tip(&client).height > before && offset > 7_200 {
             let hash = tip(&client).hash;
             client
@@ -95,7 +95,7 @@ fn h08_a_clock_that_is_set_stops_nothing_and_is_told() {
     }
     clock.set(0);
     await_told(&mut node, told, 0);
-    // Right again: a block is taken, and the peer, which never had a wrong clock, takes it too.
+    // With the clock restored, a new block is accepted by both the node and its peer.
     mine(&client, SOMEBODY).expect("the clock is right");
     let known = tip(&client);
     let start = Instant::now();

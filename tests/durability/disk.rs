@@ -1,5 +1,5 @@
-//! Disks of the tests' own, for root: an ext4 file system in an image file, whose power can be cut, and a small one in memory,
-//! which can be full.
+//! Private file systems for fault injection (root only): an ext4 image that can simulate a power
+//! loss, and a small tmpfs that can be filled up.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -11,28 +11,29 @@ use tempfile::TempDir;
 
 use crate::support::{has_program, is_root, system};
 
-/// The size of an image: room for the journal and some chains.
+/// Size of the ext4 image: enough for the journal and a few test chains.
 const IMAGE_BYTES: u64 = 96 << 20;
-/// The request that ends a file system at once: `FS_IOC_SHUTDOWN` (Linux, `include/uapi/linux/fs.h`) with
-/// `EXT4_GOING_FLAGS_NOLOGFLUSH`, as xfstests uses it. Perl, which every Debian has, can send it.
+/// Perl script that shuts a file system down immediately, using the `FS_IOC_SHUTDOWN` ioctl
+/// (`include/uapi/linux/fs.h`) with `EXT4_GOING_FLAGS_NOLOGFLUSH`, as xfstests does. Perl is used
+/// because every Debian system has it.
 const SHUT_DOWN: &str = r#"open(my $f, "<", $ARGV[0]) or die "open: $!"; my $flags = pack("L", 2);
 defined ioctl($f, 0x8004587d, $flags) or die "ioctl: $!";"#;
 
-/// Why these disks cannot be had here, if they cannot.
+/// Returns the reason why test file systems cannot be mounted on this machine, if any.
 pub fn unavailable() -> Option<String> {
     if !is_root() {
-        return Some("it needs root, to mount file systems".to_owned());
+        return Some("mounting file systems requires root".to_owned());
     }
     for program in ["mount", "umount", "losetup", "mkfs.ext4", "perl"] {
         if !has_program(program) {
-            return Some(format!("there is no program {program}"));
+            return Some(format!("{program} is not installed"));
         }
     }
     let tried = TempDir::new().expect("a temporary folder");
     let mounted = mount(&["-t", "tmpfs", "none"], tried.path());
     let free = Command::new("losetup").arg("--find").output();
     match (mounted, free) {
-        (Err(why), _) => Some(format!("nothing can be mounted here: {why}")),
+        (Err(why), _) => Some(format!("cannot mount a file system: {why}")),
         (Ok(_), Ok(found)) if found.status.success() => None,
         _ => Some("there is no free loop device".to_owned()),
     }
@@ -43,7 +44,7 @@ struct Mount(PathBuf);
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // A process that is just being killed may hold it for a moment.
+        // A process that is being killed may keep the mount busy for a moment.
         let start = Instant::now();
         loop {
             let tried = Command::new("umount").arg(&self.0).output();
@@ -51,7 +52,7 @@ impl Drop for Mount {
                 return;
             }
             if start.elapsed() > Duration::from_secs(10) {
-                eprintln!("{} stays mounted", self.0.display());
+                eprintln!("failed to unmount {}", self.0.display());
                 return;
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -68,11 +69,11 @@ fn mount(what: &[&str], at: &Path) -> Result<Mount, String> {
     }
 }
 
-/// A loop device; given back when dropped.
+/// A loop device; detached on drop.
 struct Loop(String);
 
 impl Loop {
-    /// Past the page cache, so that the image holds what was written to the disk, and nothing else.
+    /// Attaches the image with direct I/O, so that it holds exactly what was written to the device.
     fn new(image: &Path) -> Self {
         let image = image.display().to_string();
         Self(system(
@@ -81,13 +82,13 @@ impl Loop {
         ))
     }
 
-    /// What the kernel has counted of its traffic: it stays the same while nothing is written.
+    /// Returns the device's write counters, and whether it has no I/O in flight.
     fn traffic(&self) -> (String, bool) {
         let name = self.0.trim_start_matches("/dev/");
         let read =
             |file| fs::read_to_string(format!("/sys/block/{name}/{file}")).unwrap_or_default();
         let stat = read("stat");
-        // Fields 5 to 7: writes; 9: requests under way.
+        // Fields 5 to 7 count writes; field 9 counts in-flight requests.
         let fields: Vec<_> = stat.split_whitespace().collect();
         (
             fields.get(4..7).unwrap_or_default().join(" "),
@@ -102,7 +103,7 @@ impl Drop for Loop {
     }
 }
 
-/// An ext4 disk. Its fields are dropped in their order: unmounted, detached, removed.
+/// An ext4 file system on a loop device. Field order is drop order: unmount, detach, delete.
 pub struct Disk {
     mounted: Option<Mount>,
     device: Option<Loop>,
@@ -110,7 +111,8 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// A new one, formatted, and idle from the first moment on.
+    /// Creates and mounts a new file system. Lazy initialization is off, so no background writes
+    /// occur.
     pub fn new() -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         let image = folder.path().join("image");
@@ -134,7 +136,7 @@ impl Disk {
         disk
     }
 
-    /// Mounts it, which replays the journal.
+    /// Mounts the file system, which replays its journal.
     fn power_on(&mut self) {
         let device = Loop::new(&self.folder.path().join("image"));
         fs::create_dir_all(self.path()).expect("a folder");
@@ -143,15 +145,16 @@ impl Disk {
         self.device = Some(device);
     }
 
-    /// Where its files are.
+    /// Returns the mount point.
     pub fn path(&self) -> PathBuf {
         self.folder.path().join("mounted")
     }
 
-    /// The disk as it would be found if the power went now: a copy of what was really written to it. Whoever writes must be
-    /// stopped. `None` where the kernel itself was writing all the time, so that a copy would be of no one moment.
+    /// Returns a snapshot of the block device, which is the state that a power loss would leave
+    /// now. The writing process must be stopped. Returns `None` if kernel writeback overlapped
+    /// every attempt to copy the image.
     pub fn copy(&self) -> Option<Self> {
-        let device = self.device.as_ref().expect("it is on");
+        let device = self.device.as_ref().expect("the disk is mounted");
         let folder = TempDir::new().expect("a temporary folder");
         let (from, to) = (
             self.folder.path().join("image"),
@@ -172,7 +175,8 @@ impl Disk {
         None
     }
 
-    /// Cuts its power in the midst of whatever is being written: not a byte reaches it any more, and every further attempt fails.
+    /// Simulates a power loss, even mid-write. Nothing more reaches the device, and all further I/O
+    /// fails.
     pub fn cut(&self) {
         system(
             "perl",
@@ -180,7 +184,7 @@ impl Disk {
         );
     }
 
-    /// Turns it on again after a cut. Nothing may use it.
+    /// Remounts the file system after [`Self::cut`]. No process may be using it.
     pub fn repower(&mut self) {
         self.mounted = None;
         self.device = None;
@@ -188,14 +192,14 @@ impl Disk {
     }
 }
 
-/// A disk in memory.
+/// A size-limited tmpfs.
 pub struct SmallDisk {
     _mounted: Mount,
     folder: TempDir,
 }
 
 impl SmallDisk {
-    /// An empty one of this size.
+    /// Mounts an empty tmpfs of the given size.
     pub fn new(bytes: u64) -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         let options = format!("size={bytes},mode=0777");
@@ -210,7 +214,7 @@ impl SmallDisk {
         self.folder.path()
     }
 
-    /// Forbids or allows writing.
+    /// Remounts the file system read-only or read-write.
     pub fn set_read_only(&self, read_only: bool) {
         let how = if read_only {
             "remount,ro"
@@ -220,7 +224,7 @@ impl SmallDisk {
         system("mount", &["-o", how, &self.path().display().to_string()]);
     }
 
-    /// Leaves only about `room` bytes free.
+    /// Fills the file system until about `free` bytes remain.
     pub fn fill(&self, room: u64) {
         let path = self.filler();
         let mut file = File::create(&path).expect("a file");
@@ -228,10 +232,10 @@ impl SmallDisk {
         while file.write_all(&zeros).is_ok() {}
         let length = file.metadata().expect("its length").len();
         file.set_len(length.saturating_sub(room))
-            .expect("made shorter");
+            .expect("the filler file is truncated");
     }
 
-    /// Frees the space again.
+    /// Deletes the filler file.
     pub fn free(&self) {
         crate::support::remove(&self.filler());
     }

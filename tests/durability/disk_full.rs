@@ -1,5 +1,5 @@
-//! A full disk (row D4): the program stops by itself, says what is wrong and what to do, and goes on from there once there is room.
-//! A small disk in memory is filled at random moments, up to a random rest.
+//! Scenario D4: on a full disk, Quarry exits with the cause and a remedy, and resumes once space is
+//! available. The tests fill a small tmpfs at random moments, leaving a random amount free.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use crate::support::{
 };
 use crate::work::{Job, Work};
 
-/// Times the disk is filled in the short form; `QUARRY_TEST_FILLS` asks for more.
+/// Default number of times the disk is filled; override with `QUARRY_TEST_FILLS`.
 const FILLS: u64 = 6;
 const DISK_BYTES: u64 = 24 << 20;
-/// How the system names it.
+/// The operating system's message for `ENOSPC`.
 const NO_SPACE: &str = "No space left on device";
-/// What the program says must be done.
+/// The remedy that Quarry's error message must include.
 const ADVICE: &str = "free some space";
 
 #[test]
@@ -29,7 +29,7 @@ fn d04_a_full_disk_stops_it_and_costs_nothing() {
     let (mut nodes, mut wallets, mut imports) = (0, 0, 0);
     let fills = setting("QUARRY_TEST_FILLS", FILLS);
     let mut round = 0;
-    // A fault that never fired is tried further.
+    // Run extra rounds until each kind of workload has hit the full disk.
     while round < fills || (round < 4 * FILLS && (nodes == 0 || wallets == 0 || imports == 0)) {
         let disk = SmallDisk::new(DISK_BYTES);
         let folder = Folder::at(disk.path().join("data"));
@@ -43,11 +43,11 @@ fn d04_a_full_disk_stops_it_and_costs_nothing() {
     eprintln!("full disks: {nodes} nodes, {wallets} wallet writes, {imports} imports failed");
     assert!(
         nodes > 0 && wallets > 0 && imports > 0,
-        "a fault never fired"
+        "some workload never hit the full disk"
     );
 }
 
-/// A log on a full disk: its lines are lost, and the node goes on, takes blocks, and stops when it is told.
+/// If the log cannot be written, the node still accepts blocks and shuts down gracefully.
 #[test]
 fn d04_a_log_that_cannot_be_written_stops_nothing() {
     let folder = Folder::new();
@@ -62,7 +62,7 @@ fn d04_a_log_that_cannot_be_written_stops_nothing() {
     assert_eq!(folder.assert_sound("after").height, 3);
 }
 
-/// What makes a second database looks for room first, instead of filling the disk to the brim.
+/// Commands that build a second database check for free space before they start.
 #[test]
 fn d04_a_second_database_is_not_begun_without_room_for_it() {
     if let Some(why) = disk::unavailable() {
@@ -86,7 +86,7 @@ fn d04_a_second_database_is_not_begun_without_room_for_it() {
     folder.ok(&["reindex"]);
 }
 
-/// Returns whether the node met the full disk.
+/// Fills the disk under a running node. Returns whether the node hit the full disk.
 fn fill_under_a_node(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> bool {
     copy_folder(&wallet_template().folder.path, &folder.path);
     let mut node = folder.up(&[]);
@@ -105,7 +105,7 @@ fn fill_under_a_node(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> 
     assert!(said.contains(ADVICE), "{said}");
     drop(node);
     let progress = work.end();
-    // As long as there is no room, it says so or it works; it breaks nothing.
+    // While the disk is still full, a restart either works or reports `ENOSPC`, without corruption.
     let mut again = folder.up(&[]);
     if again.try_client().is_ok() {
         again.signal("TERM");
@@ -130,7 +130,7 @@ fn fill_under_a_node(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> 
     true
 }
 
-/// Returns how many commands met the full disk.
+/// Runs wallet commands on a nearly full disk. Returns how many failed with `ENOSPC`.
 fn fill_under_a_wallet(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> u64 {
     copy_folder(&wallet_template().folder.path, &folder.path);
     let phrase = folder.ok(&["wallet", "phrase"]);
@@ -150,7 +150,7 @@ fn fill_under_a_wallet(disk: &SmallDisk, folder: &Folder, random: &mut Random) -
             assert!(said.contains(NO_SPACE), "{said}");
             failed += 1;
         }
-        // Reading needs no room.
+        // Reads need no free space.
         assert_eq!(folder.ok(&["list-addresses"]), listed);
         disk.free();
         assert_eq!(folder.ok(&["wallet", "phrase"]), phrase);
@@ -160,11 +160,11 @@ fn fill_under_a_wallet(disk: &SmallDisk, folder: &Folder, random: &mut Random) -
     failed
 }
 
-/// Returns whether the import met the full disk.
+/// Fills the disk during a block import. Returns whether the import failed.
 fn fill_under_an_import(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> bool {
     let file = old_chain().file.display().to_string();
     let mut import = folder.start(&[], &["import-blocks", &file]);
-    // The first block is there, and hundreds are still to come.
+    // Wait for the first write, when hundreds of blocks remain to be imported.
     watch_for(PATIENCE, || {
         folder.log_bytes() > 0 || import.has_ended().is_some()
     });

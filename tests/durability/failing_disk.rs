@@ -1,5 +1,5 @@
-//! Reads, writes and syncs that fail (row D5), and kills at named system calls (row D1), both by `strace`, which makes a chosen
-//! call of an unchanged program fail, or kills it there.
+//! Failing reads, writes and fsyncs (scenario D5), and kills at chosen system calls (D1, D2). Both
+//! use `strace` fault injection on the unmodified binary.
 
 use std::fs;
 use std::path::Path;
@@ -18,9 +18,9 @@ use crate::support::{
     Folder, SOMEBODY, has_program, mine, output_of, setting, skipped, text_of, tip,
 };
 
-/// How the system names it; RocksDB and Rust write the first letter alike.
+/// The operating system's message for `EIO`, as both RocksDB and Rust print it.
 const IO_ERROR: &str = "Input/output error";
-/// Calls that change what is on the disk.
+/// System calls that modify the disk.
 const CHANGING: [&str; 8] = [
     "write",
     "fdatasync",
@@ -31,37 +31,38 @@ const CHANGING: [&str; 8] = [
     "fallocate",
     "sync_file_range",
 ];
-/// Height of the branch that an import goes over to: above that of any other folder here.
+/// Height of the branch that the import reorgs to. It exceeds every other fixture chain here.
 const LONGER: u64 = crashed_height() + 30;
-/// How long the process may take to end after a failed write.
+/// Timeout for the process to exit after a failed write.
 const END: Duration = Duration::from_secs(12);
 
-/// Why `strace` cannot be used, if it cannot.
+/// Returns the reason why `strace` cannot be used, if any.
 fn unavailable() -> Option<String> {
     if !has_program("strace") {
-        return Some("there is no program strace".to_owned());
+        return Some("strace is not installed".to_owned());
     }
     let tried = std::process::Command::new("strace")
         .args(["-o", "/dev/null", "true"])
         .output();
     match tried {
         Ok(output) if output.status.success() => None,
-        _ => Some("strace may not trace here".to_owned()),
+        _ => Some("strace is not permitted to trace processes".to_owned()),
     }
 }
 
-/// A fault, and the record of whether it happened.
+/// An `strace` fault injection, and the trace that shows whether it fired.
 struct Fault {
     words: Vec<String>,
     record: TempDir,
 }
 
 impl Fault {
-    /// In the `nth` call of `call` (of each thread), and in those after it where `and_after`. `paths` limits it to these files.
+    /// Injects `what` into `call` at the invocations that `nth` selects (strace's `when=` syntax,
+    /// counted per thread). A non-empty `paths` restricts it to those files.
     fn new(call: &str, what: &str, nth: &str, paths: &[String]) -> Self {
         let record = TempDir::new().expect("a temporary folder");
         let file = record.path().join("trace").display().to_string();
-        // The tracer becomes a grandchild, so that the child is the program itself.
+        // `-D` runs the tracer as a grandchild, so that the direct child is Quarry itself.
         let mut words = ["strace", "-D", "-f", "-y", "-qq", "-o", &file]
             .map(str::to_owned)
             .to_vec();
@@ -90,13 +91,13 @@ impl Fault {
         record.contains("(INJECTED)") || record.contains("+++ killed by SIGKILL +++")
     }
 
-    /// Runs a command of the program with it.
+    /// Runs a Quarry command under this injection.
     fn run(&self, folder: &Folder, words: &[&str]) -> Output {
         output_of(folder.command(&self.wrapper()).args(words)).expect("strace starts")
     }
 }
 
-/// The names that write-ahead logs can have.
+/// Returns the paths that RocksDB's write-ahead log (WAL) files may have.
 fn log_files(folder: &Folder) -> Vec<String> {
     let database = folder.database();
     let name = |number| {
@@ -108,7 +109,7 @@ fn log_files(folder: &Folder) -> Vec<String> {
     (1..200).map(name).collect()
 }
 
-/// Whether a line of a record is a write or sync of a write-ahead log.
+/// Returns whether a trace line is a write or sync of a WAL file.
 fn touches_log(line: &str) -> bool {
     line.contains(".log>") && (line.contains("write(") || line.contains("sync"))
 }
@@ -139,7 +140,7 @@ fn d05_a_failed_write_or_sync_ends_the_node_and_is_not_tried_again() {
         let status = node.end_within(END);
         let said = node.said();
         eprintln!(
-            "{call} {error}: ended {:?} after it was told",
+            "{call} {error}: exited {:?} after the error",
             start.elapsed()
         );
         assert!(!status.success(), "{call}: ended with {status}:\n{said}");
@@ -158,11 +159,11 @@ fn d05_a_failed_write_or_sync_ends_the_node_and_is_not_tried_again() {
             let again: Vec<_> = after.filter(|line| touches_log(line)).collect();
             assert!(
                 again.is_empty(),
-                "{call} failed, and after it came {again:?}"
+                "the WAL was written after {call} failed: {again:?}"
             );
         }
         let found = folder.assert_sound(call);
-        // What could not be synced may be there nevertheless: it was written.
+        // A block whose fsync failed was still written, so it may be present.
         let further = found.height == acknowledged.height + 1;
         assert!(
             found == acknowledged || further,
@@ -189,7 +190,7 @@ fn d05_a_failed_read_gives_no_wrong_answer() {
             break;
         }
         if output.status.success() {
-            // A read ahead, or one that has an alternative.
+            // The failed read was a readahead, or had a fallback.
             assert!(said.contains(&expected.hash), "read {nth}: {said}");
         } else {
             assert!(said.contains(IO_ERROR), "read {nth}: {said}");
@@ -207,7 +208,7 @@ fn d05_a_failed_write_of_the_wallet_keeps_it_whole() {
         return skipped("failing writes of the wallet", &why);
     }
     let template = &wallet_template().folder;
-    // So many are in the log at most: the next one goes into the wallet's file.
+    // Fill the journal to its address limit, so that the next address rewrites the wallet file.
     let full = Folder::copy_of(&template.path);
     for _ in 0..GAP_LIMIT {
         full.ok(&["create-wallet"]);
@@ -229,7 +230,7 @@ fn d05_a_failed_write_of_the_wallet_keeps_it_whole() {
             let said = text_of(&output);
             assert!(
                 fault.happened(),
-                "{name}, {call} {nth} never came:\n{}",
+                "{name}: {call} {nth} was never called:\n{}",
                 fault.record()
             );
             assert!(
@@ -251,9 +252,9 @@ fn addresses(folder: &Folder) -> Vec<String> {
     listed.lines().map(str::to_owned).collect()
 }
 
-/// Each call that changes the disk is the last one once: of a start after a kill, of one that merges files, of a payment without a
-/// node, of a new address, and of an import that leaves the old branch for a longer one. The short form takes some of them,
-/// `QUARRY_TEST_POINTS` asks for all.
+/// Kills Quarry at each disk-modifying system call of: crash recovery, a startup that compacts, an
+/// offline `send`, address creation, and an import that reorgs. By default only a sample of calls
+/// is tested; `QUARRY_TEST_POINTS` selects all.
 #[test]
 fn d01_killed_at_each_system_call_that_changes_the_disk() {
     if let Some(why) = unavailable() {
@@ -274,7 +275,7 @@ fn d01_killed_at_each_system_call_that_changes_the_disk() {
         (&crashed, &import),
     ];
     for (template, words) in cases {
-        // What the killed nodes had acknowledged.
+        // The height that the killed nodes had acknowledged.
         let last = Folder::copy_of(&template.path)
             .assert_sound("before")
             .height;
@@ -291,7 +292,8 @@ fn d01_killed_at_each_system_call_that_changes_the_disk() {
                 assert!(fault.happened(), "{words:?}: {}", text_of(&output));
                 points += 1;
                 let found = folder.assert_sound(&format!("{words:?} killed at {call} {nth}"));
-                // Those blocks, and what the command adds or not.
+                // All acknowledged blocks must be present. The killed command's own blocks are
+                // optional.
                 let most = if *words == import { LONGER } else { last + 1 };
                 assert!((last..=most).contains(&found.height), "{found:?}");
                 assert!(addresses(&folder).contains(from));
@@ -303,8 +305,8 @@ fn d01_killed_at_each_system_call_that_changes_the_disk() {
     }
 }
 
-/// D2: each call that changes the disk is the last one of a recovery, one recovery after the other on the same folder, so that each
-/// begins with what the one before left. Then one is let through.
+/// D2: kills successive recoveries of one data directory, each at a different disk-modifying system
+/// call, so that each starts from the remains of the last. The final recovery completes.
 #[test]
 fn d02_killed_at_one_system_call_of_the_recovery_after_the_other() {
     if let Some(why) = unavailable() {
@@ -317,7 +319,8 @@ fn d02_killed_at_one_system_call_of_the_recovery_after_the_other() {
             let fault = Fault::new(call, "signal=KILL", &nth.to_string(), &[]);
             let output = fault.run(&folder, &["verify-chain"]);
             if output.status.success() {
-                // A recovery has no such call, and this one is through: the next needs a crash again.
+                // This recovery completed without reaching the call. Crash again to force another
+                // recovery.
                 crash(&folder);
                 height += 1;
                 continue;
@@ -332,7 +335,8 @@ fn d02_killed_at_one_system_call_of_the_recovery_after_the_other() {
     assert!(killed > 10, "only {killed} recoveries were killed");
 }
 
-/// The same of the first start of all: whatever is left, the next one makes the database.
+/// Kills the very first startup at each system call. The next startup must create the database from
+/// whatever is left.
 #[test]
 fn d01_killed_at_each_system_call_that_makes_the_database() {
     if let Some(why) = unavailable() {
@@ -361,7 +365,7 @@ fn d01_killed_at_each_system_call_that_makes_the_database() {
     assert!(points > 10);
 }
 
-/// The wallet's chain with three blocks of nodes that were killed.
+/// Returns the wallet fixture plus three blocks, each mined by a node that was then killed.
 fn crashed_folder() -> Folder {
     let folder = Folder::copy_of(&wallet_template().folder.path);
     for _ in 0..3 {
@@ -370,7 +374,8 @@ fn crashed_folder() -> Folder {
     folder
 }
 
-/// A folder in which killed nodes left so many small files that the next start merges them.
+/// Returns a data directory in which crashes left enough small SST files that the next startup
+/// compacts them.
 fn folder_to_merge() -> Folder {
     let folder = crashed_folder();
     for _ in 0..20 {
@@ -381,10 +386,10 @@ fn folder_to_merge() -> Folder {
         }
         crash(&folder);
     }
-    panic!("no start merges files");
+    panic!("no startup triggered a compaction");
 }
 
-/// Writes a chain of [`LONGER`] blocks that has none of the wallet's.
+/// Writes a block file of [`LONGER`] blocks that forks from the wallet fixture at genesis.
 fn write_longer_branch(path: &Path) {
     let mut file = fs::File::create(path).expect("a file");
     let length = usize::try_from(LONGER).expect("a few blocks");
@@ -402,12 +407,13 @@ fn crash(folder: &Folder) {
     remove_node_files(&folder.network());
 }
 
-/// The height of the wallet's chain with those three.
+/// Returns the chain height of [`crashed_datadir`].
 const fn crashed_height() -> u64 {
     crate::fixtures::WALLET_BLOCKS as u64 + 3
 }
 
-/// A copy elsewhere must not look for the killed node.
+/// Removes the runtime files, so that a copy of the data directory does not refer to the killed
+/// node.
 fn remove_node_files(network: &Path) {
     for name in ["node.json", ".cookie"] {
         crate::support::remove(&network.join(name));

@@ -1,6 +1,7 @@
-//! Clocks that are wrong or fast, for programs that stay as they are: a library (`fake_clock.c`) is loaded before the system's own.
+//! Offset or accelerated clocks for the unmodified binary, through `LD_PRELOAD` of `fake_clock.c`.
 //!
-//! libfaketime does not reach the waits of Rust's standard library, which are system calls of its own.
+//! libfaketime is not enough: it misses the timed waits of Rust's standard library, which makes
+//! those system calls directly.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,15 +11,16 @@ use tempfile::TempDir;
 
 use crate::support::{Folder, Process, has_program, skipped, system};
 
-/// The clocks of all nodes that are started under it.
+/// A fake clock, shared by all nodes started through it.
 pub struct FakeClock {
     folder: TempDir,
-    /// Of the library's environment.
+    /// Environment variables for the preloaded library.
     settings: Vec<String>,
 }
 
 impl FakeClock {
-    /// One whose time of day can be [set](Self::set). `None`, and `what` is skipped, where there is no C compiler.
+    /// Creates a wall clock that can be [set](Self::set). Without a C compiler, reports the test
+    /// `what` as skipped and returns `None`.
     pub fn settable(what: &str) -> Option<Self> {
         let mut clock = Self::compile(what)?;
         let file = clock.path("offset");
@@ -27,7 +29,8 @@ impl FakeClock {
         Some(clock)
     }
 
-    /// The same for clocks that go `speed` times as fast from now on, those that never go back too, and so do all timers.
+    /// Like [`Self::settable`], but all clocks and timers, including monotonic ones, run `speed`
+    /// times faster.
     pub fn fast(what: &str, speed: u64) -> Option<Self> {
         let mut clock = Self::compile(what)?;
         clock.settings = vec![
@@ -59,14 +62,14 @@ impl FakeClock {
         self.folder.path().join(name)
     }
 
-    /// Moves the time of day to so many seconds from the right one.
+    /// Sets the wall clock's offset from real time, in seconds.
     pub fn set(&self, seconds: i64) {
-        // Whole or not at all: the node reads it all the time.
+        // Replace the file atomically, because the node reads it constantly.
         fs::write(self.path("new"), seconds.to_string()).expect("written");
         fs::rename(self.path("new"), self.path("offset")).expect("renamed");
     }
 
-    /// [`Folder::up_behind`] under these clocks.
+    /// Runs [`DataDir::up_wrapped`] under this clock.
     pub fn up_behind(&self, folder: &Folder, wrapper: &[&str], more: &[&str]) -> Process {
         let library = format!("LD_PRELOAD={}", self.path("clock.so").display());
         let mut words = [wrapper, &["env", &library]].concat();

@@ -1,4 +1,4 @@
-//! Chains that tests begin with, made once: old blocks with payments in a file, and a wallet with coins to spend.
+//! Shared fixtures, built once: a block file of old blocks with transactions, and a funded wallet.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -19,27 +19,27 @@ use tempfile::TempDir;
 
 use crate::support::Folder;
 
-/// Blocks of the old chain.
+/// Length of the old chain, including the genesis block.
 pub const OLD_BLOCKS: u32 = 900;
-/// From here on each block of it holds a payment.
+/// First height at which the old chain's blocks contain a transaction.
 const MATURE: u32 = 101;
-/// Its first block's time: in 2011, so that importing it is catching up.
+/// Start time of the old chain: in 2011, so that importing it counts as initial block download.
 const OLD_TIME: u64 = 1_300_000_000;
-/// Blocks that the wallet is given.
+/// Number of blocks mined to the fixture wallet.
 pub const WALLET_BLOCKS: u32 = 130;
 
-/// A block file of [`OLD_BLOCKS`] blocks, and a data folder that holds them.
+/// A block file of [`OLD_BLOCKS`] blocks, and a data directory that holds the same chain.
 pub struct OldChain {
     pub file: PathBuf,
     pub folder: Folder,
-    /// The blocks, the first block first.
+    /// The blocks by height, starting with genesis.
     pub blocks: Vec<Block>,
-    /// Their hashes.
+    /// The block hashes by height.
     pub hashes: Vec<String>,
     _temporary: TempDir,
 }
 
-/// The old chain.
+/// Returns the old chain, building it on first use.
 pub fn old_chain() -> &'static OldChain {
     static MADE: OnceLock<OldChain> = OnceLock::new();
     MADE.get_or_init(|| {
@@ -66,13 +66,13 @@ pub fn old_chain() -> &'static OldChain {
     })
 }
 
-/// A data folder with a wallet, its first address, and [`WALLET_BLOCKS`] blocks that pay it.
+/// A data directory with a wallet, its first address, and [`WALLET_BLOCKS`] blocks that pay to it.
 pub struct Template {
     pub folder: Folder,
     pub address: String,
 }
 
-/// The folder with the wallet.
+/// Returns the funded wallet fixture, building it on first use.
 pub fn wallet_template() -> &'static Template {
     static MADE: OnceLock<Template> = OnceLock::new();
     MADE.get_or_init(|| {
@@ -105,7 +105,7 @@ fn make_old_chain(folder: &Folder) -> Vec<Block> {
             if height >= MATURE {
                 let spent = &blocks[(height - MATURE + 1) as usize];
                 pool.submit_blocking(payment(spent, &key), TxSource::Local)
-                    .expect("a payment of a mature coin");
+                    .expect("a spend of a mature coinbase is accepted");
             }
             mine(chain, Some(&pool), owner, 1, time);
             let reader = chain.reader();
@@ -118,7 +118,7 @@ fn make_old_chain(folder: &Folder) -> Vec<Block> {
     })
 }
 
-/// Splits the coin of a block's coinbase in two.
+/// Builds a transaction that splits a block's coinbase output in two.
 fn payment(block: &Block, key: &SecretKey) -> Transaction {
     let coinbase = &block.transactions[0];
     let owner = key.public_key().pubkey_hash();
@@ -136,7 +136,8 @@ fn payment(block: &Block, key: &SecretKey) -> Transaction {
             script_sig: Script::default(),
             sequence: SEQUENCE_FINAL,
         }],
-        // The subsidy falls to 12.5 coins and below at the heights used here; the rest of what there is becomes fee.
+        // The outputs are small because the subsidy halves several times in this chain. The rest is
+        // fee.
         outputs: vec![output(10_000_000), output(20_000_000)],
         lock_time: 0,
     };
@@ -155,7 +156,7 @@ fn mine(
     generate_blocking(chain, pool, payout, count, &time.clock(), &never).expect("blocks are found");
 }
 
-/// Works with the chain of a folder in this process, under a clock of its own that stands at [`OLD_TIME`].
+/// Opens a data directory's chain in this process, with a mock clock set to [`OLD_TIME`].
 fn with_chain<T>(folder: &Folder, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
     let time = SettableClock::default();
     time.set(OLD_TIME);

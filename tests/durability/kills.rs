@@ -1,8 +1,9 @@
-//! SIGKILL, again and again, at every kind of moment (row D1; many come during recovery, see row D2 below too). After each kill
-//! the program must recover unattended, the coins must be those of the blocks, and nothing that was acknowledged may be missing.
+//! Repeated SIGKILL in every phase of operation (scenario D1) and during recovery (D2). After each
+//! kill, Quarry must recover unattended, with a UTXO set that matches its blocks and without losing
+//! acknowledged writes.
 //!
-//! Moments are chosen by what is seen from outside: a request under way, the write-ahead log growing, the database being opened,
-//! the wallet's temporary file; and at random around these.
+//! Kills are timed by external observations, plus random jitter: an in-flight request, a growing
+//! write-ahead log (WAL), the database being opened, or the wallet's temporary file.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -15,11 +16,11 @@ use crate::support::{Folder, Process, Random, Tip, hash_at, setting, tip, watch_
 use crate::tally::{Hit, Phase, Tally};
 use crate::work::{Job, Work};
 
-/// Kills in the short form; `QUARRY_TEST_KILLS` asks for more.
+/// Default number of kills; override with `QUARRY_TEST_KILLS`.
 const KILLS: u64 = 72;
-/// Recoveries that are killed one after the other.
+/// Number of consecutive recoveries to kill.
 const KILLS_OF_A_ROW: u64 = 12;
-/// What the kills are aimed at, in turns; recovery comes in between.
+/// The phases that kills target in turn. Recoveries are killed in between.
 const PHASES: [Phase; 8] = [
     Phase::Connect,
     Phase::Disconnect,
@@ -30,19 +31,20 @@ const PHASES: [Phase; 8] = [
     Phase::Send,
     Phase::StartUp,
 ];
-/// How long work goes on at most before the kill.
+/// Maximum time that the workload runs before a kill.
 const WORK: Duration = Duration::from_millis(30);
-/// What connecting may take until a block is under way: addresses and payments before it go to the wallet's file.
+/// Timeout for the connect workload to reach a block write. Its addresses and transactions write
+/// only to the wallet file.
 const PREPARATION: Duration = Duration::from_secs(2);
-/// About what a sync of the disk takes.
+/// Approximate duration of an fsync.
 const SYNC_TIME: Duration = Duration::from_micros(2_500);
-/// What a start takes at most, on a machine that is not busy.
+/// Maximum startup time on an idle machine.
 const START_TIME: Duration = Duration::from_millis(70);
-/// A phase that was always missed is aimed at further, up to so many rounds in all.
+/// Limit on total rounds while retrying phases that no kill has hit yet.
 const MORE_ROUNDS: u64 = 24;
-/// A chain grows; after so many rounds a new folder is taken.
+/// Rounds after which the data directory is replaced, to keep the chain short.
 const ROUNDS_PER_FOLDER: u64 = 40;
-/// What the log of a node that catches up may grow to before the kill.
+/// Maximum WAL size at which a node in initial block download is killed.
 const CATCH_UP_BYTES: u64 = 500_000;
 
 #[test]
@@ -77,7 +79,8 @@ fn d01_killed_at_any_moment_it_recovers_and_loses_nothing_acknowledged() {
     assert_eq!(tally.lacks(&phases), None, "{tally}");
 }
 
-/// D2: after one kill at work, start after start is killed before it is up; the next one recovers all the same.
+/// D2: after a kill under load, several consecutive startups are killed before they complete. The
+/// next startup must still recover.
 #[test]
 fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
     let rows = setting("QUARRY_TEST_KILLS", KILLS) / KILLS_OF_A_ROW;
@@ -94,7 +97,7 @@ fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
         let mut in_a_row = 0;
         for _ in 0..KILLS_OF_A_ROW {
             match kill_start(&folder, &mut random) {
-                // This one was through; the next starts from what it left.
+                // This startup completed before the kill, which ends the streak.
                 Hit::Missed => in_a_row = 0,
                 hit => {
                     killed += 1;
@@ -108,7 +111,7 @@ fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
         progress.assert_allows(&found);
     }
     eprintln!(
-        "{killed} recoveries were killed, up to {longest} in a row, {written} after they had written a sorted file"
+        "killed {killed} recoveries, up to {longest} in a row, {written} after writing an SST file"
     );
     assert!(
         longest >= 3,
@@ -116,7 +119,7 @@ fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
     );
 }
 
-/// Kills nodes that start after a kill, one time in two up to three times in a row.
+/// With probability 1/2, kills one to three consecutive recoveries.
 pub fn kill_recoveries(folder: &Folder, random: &mut Random, tally: &mut Tally) {
     if random.one_in(2) {
         for _ in 0..=random.below(3) {
@@ -126,7 +129,7 @@ pub fn kill_recoveries(folder: &Folder, random: &mut Random, tally: &mut Tally) 
     }
 }
 
-/// Starts a node and kills it between the opening of its database and its first answer.
+/// Starts a node and kills it between opening its database and serving RPC.
 fn kill_start(folder: &Folder, random: &mut Random) -> Hit {
     let (opening, files) = (folder.opening(), folder.sorted_files());
     let mut node = folder.up(&[]);
@@ -134,7 +137,7 @@ fn kill_start(folder: &Folder, random: &mut Random) -> Hit {
         folder.opening() != opening || node.has_ended().is_some()
     });
     if random.one_in(2) {
-        // What the log held goes to a sorted file, or small files are merged.
+        // Wait for the WAL to be flushed to an SST file, or for a compaction.
         watch_for(START_TIME / 2, || folder.sorted_files() > files);
         sleep(random.moment(SYNC_TIME));
     } else {
@@ -150,10 +153,10 @@ fn kill_start(folder: &Folder, random: &mut Random) -> Hit {
     }
 }
 
-/// Blocks connected and disconnected by a running node.
+/// Kills a running node while it connects and disconnects blocks.
 struct Online {
     folder: Folder,
-    /// `None` while no answer was given.
+    /// The tip after the last recovery; `None` before the first.
     known: Option<Tip>,
     addresses: Vec<String>,
 }
@@ -193,7 +196,7 @@ impl Online {
             _ => Job::Connect,
         };
         let work = Work::begin(client, &self.folder, job);
-        // Disconnecting is soon over.
+        // The disconnect workload finishes quickly.
         let (limit, patience) = match phase {
             Phase::Disconnect => (WORK / 6, WORK),
             Phase::Connect => (WORK, PREPARATION),
@@ -225,14 +228,15 @@ impl Online {
         for address in &self.addresses {
             assert!(
                 listed.contains(address.as_str()),
-                "the address {address} was handed out and is gone"
+                "the revealed address {address} was lost"
             );
         }
         self.known = Some(found);
     }
 }
 
-/// A folder that catches up with the old chain, from a peer or from the file, and begins again when it has.
+/// Kills a node that syncs the old chain from a peer or a block file. Starts over once it is
+/// synced.
 struct CatchUp {
     folder: Folder,
     phase: Phase,
@@ -240,7 +244,7 @@ struct CatchUp {
     height: u64,
 }
 
-/// A node that has the old chain.
+/// A node that serves the old chain.
 struct Peer {
     address: String,
     _running: (Process, Folder),
@@ -279,7 +283,7 @@ impl CatchUp {
                 self.folder.start(&[], &["import-blocks", &file])
             }
         };
-        // Half of the time soon after the first bytes, else when there are many.
+        // Kill soon after the first WAL write half of the time, otherwise at a random WAL size.
         let (bytes, later) = match random.one_in(2) {
             true => (0, WORK * 2),
             false => (random.below(CATCH_UP_BYTES), SYNC_TIME),
@@ -303,12 +307,13 @@ impl CatchUp {
         let found = self.folder.assert_sound("after a kill while catching up");
         assert!(
             found.height >= acknowledged.max(self.height),
-            "{acknowledged} was acknowledged, {} was there, and now {}",
+            "height {acknowledged} was acknowledged and {} was stored, but now it is {}",
             self.height,
             found.height
         );
         let last = u64::from(OLD_BLOCKS) - 1;
-        // Blocks wait in memory for others, and are written together.
+        // Blocks are buffered in memory and written in batches, so the height may not have
+        // advanced.
         let hit = match alive && written && found.height < last {
             true if found.height > self.height => Hit::MidWrite,
             true => Hit::UnderWay,

@@ -1,4 +1,4 @@
-//! SIGKILL while the wallet file changes, and while a command without a node pays.
+//! SIGKILL during wallet file updates and during an offline `send`.
 
 use std::fs;
 use std::thread::sleep;
@@ -11,23 +11,24 @@ use crate::kills::kill_recoveries;
 use crate::support::{Folder, Process, Random, SOMEBODY, output_of, watch_for};
 use crate::tally::{Hit, Phase, Tally};
 
-/// What the wallet is encrypted with, when it is.
+/// Passphrase used while the wallet is encrypted.
 const PASSPHRASE: &str = "open sesame";
-/// What a command that only changes the wallet takes, and one that derives a key from a passphrase, and a payment.
+/// Approximate duration of a plain wallet update (`SHORT`), and of a command that runs the KDF or
+/// sends a transaction (`LONG`).
 const SHORT: Duration = Duration::from_millis(15);
 const LONG: Duration = Duration::from_millis(250);
-/// What is said of an address that is on the disk.
+/// Prefix of the output that acknowledges a durably stored address.
 const MADE: &str = "New address: ";
-/// What writing the file takes.
+/// Approximate duration of a wallet file write.
 const WRITE: Duration = Duration::from_millis(4);
 
-/// A data folder whose wallet is changed by commands.
+/// A data directory whose wallet is modified by CLI commands.
 pub struct WalletScene {
     folder: Folder,
     phrase: String,
-    /// Addresses that were printed.
+    /// Addresses that commands have printed, and so acknowledged.
     addresses: Vec<String>,
-    /// Coins that were paid for sure.
+    /// Whole coins known to have been sent.
     paid: u64,
 }
 
@@ -49,7 +50,7 @@ impl WalletScene {
         self.folder.start(&["env", &passphrase], words)
     }
 
-    /// Runs one to its end.
+    /// Runs a command that may need the passphrase, and asserts that it succeeds.
     fn ok(&self, words: &[&str]) -> String {
         let mut command = self.folder.command(&[]);
         command.env("QUARRY_PASSPHRASE", PASSPHRASE).args(words);
@@ -68,7 +69,7 @@ impl WalletScene {
         !self.folder.run(&["wallet", "phrase"]).status.success()
     }
 
-    /// Kills a command that makes an address, or sets or removes the passphrase.
+    /// Kills a command that creates an address, or that sets or removes the passphrase.
     pub fn kill_change(&mut self, random: &mut Random, tally: &mut Tally) {
         let (words, duration): (&[&str], _) = match random.below(3) {
             0 if self.is_encrypted() => (&["wallet", "passphrase", "--remove"], LONG),
@@ -79,7 +80,7 @@ impl WalletScene {
         let (temporary, log) = (unfinished(&wallet), wallet.with_extension("json.sent"));
         let length = || fs::metadata(&log).map_or(0, |file| file.len());
         let before = length();
-        // Most addresses are a line in the log.
+        // Most new addresses only append a line to the wallet journal.
         let is_writing = || temporary.exists() || length() != before;
         let mut command = self.start(words);
         if random.one_in(4) {
@@ -107,12 +108,12 @@ impl WalletScene {
         self.assert_whole();
     }
 
-    /// Kills `send`, which without a node mines the payment's block itself.
+    /// Kills an offline `send`, which mines a block for its transaction itself.
     pub fn kill_send(&mut self, random: &mut Random, tally: &mut Tally) {
         let before = self.balance();
         assert!(
             before >= self.paid,
-            "{} were paid, {before} arrived",
+            "{} coins were sent, but {before} were received",
             self.paid
         );
         self.paid = before;
@@ -122,7 +123,7 @@ impl WalletScene {
         if random.one_in(3) {
             sleep(random.moment(LONG));
         } else {
-            // The log is empty after an opening, and grows with the block.
+            // The WAL is empty after the database opens, and grows when the block is written.
             watch_for(LONG, || {
                 let bytes = self.folder.log_bytes();
                 (bytes > 0 && bytes != log) || command.has_ended().is_some()
@@ -146,7 +147,7 @@ impl WalletScene {
         let paid = self.paid + u64::from(acknowledged);
         assert!(
             (paid..=self.paid + 1).contains(&after),
-            "{} were paid before, acknowledged: {acknowledged}, {after} arrived",
+            "{} coins were sent before, acknowledged: {acknowledged}, {after} were received",
             self.paid
         );
         self.paid = after;
@@ -160,7 +161,8 @@ impl WalletScene {
         coins.unwrap_or_else(|| panic!("no balance in '{said}'"))
     }
 
-    /// The wallet opens with the passphrase or without one, is the same wallet, and has each address that was printed, once.
+    /// Asserts that the wallet opens, has the same recovery phrase, and lists every acknowledged
+    /// address exactly once.
     fn assert_whole(&self) {
         assert_eq!(self.ok(&["wallet", "phrase"]), self.phrase);
         let listed = self.folder.ok(&["list-addresses"]);
@@ -168,12 +170,12 @@ impl WalletScene {
         for address in &self.addresses {
             assert!(
                 listed.contains(&address.as_str()),
-                "the address {address} was printed and is gone"
+                "the acknowledged address {address} was lost"
             );
         }
         listed.sort_unstable();
         let count = listed.len();
         listed.dedup();
-        assert_eq!(listed.len(), count, "an address is there twice");
+        assert_eq!(listed.len(), count, "an address is listed twice");
     }
 }

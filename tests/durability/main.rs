@@ -1,8 +1,9 @@
-//! What a crash leaves: the real binary, killed at any moment, its power cut, its disk full or failing, its limits low, its clock
-//! set (rows D and S, and H8, of `docs/faults.md`). Numbers and commands are in `docs/durability.md`.
+//! Crash and durability tests of the real binary: SIGKILL, power loss, full or failing disks, low
+//! resource limits and clock jumps. These are the D, S and H8 scenarios of `tests/faults.md`; see
+//! also `docs/dev/testing.md`.
 //!
-//! Each row counts how often its fault really happened, and fails where it never did. `QUARRY_TEST_…` asks for longer runs; the
-//! targets of the Makefile set it.
+//! Each test counts how often its fault actually fired, and fails if it never did. `QUARRY_TEST_*`
+//! variables select longer runs; the Makefile's targets set them.
 #![cfg(target_os = "linux")]
 
 mod clock;

@@ -1,11 +1,11 @@
-//! Power cuts (row D3), on an ext4 disk in an image file. Two ways, in turns:
+//! Power loss (scenario D3) on an ext4 image. The tests alternate between two methods:
 //!
-//! - **copied**: the process is stopped (SIGSTOP) in mid-write, and the image copied as it is: what was written to files and not
-//!   synced is in the kernel's memory only, and so not in the copy. Then the process goes on.
-//! - **shut down**: the file system is ended at once, also in the midst of a sync.
+//! - Snapshot: stop the process mid-write with SIGSTOP, copy the image, and resume. Unsynced data
+//!   is only in the page cache, so the copy lacks it.
+//! - Shutdown: shut the file system down immediately, even during an fsync.
 //!
-//! What is then found is what a disk would hold that keeps what it was asked to sync, and nothing else. A disk that lies about
-//! syncs is beyond any program.
+//! Both model a disk that keeps exactly the data that was synced. Disks that falsely report an
+//! fsync as complete are out of scope.
 
 use std::fs;
 use std::io::Write;
@@ -24,31 +24,32 @@ use crate::support::{
 };
 use crate::work::{Job, Progress, Work};
 
-/// Copied cuts in the short form; `QUARRY_TEST_CUTS` asks for more.
+/// Default number of snapshots; override with `QUARRY_TEST_CUTS`.
 const CUTS: u64 = 7;
-/// Rounds in which each kind of work meets each way of cutting.
+/// Rounds needed to combine every workload with both methods.
 const LEAST_ROUNDS: u64 = 6;
-/// How long work goes on at most before the cut.
+/// Maximum time that the workload runs before a power loss.
 const WORK: Duration = Duration::from_millis(400);
-/// About what a sync of the disk takes.
+/// Approximate duration of an fsync.
 const SYNC_TIME: Duration = Duration::from_millis(3);
 
-/// What happened.
+/// Counters of the simulated power losses.
 #[derive(Debug, Default)]
 struct Cuts {
-    /// Processes that were stopped in mid-work.
+    /// Snapshots taken while the process was stopped under load.
     copied: u64,
     shut_down: u64,
-    /// Cuts while a request was under way.
+    /// Power losses with a request in flight.
     under_way: u64,
-    /// Cuts that took bytes of the write-ahead log which the process had written.
+    /// Power losses that dropped written but unsynced bytes of the write-ahead log.
     lost_bytes: u64,
-    /// Cuts while catching up that left a part of the chain.
+    /// Power losses during an import that left a partial chain.
     parts_of_imports: u64,
     finished_imports: u64,
 }
 
-/// The method itself: unsynced data must be gone, or it shows nothing.
+/// Validates the test method: both kinds of power loss must drop unsynced data and keep synced
+/// data.
 #[test]
 fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
     if let Some(why) = disk::unavailable() {
@@ -90,7 +91,7 @@ fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
     let mut disk = Disk::new();
     let mut imports = Disk::new();
     let mut round = 0;
-    // What never happened is tried further.
+    // Run extra rounds until every case has occurred.
     while round < LEAST_ROUNDS
         || cuts.copied < wanted
         || (round < 4 * LEAST_ROUNDS && (cuts.under_way == 0 || cuts.parts_of_imports == 0))
@@ -115,10 +116,11 @@ fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
     }
     eprintln!("power cuts: {cuts:?}");
     assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.under_way > 0);
-    assert!(cuts.parts_of_imports > 0, "no cut came amid an import");
+    assert!(cuts.parts_of_imports > 0, "no power loss interrupted an import");
 }
 
-/// Old blocks are not synced one by one, but the last ones are once nothing follows.
+/// During initial block download, blocks are not fsynced individually. The last ones must be
+/// fsynced once no more arrive.
 #[test]
 fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
     if let Some(why) = disk::unavailable() {
@@ -133,7 +135,7 @@ fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
         let answer = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
         assert_eq!(answer.expect("the node answers"), Value::Null);
     }
-    // It takes a fifth of a second on a machine with nothing else to do.
+    // The idle fsync follows after 0.2 s on an unloaded machine.
     let synced = (0..20).any(|_| {
         sleep(Duration::from_millis(500));
         stop(&node);
@@ -145,11 +147,11 @@ fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
             found.assert_sound("after a power cut").height == BLOCKS as u64
         })
     });
-    assert!(synced, "the last blocks stay in memory");
+    assert!(synced, "the last blocks were never fsynced");
     node.kill();
 }
 
-/// What the test itself has done shall not be lost.
+/// Syncs the file system, so that the test's own setup survives a power loss.
 fn sync(disk: &Disk) {
     system(
         "sync",
@@ -161,7 +163,7 @@ fn data(disk: &Disk) -> Folder {
     Folder::at(disk.path().join("data"))
 }
 
-/// Work of a running node, which is stopped in mid-write, copied, and goes on, three times.
+/// Takes three snapshots of a node under load, stopping it mid-write each time.
 fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
     let folder = data(disk);
     let mut node = folder.up(&[]);
@@ -190,7 +192,7 @@ fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
     work.end();
 }
 
-/// Work of a running node whose disk is cut off, and which must end by itself.
+/// Shuts the file system down under a node under load. The node must exit by itself.
 fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
     let folder = data(disk);
     let mut node = folder.up(&[]);
@@ -203,7 +205,7 @@ fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut C
     disk.cut();
     let status = node.end_within(Duration::from_secs(12));
     let said = node.said();
-    assert!(!status.success(), "a lost disk is a failure:\n{said}");
+    assert!(!status.success(), "the node must exit with an error after losing its disk:\n{said}");
     assert!(said.contains("nput/output error"), "{said}");
     drop(node);
     let progress = work.end();
@@ -212,11 +214,11 @@ fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut C
     assert_recovers(&data(disk), &progress, &certain, cuts);
 }
 
-/// How much had been acknowledged before a cut began.
+/// The numbers of tips and addresses acknowledged before a shutdown began.
 ///
-/// A sync that is under way when ext4 is shut down may be told to have succeeded although it has not: a program that does nothing
-/// but write and sync sees the same (Linux 6.18), always with answers that came after the shutdown had begun. A real cut gives no
-/// answers then, so such answers count as not given.
+/// An fsync in flight during an ext4 shutdown may falsely report success; a minimal write-and-fsync
+/// program shows the same on Linux 6.18. This affects only calls that return after the shutdown
+/// began. In a real power loss those would never return, so their acknowledgements are ignored.
 struct Certain {
     tips: usize,
     addresses: usize,
@@ -231,7 +233,7 @@ impl Certain {
     }
 }
 
-/// Commands and a node find everything in order, and all that was acknowledged.
+/// Asserts that CLI commands and a node find a consistent state with all acknowledged writes.
 fn assert_recovers(folder: &Folder, progress: &Progress, certain: &Certain, cuts: &mut Cuts) {
     cuts.under_way += u64::from(progress.under_way.is_some());
     let found = folder.assert_sound("after a power cut");
@@ -245,9 +247,10 @@ fn assert_recovers(folder: &Folder, progress: &Progress, certain: &Certain, cuts
     assert_starts(folder, &found);
 }
 
-/// Unlike after a real cut the node that `node.json` names is there, and would be asked.
+/// Removes `node.json` from a snapshot. Unlike after a real power loss, the node that it names is
+/// still alive, and CLI commands would contact it.
 fn forget_the_stopped_node(folder: &Folder) {
-    NodeFile::read(&folder.network()).expect("node.json is whole or not there");
+    NodeFile::read(&folder.network()).expect("node.json is complete or absent");
     remove(&folder.network().join("node.json"));
 }
 
@@ -258,13 +261,13 @@ fn assert_starts(folder: &Folder, expected: &Tip) {
     node.kill();
 }
 
-/// While catching up blocks may be lost, but what is there is the beginning of the chain. Once the import says that it is done,
-/// nothing may be.
+/// A power loss during an import may drop blocks, but must leave a prefix of the chain. Once the
+/// import has reported success, no block may be lost.
 fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut Cuts) {
     let file = old_chain().file.display().to_string();
     let folder = data(disk);
     let mut import = folder.start(&[], &["import-blocks", &file]);
-    // The first block is there, and hundreds are still to come.
+    // Wait for the first write, when hundreds of blocks remain to be imported.
     watch_for(Duration::from_secs(10), || {
         folder.log_bytes() > 0 || import.has_ended().is_some()
     });
@@ -278,7 +281,7 @@ fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut 
         let status = import.end_within(Duration::from_secs(60));
         assert!(status.success(), "{}", import.said());
         cuts.finished_imports += 1;
-        // It has said that it is done, so the whole of it is on the disk.
+        // The import reported success, so all of it must be durable.
         let done = disk.copy().expect("nobody writes");
         assert_is_prefix(&data(&done), u64::from(OLD_BLOCKS) - 1);
         copy.inspect(|copy| {
@@ -306,7 +309,8 @@ fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut 
     }
 }
 
-/// The blocks are those of the old chain up to some height, at least `least`; and a second import completes them.
+/// Asserts that the stored chain is a prefix of the old chain of height `least` or more, and that a
+/// second import completes it. Returns the prefix's height.
 fn assert_is_prefix(folder: &Folder, least: u64) -> u64 {
     if !folder.database().join("CURRENT").exists() {
         assert_eq!(least, 0, "the database is gone");
@@ -323,7 +327,7 @@ fn assert_is_prefix(folder: &Folder, least: u64) -> u64 {
     found.height
 }
 
-/// Stops a process and waits until each of its threads stands still.
+/// Sends SIGSTOP and waits until every thread has stopped.
 fn stop(process: &Process) {
     process.signal("STOP");
     let tasks = format!("/proc/{}/task", process.pid());
@@ -334,7 +338,7 @@ fn all_stopped(tasks: &Path) -> bool {
     let threads = fs::read_dir(tasks).into_iter().flatten().flatten();
     threads.into_iter().all(|thread| {
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        // The state follows the name, which stands in brackets.
+        // The state field follows the parenthesized thread name.
         let state = stat.rsplit(") ").next().unwrap_or_default();
         state.starts_with('T') || state.is_empty()
     })

@@ -1,5 +1,5 @@
-//! The process and its surroundings: signals at any moment (row S1), low limits and other users (row S3), a second process on the
-//! same folder (row D8).
+//! Process-level scenarios: signals at any time (S1), low resource limits and other users (S3), and
+//! a second process on the same data directory (D8).
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -17,14 +17,15 @@ use crate::support::{
 };
 use crate::work::{Job, Work};
 
-/// Signals in the short form; `QUARRY_TEST_SIGNALS` asks for more.
+/// Default number of signals; override with `QUARRY_TEST_SIGNALS`.
 const SIGNALS: u64 = 16;
-/// What is promised.
+/// The documented limit on graceful shutdown time.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Bits of SIGINT and SIGTERM in the masks of `/proc`.
+/// The bits of SIGINT and SIGTERM in the signal masks of `/proc/PID/status`.
 const HANDLED: u64 = 1 << 1 | 1 << 14;
 
-/// Whether the process has taken the signals over; before that, in its first milliseconds, they end it at once.
+/// Returns whether the process has installed its signal handlers. Until then, for a few
+/// milliseconds, either signal terminates it immediately.
 fn handles_signals(node: &Process) -> bool {
     let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
@@ -32,7 +33,7 @@ fn handles_signals(node: &Process) -> bool {
     mask.is_some_and(|mask| mask & HANDLED == HANDLED)
 }
 
-/// Sends one of the two signals; the node must end well and in time.
+/// Sends SIGINT or SIGTERM and asserts a timely, successful exit. Returns the shutdown time.
 fn end(mut node: Process, random: &mut Random) -> Duration {
     let start = Instant::now();
     node.signal(if random.one_in(2) { "TERM" } else { "INT" });
@@ -63,7 +64,7 @@ fn s01_a_signal_during_start_up_ends_it_well() {
         longest = longest.max(end(node, &mut random));
         assert_eq!(folder.assert_sound("after a signal"), known);
     }
-    eprintln!("signals: {early} before the node was up, {late} after; the longest end {longest:?}");
+    eprintln!("signals: {early} during startup, {late} after; slowest shutdown {longest:?}");
     assert!(early > 0, "no signal came during start-up");
 }
 
@@ -84,8 +85,9 @@ fn s01_a_signal_before_there_is_anything_leaves_nothing_broken() {
     }
 }
 
-/// A node does not wait for ever for a thread that opens or closes the database. Such a one aborts the process if RocksDB's
-/// globals are destroyed under it, so no global is: here one whose end aborts for certain.
+/// A node may exit while a thread is still opening or closing the database. That thread would abort
+/// the process if RocksDB's globals were destroyed, so the node must skip global destructors. The
+/// test preloads a library whose destructor always aborts.
 #[test]
 fn s01_it_ends_without_destroying_globals() {
     const LIBRARY: &str = "#include <stdlib.h>
@@ -140,7 +142,7 @@ fn s01_a_signal_under_load_loses_nothing() {
             assert!(found.height < u64::from(OLD_BLOCKS));
         }
     }
-    eprintln!("signals under load: the longest end {longest:?}");
+    eprintln!("signals under load: slowest shutdown {longest:?}");
     assert!(peer.0.has_ended().is_none(), "{}", peer.0.said());
 }
 
@@ -157,11 +159,12 @@ fn d08_a_second_process_on_the_folder_is_refused() {
     assert!(said.contains("in use") && said.contains(&pid), "{said}");
     let output = folder.run(&["verify-chain"]);
     assert!(!output.status.success(), "{}", text_of(&output));
-    // The first one does not even notice.
+    // The first node is unaffected.
     mine(&client, SOMEBODY).expect("the node answers");
     drop(client);
     node.stop();
-    // Two commands without a node: one waits for the other, or says that the folder is in use.
+    // Of two concurrent offline commands, one waits for the other or reports that the directory is
+    // in use.
     let file = old_chain().file.display().to_string();
     let fresh = Folder::new();
     let (one, other) = (["import-blocks", &file], ["import-blocks", &file]);
@@ -175,7 +178,8 @@ fn d08_a_second_process_on_the_folder_is_refused() {
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
 }
 
-/// Starts a node under `wrapper`: it works, or ends with status 1 and one of `words`.
+/// Starts a node under `wrapper`. Returns true if it works; otherwise it must fail with a message
+/// that contains one of `words`.
 fn works_or_says(folder: &Folder, wrapper: &[&str], words: &[&str]) -> bool {
     let mut node = folder.up_behind(wrapper, &[]);
     match node.try_client() {
@@ -194,7 +198,7 @@ fn works_or_says(folder: &Folder, wrapper: &[&str], words: &[&str]) -> bool {
     assert!(!status.success(), "{said}");
     assert!(
         words.iter().any(|word| said.contains(word)),
-        "no reason is told ({status}):\n{said}"
+        "the error does not give the reason ({status}):\n{said}"
     );
     false
 }
@@ -202,7 +206,7 @@ fn works_or_says(folder: &Folder, wrapper: &[&str], words: &[&str]) -> bool {
 #[test]
 fn s03_low_limits_are_told_or_enough() {
     if !has_program("prlimit") {
-        return skipped("limits", "there is no program prlimit");
+        return skipped("limits", "prlimit is not installed");
     }
     let folder = Folder::copy_of(&wallet_template().folder.path);
     let mut worked = Vec::new();
@@ -230,7 +234,7 @@ fn s03_low_limits_are_told_or_enough() {
         }
         folder.assert_sound("after a low limit of memory");
     }
-    eprintln!("enough: {}", worked.join(" "));
+    eprintln!("sufficient limits: {}", worked.join(" "));
     assert!(
         worked.iter().any(|limit| limit == "--nofile=256"),
         "{worked:?}"
@@ -252,7 +256,7 @@ fn s03_another_user_and_a_read_only_disk() {
         "--clear-groups",
     ];
     if has_program("setpriv") && readable_by_all() {
-        // A folder of root's says so; one of their own works.
+        // A data directory owned by root gives a permission error; the user's own directory works.
         let refused = works_or_says(&theirs, &nobody, &["Permission denied"]);
         assert!(!refused, "another user's folder was opened");
         let mut doctor = theirs.start(&nobody, &["doctor"]);
@@ -263,7 +267,7 @@ fn s03_another_user_and_a_read_only_disk() {
     } else {
         skipped(
             "another user",
-            "nobody can run the program where it was built",
+            "the user 'nobody' cannot execute the binary in the build directory",
         );
     }
     disk.set_read_only(true);
@@ -279,7 +283,7 @@ fn s03_another_user_and_a_read_only_disk() {
     assert!(works_or_says(&theirs, &[], &[]));
 }
 
-/// Whether other users may run the built program.
+/// Returns whether other users may execute the built binary.
 fn readable_by_all() -> bool {
     let program = env!("CARGO_BIN_EXE_quarry");
     let words = [
@@ -293,7 +297,7 @@ fn readable_by_all() -> bool {
     tried.is_ok_and(|output| output.status.success())
 }
 
-/// A group of processes with little memory (cgroup); removed when dropped.
+/// A cgroup with a memory limit; removed on drop.
 struct MemoryGroup(PathBuf);
 
 impl MemoryGroup {
@@ -337,7 +341,7 @@ fn s03_killed_for_want_of_memory_it_recovers() {
     let mut killed = false;
     for mib in [10, 8, 6, 5, 4, 3] {
         let Some(group) = MemoryGroup::new(mib << 20) else {
-            return skipped("want of memory", "no memory cgroup can be made here");
+            return skipped("OOM kills", "cannot create a memory cgroup");
         };
         let procs = group.0.join("cgroup.procs").display().to_string();
         let join = format!("echo $$ > {procs}; exec \"$0\" \"$@\"");
@@ -345,13 +349,13 @@ fn s03_killed_for_want_of_memory_it_recovers() {
         let status = import.end_within(Duration::from_secs(60));
         killed = status.signal() == Some(9);
         if killed {
-            eprintln!("killed for want of memory with {mib} MiB");
+            eprintln!("OOM-killed at a limit of {mib} MiB");
             break;
         }
         folder.begin_again(None);
     }
-    assert!(killed, "memory was enough each time");
+    assert!(killed, "the import was never OOM-killed");
     folder.ok(&["import-blocks", &file]);
-    let found = folder.assert_sound("after a kill for want of memory");
+    let found = folder.assert_sound("after an OOM kill");
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
 }

@@ -1,12 +1,17 @@
-//! A node that works for a long time (row S4): reorgs, peers that come and go, one that stays and must follow, payments, questions.
-//! Its memory, open files and threads are recorded after each round; they must not grow.
+//! Soak test (scenario S4). A node handles reorgs, transactions, RPC queries, short-lived peers and
+//! one permanent peer that must stay in sync. Memory, open files and threads are sampled after each
+//! round and must not grow.
 //!
-//! The short form runs its rounds without a pause, some hundred blocks and reorgs and a dozen peers in twelve seconds, and judges
-//! files, threads, tasks and the most memory. `make soak HOURS=…` runs long, writes the record to a file, and judges how memory
-//! grows. `make soak ROUNDS=…` does the same for the rounds of so many hours without their pauses: 1,800 are an hour.
-//! `make soak SPEED=…` does the opposite: the rounds keep their pauses, and the nodes' clocks and timers go through those hours
-//! so many times as fast. All limits here are of true time: the slope of the memory is judged from four true hours on, and a run
-//! of less than ten true minutes makes no pauses.
+//! By default the rounds run back to back for twelve seconds (some hundred blocks and reorgs, and a
+//! dozen peers), and the test checks files, threads, tasks and peak memory. Longer runs also write
+//! a CSV file and check memory growth:
+//!
+//! - `make soak HOURS=…` runs in real time.
+//! - `make soak ROUNDS=…` runs that many rounds without pauses; 1,800 rounds count as an hour.
+//! - `make soak SPEED=…` keeps the pauses, but accelerates the nodes' clocks and timers.
+//!
+//! The thresholds are in real time: memory growth is checked in runs of four hours or more, and
+//! runs under ten minutes do not pause.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -24,36 +29,41 @@ use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
 use crate::support::{Folder, PATIENCE, SOMEBODY, Tip, mine, setting, tip};
 
-/// Seconds in the short form; `QUARRY_TEST_SOAK_SECONDS` asks for more.
+/// Default duration in seconds; override with `QUARRY_TEST_SOAK_SECONDS`.
 const SECONDS: u64 = 12;
-/// A new round of blocks and reorgs each so many seconds, where there is time for it.
+/// Seconds per round of blocks and reorgs, in a paced run.
 const ROUND: u64 = 2;
-/// Rounds of a run that is shorter than this follow one another at once.
+/// Minimum duration in seconds of a paced run. Shorter runs do not pause between rounds.
 const UNHURRIED: u64 = 600;
-/// A peer lives so many rounds, and until it was seen to be connected.
+/// Minimum lifetime of a short-lived peer, in rounds. It also stays until it is seen connected.
 const ROUNDS_OF_A_PEER: u64 = 5;
-/// Without pauses a question waits so many times as long as its answer took: the list of all forks would take all cores.
+/// In a run by rounds, each query waits this multiple of its response time before repeating.
+/// Otherwise `getchaintips` would saturate all cores.
 const REST: u32 = 50;
-/// Seconds from which on the slope of the memory is judged: before that the heap is finding its size.
+/// Minimum duration in seconds for checking memory growth. Before that, the heap is still warming
+/// up.
 const LONG: u64 = 4 * 3_600;
-/// Megabytes an hour that memory may grow by then, for the headers of 9,000 blocks and 10,800 transactions of the wallet. The
-/// database's part is left out and has a limit instead: its cache takes about a day to fill.
+/// Allowed memory growth in MB per hour, for 9,000 block headers and 10,800 wallet transactions. It
+/// excludes RocksDB, whose cache takes about a day to fill and has its own limit.
 const MOST_GROWTH: f64 = 10.0;
-/// That limit: its buffers (64 MiB) twice, since full ones are written while new ones fill, and its cache (64 MiB).
+/// Limit on RocksDB's memory: two sets of memtables (64 MiB each; one is flushed while the other
+/// fills) plus the block cache (64 MiB).
 const MOST_DATABASE_KIB: u64 = (2 * 64 + 64) << 10;
-/// Sorted files that the database keeps open at most. It gets nine more about every 90 minutes, until it merges them.
+/// Limit on open SST files. About nine are added every 90 minutes, until a compaction.
 const MOST_TABLES: usize = 256;
-/// What memory may be at most in the first hours: what a node takes at its start (48 MiB), and those buffers and that cache twice.
+/// Limit on resident memory in short runs: startup usage (48 MiB) plus twice the memtables and the
+/// block cache.
 const MOST_KIB: u64 = (48 + 2 * (64 + 64)) << 10;
 
-/// What the wallet's log of payments may be at the end: twice the size at which the buried ones leave it.
+/// Limit on the final size of the wallet journal: twice the size at which deeply confirmed
+/// transactions are pruned from it.
 const MOST_LOG_BYTES: u64 = 2 << 20;
 
-/// How long a run is.
+/// Length of a soak run.
 #[derive(Debug, Clone, Copy)]
 enum Length {
     Seconds(u64),
-    /// Without a pause; each counts as [`ROUND`] seconds.
+    /// A number of unpaced rounds. Each counts as [`ROUND`] seconds.
     Rounds(u64),
 }
 
@@ -72,7 +82,7 @@ impl Length {
         }
     }
 
-    /// How long it takes at least.
+    /// Returns the minimum real duration of the run.
     const fn least_true_seconds(self) -> u64 {
         match self {
             Self::Seconds(seconds) => seconds,
@@ -80,7 +90,7 @@ impl Length {
         }
     }
 
-    /// How much of it is over.
+    /// Returns the nominal time elapsed so far.
     fn done(self, start: Instant, rounds: u64) -> Duration {
         match self {
             Self::Seconds(_) => start.elapsed(),
@@ -88,7 +98,7 @@ impl Length {
         }
     }
 
-    /// What a round takes at least.
+    /// Returns the minimum duration of a round.
     const fn pause(self) -> Duration {
         match self {
             Self::Seconds(UNHURRIED..) => Duration::from_secs(ROUND),
@@ -96,7 +106,7 @@ impl Length {
         }
     }
 
-    /// See [`REST`].
+    /// Returns the query back-off factor; see [`QUERY_BACKOFF`].
     const fn rest(self) -> u32 {
         match self {
             Self::Seconds(_) => 0,
@@ -105,19 +115,19 @@ impl Length {
     }
 }
 
-/// What was seen at a moment.
+/// One sample of the node's resource usage.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     seconds: f64,
     resident_kib: u64,
-    /// Of it, the database's buffers and cache, by `/metrics`.
+    /// The part of resident memory used by RocksDB's memtables and cache, from `/metrics`.
     database_kib: u64,
-    /// Open sorted files of the database.
+    /// Open SST files.
     tables: usize,
     /// All other open files and sockets.
     files: usize,
     threads: usize,
-    /// Tasks of the async runtime, by `/metrics`.
+    /// Tokio tasks, from `/metrics`.
     tasks: usize,
 }
 
@@ -125,7 +135,7 @@ struct Sample {
 fn s04_working_for_long_it_does_not_grow() {
     let length = Length::asked_for();
     let speed = setting("QUARRY_TEST_SOAK_SPEED", 1);
-    let clock = (speed > 1).then(|| FakeClock::fast("fast clocks", speed).expect("it is needed"));
+    let clock = (speed > 1).then(|| FakeClock::fast("fast clocks", speed).expect("a C compiler is installed"));
     let up = |folder: &Folder, wrapper: &[&str], more: &[&str]| match &clock {
         Some(clock) => clock.up_behind(folder, wrapper, more),
         None => folder.up_behind(wrapper, more),
@@ -164,7 +174,7 @@ fn s04_working_for_long_it_does_not_grow() {
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
     let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, newest_peer(&work), start);
     let began = unix_now();
-    // Each half is to have a sample, however slow the machine is.
+    // Run at least two rounds, so that each half of the run has a sample even on a slow machine.
     while rounds < 2 || length.done(start, rounds).as_secs() < length.seconds() {
         let begun = Instant::now();
         if rounds >= stays_until {
@@ -178,12 +188,14 @@ fn s04_working_for_long_it_does_not_grow() {
         }
         if peer.is_none() {
             let guest = Folder::new();
-            // It fetches the chain as fast as it can, and would take half the machine.
+            // Use `nice`: the peer's initial block download would otherwise take half of the
+            // machine.
             peer = Some((up(&guest, &["nice"], &["--peer", &address]), guest));
             (stays_until, came) = (rounds + ROUNDS_OF_A_PEER, begun);
         }
         if let Length::Rounds(all) = length {
-            // The chain's clock goes through those hours: by the true one it takes six blocks a second at most.
+            // Advance mock time with the rounds. At real time, the timestamp rules allow at most
+            // six blocks per second.
             let time = began - (all - rounds) * ROUND;
             work.call("setmocktime", json!([time]))
                 .expect("the node answers");
@@ -214,7 +226,7 @@ fn s04_working_for_long_it_does_not_grow() {
     }
     stop.store(true, Ordering::Relaxed);
     for asker in askers {
-        asker.join().expect("it ends when told");
+        asker.join().expect("the query thread stops");
     }
     let known = tip(&work);
     await_tip(&follower, &known);
@@ -222,33 +234,33 @@ fn s04_working_for_long_it_does_not_grow() {
     assert!(uptime >= length.least_true_seconds() * speed, "{uptime} s");
     drop((work, follower, peer, companion));
     match clock {
-        // The time that it gives itself to end is that much shorter too, and the disk is no faster.
-        Some(_) => assert!(node.kill(), "it runs until then"),
+        // An accelerated clock also shortens the shutdown timeout, but the disk is no faster.
+        Some(_) => assert!(node.kill(), "the node exited early"),
         None => node.stop(),
     }
     assert_eq!(folder.assert_sound("after the soak"), known);
     eprintln!(
-        "soak: {rounds} rounds with a reorg each, {peers} peers, {} questions, height {}, {uptime} s by the node's clock",
+        "soak: {rounds} rounds with a reorg each, {peers} peers, {} queries, height {}, {uptime} s by the node's clock",
         asked.load(Ordering::Relaxed),
         known.height
     );
     judge(&samples, length.seconds());
     let log = fs::metadata(folder.path.join("wallet.json.sent"));
     let log = log.expect("payments were made").len();
-    assert!(log < MOST_LOG_BYTES, "the log of payments has {log} bytes");
+    assert!(log < MOST_LOG_BYTES, "the wallet journal has {log} bytes");
 }
 
-/// Waits until the peer that stays has the node's tip.
+/// Waits until the permanent peer has the node's tip.
 fn await_tip(follower: &Client, wanted: &Tip) {
     let start = Instant::now();
     while tip(follower) != *wanted {
         let is_early = start.elapsed() < PATIENCE;
-        assert!(is_early, "{:?} does not become {wanted:?}", tip(follower));
+        assert!(is_early, "the peer's tip is {:?}, expected {wanted:?}", tip(follower));
         sleep(Duration::from_millis(50));
     }
 }
 
-/// The number of the connected peer that came last.
+/// Returns the ID of the most recently connected peer.
 fn newest_peer(client: &Client) -> Option<u64> {
     let peers = client
         .call("getpeerinfo", json!([]))
@@ -259,7 +271,7 @@ fn newest_peer(client: &Client) -> Option<u64> {
         .max()
 }
 
-/// Payments, three blocks, a reorg of two of them.
+/// Sends three transactions, mines two blocks, and replaces them with three in a reorg.
 fn round(client: &mut Client) {
     for _ in 0..3 {
         let paid = client.call("sendtoaddress", json!([SOMEBODY, "0.001"]));
@@ -280,7 +292,7 @@ fn round(client: &mut Client) {
         .expect("the node answers");
 }
 
-/// Asks this and that, some hundred questions a second, until told to stop.
+/// Spawns a thread that sends about a hundred RPC queries per second until `stop` is set.
 fn ask(
     client: Client,
     rest: u32,
@@ -305,7 +317,7 @@ fn ask(
                 if begun < *due {
                     continue;
                 }
-                // An error is an answer too.
+                // Error responses count too.
                 let _: Result<Value, _> = client.call(method, params.clone());
                 *due = begun + begun.elapsed() * rest;
                 asked.fetch_add(1, Ordering::Relaxed);
@@ -315,10 +327,10 @@ fn ask(
     })
 }
 
-/// Numbers that the node's `/metrics` tells.
+/// Reads the named values from the node's `/metrics`.
 fn metrics<const N: usize>(explorer: SocketAddr, names: [&str; N]) -> [usize; N] {
     let request = ureq::get(format!("http://{explorer}/metrics"));
-    // Whatever proxy the environment names.
+    // Ignore any proxy configured in the environment.
     let request = request.config().proxy(None).timeout_global(Some(PATIENCE));
     let mut answer = request.build().call().expect("the explorer answers");
     let answer = answer.body_mut().read_to_string().expect("text");
@@ -331,7 +343,7 @@ fn metrics<const N: usize>(explorer: SocketAddr, names: [&str; N]) -> [usize; N]
 
 fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
     let list = |name: &str| fs::read_dir(format!("/proc/{pid}/{name}")).expect("the kernel tells");
-    // One may be closed meanwhile.
+    // A file may be closed while the directory is being listed.
     let open = list("fd").filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
     let (tables, files): (Vec<_>, Vec<_>) =
         open.partition(|path| path.extension().is_some_and(|ending| ending == "sst"));
@@ -353,7 +365,7 @@ fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
     }
 }
 
-/// Compares the second half with the first.
+/// Asserts that resource usage is bounded, comparing the run's second half with its first.
 fn judge(samples: &[Sample], seconds: u64) {
     let half = samples.len() / 2;
     let most = |part: &[Sample], what: fn(&Sample) -> usize| part.iter().map(what).max();
@@ -364,7 +376,7 @@ fn judge(samples: &[Sample], seconds: u64) {
     let whole = slope(second, |it| it.resident_kib);
     let slope = slope(second, |it| it.resident_kib.saturating_sub(it.database_kib));
     eprintln!(
-        "soak: {} samples; most files {files:?}, most threads {threads:?}, most tasks {tasks:?} in the halves; memory {} to {} KiB, in the second half {whole:+.1} MB an hour, {slope:+.1} without the database's",
+        "soak: {} samples; peaks per half: files {files:?}, threads {threads:?}, tasks {tasks:?}; memory {} to {} KiB, second half {whole:+.1} MB/h, {slope:+.1} excluding RocksDB",
         samples.len(),
         samples.first().map_or(0, |it| it.resident_kib),
         samples.last().map_or(0, |it| it.resident_kib),
@@ -373,19 +385,19 @@ fn judge(samples: &[Sample], seconds: u64) {
         let is_bounded = sample.tables <= MOST_TABLES && sample.database_kib <= MOST_DATABASE_KIB;
         assert!(is_bounded, "the database outgrows its limits: {sample:?}");
     }
-    // A peer more or less, and files that are being written, are no leak.
+    // The slack allows for an extra peer and for files that are being written.
     assert!(
         files.1 <= files.0.map(|count| count + 16),
-        "open files grow"
+        "file descriptors leak"
     );
     assert!(
         threads.1 <= threads.0.map(|count| count + 16),
-        "threads grow"
+        "threads leak"
     );
-    // Peers that come and go have some each.
+    // Each short-lived peer accounts for a few tasks.
     assert!(
         tasks.1 <= tasks.0.map(|count| count + 30),
-        "tasks are left over"
+        "tasks leak"
     );
     let most = samples.iter().map(|it| it.resident_kib).max();
     assert!(seconds >= LONG || most < Some(MOST_KIB), "{most:?} KiB");
@@ -394,7 +406,7 @@ fn judge(samples: &[Sample], seconds: u64) {
     }
 }
 
-/// The slope of the memory by least squares, in megabytes an hour.
+/// Returns the least-squares slope of memory usage, in MB per hour.
 fn slope(samples: &[Sample], kib: fn(&Sample) -> u64) -> f64 {
     let points: Vec<_> = samples
         .iter()

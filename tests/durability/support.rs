@@ -1,4 +1,5 @@
-//! Data folders, the program on them, and what is seen of it from outside: files, signals, exit status. Every wait is bounded.
+//! Helpers to run Quarry on a data directory and observe it from outside, through files, signals
+//! and exit status. Every wait has a timeout.
 
 use std::fs;
 use std::io;
@@ -15,10 +16,10 @@ pub use crate::skipped::skipped;
 use crate::watchdog::Watchdog;
 pub use crate::watchdog::output_of;
 
-/// How long a started node may take until its RPC answers, and a command until it ends.
+/// Timeout for a node's RPC server to start, and for a command to exit.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Nodes of these tests listen on loopback and look for nobody.
+/// Arguments for an isolated node: loopback only, with no peer discovery.
 const ALONE: [&str; 8] = [
     "up",
     "--no-mdns",
@@ -30,10 +31,10 @@ const ALONE: [&str; 8] = [
     "--log-format=text",
 ];
 
-/// Anybody's address on regtest: nothing is ever spent from it.
+/// A regtest address outside the test wallets. Nothing is ever spent from it.
 pub const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 
-/// A whole number from the environment, or `otherwise`.
+/// Reads an integer from the environment variable `name`, defaulting to `otherwise`.
 pub fn setting(name: &str, otherwise: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(otherwise, |text| {
@@ -47,7 +48,7 @@ pub fn is_root() -> bool {
     fs::metadata("/proc/self").is_ok_and(|it| std::os::unix::fs::MetadataExt::uid(&it) == 0)
 }
 
-/// Whether a program can be found.
+/// Returns whether a program is on the `PATH` or in an `sbin` directory.
 pub fn has_program(name: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
@@ -55,7 +56,7 @@ pub fn has_program(name: &str) -> bool {
         .any(|folder| folder.join(name).exists())
 }
 
-/// Runs a program of the system, which must succeed.
+/// Runs a system command, asserts that it succeeds, and returns its standard output.
 pub fn system(program: &str, arguments: &[&str]) -> String {
     let output = output_of(Command::new(program).args(arguments))
         .unwrap_or_else(|error| panic!("{program} cannot be run: {error}"));
@@ -70,7 +71,7 @@ pub fn system(program: &str, arguments: &[&str]) -> String {
         .to_owned()
 }
 
-/// Everything that a program has said.
+/// Returns a command's standard output and standard error, concatenated.
 pub fn text_of(output: &Output) -> String {
     format!(
         "{}{}",
@@ -79,7 +80,7 @@ pub fn text_of(output: &Output) -> String {
     )
 }
 
-/// A generator of numbers (xorshift64*), so that the choices of a run are the same each time.
+/// A seeded xorshift64* generator, so that a run's random choices are reproducible.
 pub struct Random(u64);
 
 impl Random {
@@ -87,7 +88,7 @@ impl Random {
         Self(seed | 1)
     }
 
-    /// A number below `limit`.
+    /// Returns a random number below `limit`.
     pub const fn below(&mut self, limit: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -95,34 +96,34 @@ impl Random {
         (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % limit
     }
 
-    /// A time below `limit`, in steps of a microsecond.
+    /// Returns a random duration below `limit`, with microsecond resolution.
     pub fn moment(&mut self, limit: Duration) -> Duration {
         let limit = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX).max(1);
         Duration::from_micros(self.below(limit))
     }
 
-    /// Whether a chance of one in `chances` is hit.
+    /// Returns true with probability `1 / chances`.
     pub const fn one_in(&mut self, chances: u64) -> bool {
         self.below(chances) == 0
     }
 }
 
-/// Height and hash of the best chain's end.
+/// Height and hash of the active chain's tip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tip {
     pub height: u64,
     pub hash: String,
 }
 
-/// A data folder for one network.
+/// A data directory for `regtest`.
 pub struct Folder {
     pub path: PathBuf,
-    /// The folder goes with it.
+    /// Deletes the directory on drop.
     _temporary: Option<TempDir>,
 }
 
 impl Folder {
-    /// An empty one for `regtest`.
+    /// Creates an empty temporary data directory.
     pub fn new() -> Self {
         let temporary = TempDir::new().expect("a temporary folder");
         Self {
@@ -131,7 +132,7 @@ impl Folder {
         }
     }
 
-    /// The one at `path` for `regtest`, which stays when this is dropped.
+    /// Refers to the data directory at `path`, which is not deleted on drop.
     pub const fn at(path: PathBuf) -> Self {
         Self {
             path,
@@ -139,14 +140,14 @@ impl Folder {
         }
     }
 
-    /// A new one with the files of `template`.
+    /// Creates a temporary copy of `template`.
     pub fn copy_of(template: &Path) -> Self {
         let folder = Self::new();
         copy_folder(template, &folder.path);
         folder
     }
 
-    /// A copy of it on which a node runs.
+    /// Copies this data directory and starts a node on the copy.
     pub fn copy_started(&self) -> (Process, Self) {
         let copy = Self::copy_of(&self.path);
         let mut node = copy.up(&[]);
@@ -154,9 +155,9 @@ impl Folder {
         (node, copy)
     }
 
-    /// Throws everything in it away, and begins again with the files of `template`, if any.
+    /// Deletes the directory's contents, then copies in `template`, if given.
     pub fn begin_again(&self, template: Option<&Path>) {
-        fs::remove_dir_all(&self.path).expect("the old folder goes");
+        fs::remove_dir_all(&self.path).expect("the data directory is removed");
         if let Some(template) = template {
             copy_folder(template, &self.path);
         }
@@ -170,7 +171,8 @@ impl Folder {
         self.network().join("db")
     }
 
-    /// The program with the folder's flags. `wrapper` stands before it, and must become it.
+    /// Builds a Quarry command for this data directory. `wrapper` is a command prefix that must
+    /// `exec` Quarry, so that the PID stays the same.
     pub fn command(&self, wrapper: &[&str]) -> Command {
         let program = env!("CARGO_BIN_EXE_quarry");
         let mut command = match wrapper.split_first() {
@@ -181,7 +183,7 @@ impl Folder {
             }
             None => Command::new(program),
         };
-        // Settings of the machine must not reach the tests.
+        // Keep the host's `QUARRY_*` settings out of the test.
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
             command.env_remove(name);
         }
@@ -194,7 +196,7 @@ impl Folder {
         output_of(self.command(&[]).args(words)).expect("the program starts")
     }
 
-    /// Runs a command that must succeed; its output.
+    /// Runs a command, asserts that it succeeds, and returns its standard output.
     pub fn ok(&self, words: &[&str]) -> String {
         let output = self.run(words);
         assert!(
@@ -208,13 +210,14 @@ impl Folder {
             .to_owned()
     }
 
-    /// Recomputes the coins from the blocks and compares; nothing may be running. Panics with `context` where they differ.
+    /// Runs `verify-chain`, which recomputes the UTXO set from the blocks, and returns the tip.
+    /// Panics with `context` on a mismatch. No node may be running.
     pub fn assert_sound(&self, context: &str) -> Tip {
         let output = self.run(&["verify-chain", "--json"]);
         let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         assert!(
             output.status.success() && answer["sound"] == true,
-            "{context}: the chain is not sound: {}",
+            "{context}: the chain is inconsistent: {}",
             text_of(&output)
         );
         Tip {
@@ -223,12 +226,12 @@ impl Folder {
         }
     }
 
-    /// Starts a node that does not mine.
+    /// Starts a node. It mines only if `more` contains `--mine`.
     pub fn up(&self, more: &[&str]) -> Process {
         self.up_behind(&[], more)
     }
 
-    /// The same with `wrapper` before the program.
+    /// Like [`Self::up`], under the command prefix `wrapper`.
     pub fn up_behind(&self, wrapper: &[&str], more: &[&str]) -> Process {
         let mut words = ALONE.to_vec();
         if !more.contains(&"--mine") {
@@ -238,51 +241,51 @@ impl Folder {
         self.start(wrapper, &words)
     }
 
-    /// Starts any command of the program.
+    /// Spawns any Quarry command.
     pub fn start(&self, wrapper: &[&str], words: &[&str]) -> Process {
         let mut command = self.command(wrapper);
         command.args(words);
         Process::start(command, self.network())
     }
 
-    /// Bytes in the write-ahead logs.
+    /// Returns the total size of RocksDB's write-ahead log files.
     pub fn log_bytes(&self) -> u64 {
         files(&self.database(), ".log")
             .map(|(_, bytes)| bytes)
             .sum()
     }
 
-    /// How many sorted files there are.
+    /// Returns the number of SST files.
     pub fn sorted_files(&self) -> usize {
         files(&self.database(), ".sst").count()
     }
 
-    /// Tells one opening of the database from the next: each begins a new log of RocksDB's own.
+    /// Returns the inode of RocksDB's `LOG` file, which changes each time the database is opened.
     pub fn opening(&self) -> Option<u64> {
         let log = fs::metadata(self.database().join("LOG")).ok()?;
         Some(std::os::unix::fs::MetadataExt::ino(&log))
     }
 }
 
-/// Names and sizes of the files of a folder that end in `suffix`.
+/// Returns the names and sizes of the files in a directory that end in `suffix`.
 fn files<'a>(folder: &Path, suffix: &'a str) -> impl Iterator<Item = (String, u64)> + use<'a> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.filter_map(move |entry| {
         let name = entry.file_name().into_string().ok()?;
-        // It may be gone by now.
+        // The file may have been deleted since it was listed.
         let bytes = entry.metadata().ok()?.len();
         name.ends_with(suffix).then_some((name, bytes))
     })
 }
 
-/// Copies a folder with everything in it.
+/// Copies a directory recursively.
 pub fn copy_folder(from: &Path, to: &Path) {
     let from = format!("{}/.", from.display());
     fs::create_dir_all(to).expect("a folder");
     system("cp", &["--archive", &from, &to.display().to_string()]);
 }
 
-/// The program as it runs. It is killed when this is dropped.
+/// A running Quarry process. Killed on drop.
 pub struct Process {
     child: Child,
     _watchdog: Watchdog,
@@ -311,34 +314,34 @@ impl Process {
         self.child.id()
     }
 
-    /// What it has said.
+    /// Returns the process's output so far.
     pub fn said(&self) -> String {
         fs::read_to_string(self.output.path().join("log")).unwrap_or_default()
     }
 
-    /// Whether the node has come up; `node.json` is the last thing that it writes.
+    /// Returns whether startup has finished. Writing `node.json` is its last step.
     pub fn is_up(&self) -> bool {
         let pid = self.pid();
         NodeFile::read(&self.network).is_ok_and(|file| file.is_some_and(|file| file.pid == pid))
     }
 
-    /// Waits until the node answers.
+    /// Waits for startup to finish and returns an RPC client.
     pub fn client(&mut self) -> Client {
         match self.try_client() {
             Ok(client) => client,
-            Err(why) => panic!("the node does not come up: {why}\n{}", self.said()),
+            Err(why) => panic!("the node did not start: {why}\n{}", self.said()),
         }
     }
 
-    /// The same for a node that may fail.
+    /// Like [`Self::client`], but returns an error if the node fails to start.
     pub fn try_client(&mut self) -> Result<Client, String> {
         let start = Instant::now();
         while !self.is_up() {
             if let Some(status) = self.has_ended() {
-                return Err(format!("it ended with {status}"));
+                return Err(format!("exited with {status}"));
             }
             if start.elapsed() > PATIENCE {
-                return Err(format!("not within {PATIENCE:?}"));
+                return Err(format!("timed out after {PATIENCE:?}"));
             }
             sleep(Duration::from_millis(2));
         }
@@ -349,7 +352,7 @@ impl Process {
         self.child.try_wait().expect("a child")
     }
 
-    /// Waits until it has ended; panics where it does not within `limit`.
+    /// Waits for the process to exit. Panics if that takes longer than `limit`.
     pub fn end_within(&mut self, limit: Duration) -> ExitStatus {
         let start = Instant::now();
         loop {
@@ -358,14 +361,14 @@ impl Process {
             }
             assert!(
                 start.elapsed() < limit,
-                "not ended within {limit:?}:\n{}",
+                "did not exit within {limit:?}:\n{}",
                 self.said()
             );
             sleep(Duration::from_millis(2));
         }
     }
 
-    /// SIGKILL. Returns whether it was still running.
+    /// Sends SIGKILL. Returns whether the process was still running.
     pub fn kill(mut self) -> bool {
         let alive = self.has_ended().is_none();
         let _ = self.child.kill();
@@ -373,12 +376,12 @@ impl Process {
         alive
     }
 
-    /// Sends a signal by its name.
+    /// Sends the named signal.
     pub fn signal(&self, name: &str) {
         system("kill", &["-s", name, &self.pid().to_string()]);
     }
 
-    /// SIGTERM, after which it must end well within the ten seconds that are promised.
+    /// Sends SIGTERM and asserts a successful exit within the documented ten seconds.
     pub fn stop(mut self) {
         self.signal("TERM");
         let status = self.end_within(Duration::from_secs(10));
@@ -394,14 +397,14 @@ impl Drop for Process {
             let said = self.said();
             let start = said.len().saturating_sub(3_000);
             eprintln!(
-                "--- the program said:\n{}",
+                "--- process output:\n{}",
                 &said[said.ceil_char_boundary(start)..]
             );
         }
     }
 }
 
-/// The end of a node's best chain.
+/// Returns the node's tip.
 pub fn tip(client: &Client) -> Tip {
     let info = client
         .call("getblockchaininfo", json!([]))
@@ -412,20 +415,20 @@ pub fn tip(client: &Client) -> Tip {
     }
 }
 
-/// The hash of the best chain's block at a height, if it is that long.
+/// Returns the hash of the active chain's block at `height`, if there is one.
 pub fn hash_at(client: &Client, height: u64) -> Option<String> {
     let answer = client.call("getblockhash", json!([height])).ok()?;
     answer.as_str().map(str::to_owned)
 }
 
-/// Mines a block to `address`; its hash is the acknowledgement.
+/// Mines a block to `address`. The returned hash is the node's acknowledgement of the block.
 pub fn mine(client: &Client, address: &str) -> Result<String, ClientError> {
     let hashes: Vec<String> = client.get("generatetoaddress", json!([1, address]))?;
-    Ok(hashes.into_iter().next().expect("one block was asked for"))
+    Ok(hashes.into_iter().next().expect("one block was requested"))
 }
 
-/// Waits until something is seen, looking all the time, so that little time is lost between an event and the next step; gives
-/// up after `limit`.
+/// Polls `seen` every 20 µs, so that the caller can act right after an event. Returns false if
+/// `limit` passes first.
 pub fn watch_for(limit: Duration, mut seen: impl FnMut() -> bool) -> bool {
     let start = Instant::now();
     while !seen() {
@@ -437,7 +440,7 @@ pub fn watch_for(limit: Duration, mut seen: impl FnMut() -> bool) -> bool {
     true
 }
 
-/// Removes a file that may not be there.
+/// Removes a file, if it exists.
 pub fn remove(path: &Path) {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => panic!("{error}"),

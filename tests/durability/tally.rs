@@ -1,39 +1,39 @@
-//! Counting what was hit.
+//! Coverage statistics for the kill tests: which phases the kills actually hit.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Where a kill can come.
+/// The phase of operation that a kill targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// While a block is being connected.
     Connect,
     /// While blocks are being disconnected.
     Disconnect,
-    /// While one branch takes the place of another.
+    /// During a reorg.
     Reorg,
-    /// While blocks come from a peer.
+    /// During initial block download from a peer.
     Sync,
-    /// While blocks come from a file.
+    /// During a block file import.
     Import,
-    /// While the wallet file changes.
+    /// During a wallet file update.
     Wallet,
-    /// While a command without a node pays.
+    /// During an offline `send`.
     Send,
-    /// While a node starts that was stopped in order.
+    /// During startup after a graceful shutdown.
     StartUp,
-    /// While a node starts after a kill.
+    /// During startup after a kill.
     Recovery,
 }
 
-/// What a kill has hit.
+/// How a kill's timing related to the targeted operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hit {
-    /// Nothing: what was aimed at was over, or had not begun.
+    /// The operation had finished or not yet begun.
     Missed,
-    /// What was aimed at was under way.
+    /// The operation was in flight.
     UnderWay,
-    /// It was, and had written something that was not acknowledged yet.
+    /// The operation was in flight and had written data that was not yet acknowledged.
     MidWrite,
 }
 
@@ -44,7 +44,7 @@ struct Row {
     mid_write: u64,
 }
 
-/// Kills by phase.
+/// Kill counts per phase.
 #[derive(Debug, Default)]
 pub struct Tally {
     rows: BTreeMap<Phase, Row>,
@@ -59,7 +59,7 @@ impl Tally {
         row.mid_write += u64::from(hit == Hit::MidWrite);
     }
 
-    /// Notes that what was under way is not there, which is allowed.
+    /// Records that an unacknowledged in-flight operation was lost, which is allowed.
     pub fn undone(&mut self) {
         self.lost_unacknowledged += 1;
     }
@@ -68,8 +68,8 @@ impl Tally {
         self.rows.values().map(|row| row.kills).sum()
     }
 
-    /// What the kills have not shown: a phase that was never hit, none that came between writing and acknowledging, fewer than one
-    /// in ten that came during recovery.
+    /// Describes the first coverage gap, if any: a phase that was never hit, no kill between a
+    /// write and its acknowledgement, or fewer than 10 % of kills during recovery.
     pub fn lacks(&self, phases: &[Phase]) -> Option<String> {
         let row = |phase: &Phase| self.rows.get(phase);
         for phase in phases {
@@ -90,7 +90,7 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| killed during | kills | under way | in mid-write |")?;
+        writeln!(f, "| killed during | kills | in flight | mid-write |")?;
         writeln!(f, "|---|---|---|---|")?;
         for (phase, row) in &self.rows {
             let name = format!("{phase:?}");
@@ -105,7 +105,7 @@ impl fmt::Display for Tally {
         writeln!(f, "| all | {} | {hits} | |", self.kills())?;
         write!(
             f,
-            "what was under way and not acknowledged was gone after {} kills",
+            "an unacknowledged in-flight operation was lost in {} kills",
             self.lost_unacknowledged
         )
     }

@@ -1,4 +1,5 @@
-//! A client that keeps a node at work and remembers what it was told: what was acknowledged must be there after any crash.
+//! An RPC client that keeps a node under load and records its acknowledgements. Every acknowledged
+//! write must survive a crash.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -8,33 +9,33 @@ use serde_json::json;
 
 use crate::support::{Folder, SOMEBODY, Tip, mine, tip};
 
-/// What the node is kept at.
+/// The kind of workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Job {
-    /// New addresses, payments, and blocks that confirm them.
+    /// Create addresses, send transactions and mine blocks that confirm them.
     Connect,
-    /// Blocks are taken back.
+    /// Disconnect blocks with `invalidateblock`.
     Disconnect,
-    /// Two branches of this many blocks take turns.
+    /// Reorg back and forth between two branches of about this length.
     Toggle(u64),
 }
 
-/// What a client has been told.
+/// The acknowledgements that the client has received.
 pub struct Progress {
     /// The tip after the last acknowledged change.
     pub acknowledged: Tip,
-    /// All tips in the order in which they were told; first the one before the work.
+    /// Every acknowledged tip in order, starting with the tip before the workload.
     pub told: Vec<Tip>,
-    /// The request that was sent and not answered.
+    /// The request that has been sent but has no response yet.
     pub under_way: Option<UnderWay>,
-    /// Addresses that were handed out.
+    /// Addresses returned by `getnewaddress`.
     pub addresses: Vec<String>,
 }
 
 pub struct UnderWay {
-    /// The tip that it leads to; `None` for a new block on the tip.
+    /// The tip that the request will produce; `None` if it mines a new block on the current tip.
     to: Option<Tip>,
-    /// What was in the write-ahead log before.
+    /// Size of the write-ahead log before the request.
     pub log_bytes: u64,
 }
 
@@ -45,23 +46,23 @@ fn lock(progress: &Shared) -> MutexGuard<'_, Progress> {
 }
 
 impl Progress {
-    /// The tip is the acknowledged one, or the one that the request under way leads to.
+    /// Asserts that `found` is the acknowledged tip, or the result of the in-flight request.
     pub fn assert_allows(&self, found: &Tip) {
         let known = &self.acknowledged;
         if found == known {
             return;
         }
         let request = self.under_way.as_ref().unwrap_or_else(|| {
-            panic!("{known:?} was acknowledged, nothing was under way, and there is {found:?}")
+            panic!("found {found:?}, but {known:?} was acknowledged and no request was in flight")
         });
         match &request.to {
-            Some(to) => assert_eq!(found, to, "neither before nor after: {known:?}"),
+            Some(to) => assert_eq!(found, to, "the tip is neither the old one ({known:?}) nor the requested one"),
             None => assert_eq!(found.height, known.height + 1, "{known:?} {found:?}"),
         }
     }
 }
 
-/// A node that is kept at work until it ends.
+/// A workload that runs until the node exits.
 pub struct Work {
     folder: Folder,
     progress: Shared,
@@ -69,7 +70,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Begins on a thread of its own, after what must be prepared for the job.
+    /// Mines the blocks that the job needs, then starts it on a new thread.
     pub fn begin(client: Client, folder: &Folder, job: Job) -> Self {
         let before = tip(&client);
         let progress = Arc::new(Mutex::new(Progress {
@@ -89,7 +90,7 @@ impl Work {
             Job::Toggle(length) => worker.branches(length),
         };
         let thread = std::thread::spawn(move || {
-            // It ends with the node.
+            // The job ends with a connection error when the node exits.
             let _ = match job {
                 Job::Connect => worker.connect(),
                 Job::Disconnect => worker.disconnect(&prepared),
@@ -103,7 +104,7 @@ impl Work {
         }
     }
 
-    /// Whether the request that is under way has written to the log.
+    /// Returns whether the in-flight request has written to the write-ahead log.
     pub fn is_writing(&self) -> bool {
         let before = lock(&self.progress)
             .under_way
@@ -112,22 +113,22 @@ impl Work {
         before.is_some_and(|before| self.folder.log_bytes() > before)
     }
 
-    /// What was acknowledged so far.
+    /// Returns the acknowledgements so far.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         lock(&self.progress)
     }
 
-    /// What was acknowledged, once the node has ended.
+    /// Joins the client thread and returns all acknowledgements. The node must have exited.
     pub fn end(self) -> Progress {
-        self.thread.join().expect("the client ends with the node");
-        let progress = Arc::into_inner(self.progress).expect("the client has gone");
+        self.thread.join().expect("the client thread exits with the node");
+        let progress = Arc::into_inner(self.progress).expect("the client thread has exited");
         progress
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The client.
+/// The client that runs on the workload's thread.
 struct Worker {
     client: Client,
     folder: Folder,
@@ -160,7 +161,7 @@ impl Worker {
     fn connect(&self) -> Result<(), ClientError> {
         let mut payments = false;
         loop {
-            // A refused address is no end of the work: only blocks meet the database.
+            // Continue if `getnewaddress` fails, because only blocks exercise the database.
             let address = match self.client.get::<String>("getnewaddress", json!([])) {
                 Ok(address) => {
                     lock(&self.progress).addresses.push(address.clone());
@@ -170,7 +171,8 @@ impl Worker {
                 Err(error) => return Err(error),
             };
             if payments {
-                // Some kilobytes of payments in the next block. They wait in memory only: what acknowledges them is the block.
+                // Add a few kilobytes of transactions to the next block. The mempool is not
+                // durable, so only the block acknowledges them.
                 for _ in 0..4 {
                     let paid = self.client.call("sendtoaddress", json!([address, "0.5"]));
                     match paid {
@@ -184,7 +186,7 @@ impl Worker {
         }
     }
 
-    /// Mines blocks; their tips, the one before first.
+    /// Mines `count` blocks. Returns the previous tip followed by each new one.
     fn extend(&self, count: u64) -> Vec<Tip> {
         let mut tips = vec![lock(&self.progress).acknowledged.clone()];
         for _ in 0..count {
@@ -195,13 +197,13 @@ impl Worker {
         tips
     }
 
-    /// Takes the blocks back, three at a time.
+    /// Disconnects the blocks, three at a time.
     fn disconnect(&self, tips: &[Tip]) -> Result<(), ClientError> {
         for last in (3..tips.len()).rev().step_by(3) {
             let first = &tips[last - 2];
             self.invalidate(first, &tips[last - 3])?;
         }
-        // The kill comes after the last one.
+        // Keep polling until the node is killed.
         loop {
             self.client.call("uptime", json!([]))?;
         }
@@ -225,7 +227,7 @@ impl Worker {
     /// fork ── a1 … ak
     ///  └───── b1 … bk+1     the tip
     /// ```
-    /// Returns the ends of both branches, and the first block of the second.
+    /// Builds both branches. Returns their tips and block `b1`.
     fn branches(&self, length: u64) -> Vec<Tip> {
         let one = self.extend(length);
         self.invalidate(&one[1], &one[0]).expect("the node answers");
@@ -235,10 +237,10 @@ impl Worker {
         vec![one[one.len() - 1].clone(), end, other[1].clone()]
     }
 
-    /// Goes from one branch to the other and back.
+    /// Reorgs between the two branches until the node exits.
     fn toggle(&self, branches: &[Tip]) -> Result<(), ClientError> {
         let [one, other, first_of_other] = branches else {
-            unreachable!("as `branches` returns them")
+            unreachable!("`branches` returns three tips")
         };
         loop {
             self.invalidate(first_of_other, one)?;

@@ -1,5 +1,8 @@
-//! A test in a process of its own: this program, called again. There its logs and memory are its alone, and where the system
-//! allows it so is the network: then the node under attack has a public address, and bans apply, which spare local peers.
+//! Runs a test in its own process, by re-executing the test binary. This isolates its logs and
+//! memory usage.
+//!
+//! Where permitted, the process also gets a private network namespace. The node under test can then
+//! listen on a non-local address, which is needed to test bans: local peers are exempt.
 
 use std::{
     collections::BTreeMap,
@@ -15,16 +18,16 @@ use libp2p::PeerId;
 
 use crate::{namespace, skipped::skipped, watchdog::Watchdog};
 
-/// Set in the process that runs the test: to `public` where it has [`PUBLIC`], else to `local`.
+/// Set in the child process: `public` if it has the address [`PUBLIC`], otherwise `local`.
 const VARIABLE: &str = "QUARRY_TEST_ALONE";
-/// How that process ends when the test has passed. A name that it does not know runs nothing, and ends with 0.
+/// Exit code of a child whose test passed. Not 0, because an unknown test name also exits with 0.
 const PASSED: i32 = 7;
-/// An address that is neither loopback nor private (it is reserved for documentation).
+/// An address that is neither loopback nor private (reserved for documentation).
 const PUBLIC: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 1);
 
-/// Where a test runs.
+/// The isolated environment of a test: its IP address and captured logs.
 pub struct Ground {
-    /// Where attackers connect.
+    /// The address to which attacking peers connect.
     pub ip: IpAddr,
     logs: Logs,
 }
@@ -47,17 +50,17 @@ impl Write for Logs {
 }
 
 impl Ground {
-    /// Whether bans apply to those who connect to [`Ground::ip`].
+    /// Returns whether peers that connect to [`TestEnv::ip`] can be banned.
     pub fn is_public(&self) -> bool {
         self.ip == IpAddr::V4(PUBLIC)
     }
 
-    /// Lines of the log, at the default level, that name a peer.
+    /// Returns the log lines, at the default level, that mention a peer.
     pub fn lines_about(&self, peer: PeerId) -> Vec<String> {
         self.lines_with(&peer.to_string())
     }
 
-    /// The peers that were banned, each with the number of lines that say so.
+    /// Returns the banned peer IDs, each with the number of log lines that report its ban.
     pub fn banned(&self) -> BTreeMap<String, usize> {
         let mut named = BTreeMap::new();
         for line in self.lines_with("peer banned") {
@@ -71,7 +74,7 @@ impl Ground {
         named
     }
 
-    /// Lines of the log, at the default level, with these words.
+    /// Returns the log lines, at the default level, that contain `words`.
     pub fn lines_with(&self, words: &str) -> Vec<String> {
         let bytes = self.logs.0.lock().expect("nobody panics").clone();
         let text = String::from_utf8(bytes).expect("logs are text");
@@ -80,9 +83,9 @@ impl Ground {
     }
 }
 
-/// Runs `body`, a closure of the test, in a process of its own.
+/// Runs `body` in a child process. It must be a closure defined directly in the test function.
 pub fn alone<F: Future<Output = ()>, B: FnOnce(Ground) -> F>(body: B) {
-    // The type of a closure is named after the function that it is in, the test.
+    // A closure's type name contains the path of its enclosing function, which is the test's name.
     let name = std::any::type_name::<B>();
     let name = name.trim_end_matches("::{{closure}}");
     let test = name.split_once("::").map_or(name, |(_, test)| test);
@@ -123,7 +126,7 @@ fn outside(name: &str) {
         }
         None => {
             let what = format!("bans of public addresses in {name}");
-            skipped(&what, "'unshare' and 'ip' cannot make a network");
+            skipped(&what, "cannot create a network namespace with 'unshare' and 'ip'");
             let mut command = Command::new(program);
             command.env(VARIABLE, "local");
             command
@@ -132,7 +135,7 @@ fn outside(name: &str) {
     let mut test = command
         .args([name, "--exact", "--nocapture"])
         .spawn()
-        .expect("this program starts again");
+        .expect("the test binary can be re-executed");
     let _watchdog = Watchdog::over(&test);
     let status = test.wait().expect("it ends");
     assert_eq!(
@@ -142,7 +145,7 @@ fn outside(name: &str) {
     );
 }
 
-/// The memory of this process in MiB; `None` where the system does not tell.
+/// Returns this process's resident memory in MiB, or `None` if `/proc` does not report it.
 pub fn resident() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;

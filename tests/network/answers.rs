@@ -1,4 +1,5 @@
-//! Attacks by what a peer answers, and by what it claims and asks of chains. Each falls on its sender; honest peers are followed.
+//! Attacks through bad responses, false status claims and unusual header requests. Only the sender
+//! is penalized, and the node keeps syncing from honest peers.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use crate::{
     node::{LIMIT, Node, agree, until},
 };
 
-/// Waits until `node` holds so much against a peer.
+/// Waits until the peer's misbehavior score at `node` exceeds `least`.
 async fn blamed(node: &Node, peer: &Hostile, least: f64) {
     let id = peer.id.to_string();
     let is_blamed = async {
@@ -29,10 +30,10 @@ async fn blamed(node: &Node, peer: &Hostile, least: f64) {
         }
     };
     let blamed = tokio::time::timeout(LIMIT, is_blamed).await;
-    assert!(blamed.is_ok(), "it is not held against the peer");
+    assert!(blamed.is_ok(), "the peer was not penalized");
 }
 
-/// A status of the same network that claims more work than there is.
+/// Returns a status for the right chain that claims far more work than exists.
 fn boast(field: &Field) -> Status {
     Status {
         best_hash: BlockHash::from_bytes([9; 32]),
@@ -42,7 +43,7 @@ fn boast(field: &Field) -> Status {
     }
 }
 
-/// P3: blocks where headers were asked for, and an answer where a request belongs.
+/// P3: blocks in response to a headers request, and a response sent in place of a request.
 #[test]
 fn p03_answers_to_something_else_are_held_against_their_sender() {
     alone(|ground| async {
@@ -68,10 +69,10 @@ fn p03_answers_to_something_else_are_held_against_their_sender() {
     });
 }
 
-/// P4: one peer sends altered bodies while another has the true ones.
+/// P4: one peer serves mutated block bodies while another has the genuine ones.
 ///
 /// ```text
-/// source ── node ── attacker      tells of the chain of the source
+/// source ── node ── attacker      the attacker advertises the source's chain
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn p04_altered_bodies_fall_on_their_sender_alone() {
@@ -82,7 +83,7 @@ async fn p04_altered_bodies_fall_on_their_sender_alone() {
     let habits: Habits = Arc::new(move |request| match true_answers(request) {
         Some(Response::RawBlocks(mut blocks)) => {
             for block in &mut blocks {
-                // The lock time of the last transaction.
+                // Flip a bit in the last transaction's lock time.
                 if let Some(last) = block.last_mut() {
                     *last ^= 1;
                 }
@@ -97,7 +98,7 @@ async fn p04_altered_bodies_fall_on_their_sender_alone() {
     assert_eq!(node.tip().0, 0);
     let added = node.network.add_peer(&source.address()).await;
     assert!(added.expect("an address"));
-    agree("the true bodies are taken", &[&source, &node]).await;
+    agree("the genuine bodies are accepted", &[&source, &node]).await;
     let id = source.network.local_peer_id();
     let peers = node.network.peers().await;
     let info = peers.iter().find(|info| info.peer_id == id);
@@ -106,7 +107,8 @@ async fn p04_altered_bodies_fall_on_their_sender_alone() {
     node.stop().await;
 }
 
-/// P12: too many hashes are refused; where none is known the answer begins at the first block, whatever the end that is named.
+/// P12: an oversized locator is rejected. If no locator hash is known, the response starts after
+/// genesis, whatever the stop hash.
 #[test]
 fn p12_odd_locators_get_a_bounded_answer_or_none() {
     alone(|ground| async {
@@ -139,7 +141,7 @@ fn p12_odd_locators_get_a_bounded_answer_or_none() {
     });
 }
 
-/// P16: a peer that claims the most work and has no header to show for it, and one that is far behind.
+/// P16: one peer claims the most work but serves no headers; another is merely far behind.
 #[test]
 fn p16_claims_without_headers_change_nothing() {
     alone(|ground| async {
@@ -157,10 +159,10 @@ fn p16_claims_without_headers_change_nothing() {
         let key = Keypair::generate_ed25519();
         let late = honest(behind.chain.reader());
         let late = Hostile::connect(field.address(), &key, late).await;
-        until("both are there", || field.victim.peers() == 3).await;
+        until("both peers connect", || field.victim.peers() == 3).await;
         blamed(&field.victim, &boaster, 5.0).await;
         let info = field.info(&late).await.expect("it is connected");
-        assert!(info.score < 1.0, "to be behind is no fault: {info:?}");
+        assert!(info.score < 1.0, "a peer that is behind must not be penalized: {info:?}");
         assert_eq!(field.victim.tip(), tip);
         behind.stop().await;
         field.end(None).await;

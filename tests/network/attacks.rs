@@ -1,5 +1,6 @@
-//! Attacks on a node that has an honest peer, by a peer that speaks the protocols by hand. Whatever comes, the honest nodes keep
-//! their tip and their links, memory stays flat, and the attacker is named in the log once.
+//! Gossip and transport attacks by a mock peer on a node that also has an honest peer. In every
+//! case the honest nodes keep their tip and their connection, memory stays flat, and the attacker
+//! is logged once.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::{
     node::{LIMIT, agree, all_hold, pay, solve, to_us, until},
 };
 
-/// What cannot be decoded, and a length that is not allowed: three such requests are no slip.
+/// Three requests that are undecodable or have an illegal length get their sender banned.
 #[test]
 fn p01_p02_requests_that_cannot_be_read_are_held_against_their_sender() {
     alone(|ground| async {
@@ -36,7 +37,7 @@ fn p01_p02_requests_that_cannot_be_read_are_held_against_their_sender() {
             streams.push(stream);
         }
         if field.ground.is_public() {
-            attacker.closed("three requests that are none").await;
+            attacker.closed("three malformed requests").await;
         } else {
             let id = attacker.id;
             until("it is named", || !field.ground.lines_about(id).is_empty()).await;
@@ -52,7 +53,7 @@ fn p06_invalid_block_gossip_is_not_relayed_and_its_sender_is_cut() {
         let tip = field.victim.tip();
         let observer = field.join(&Keypair::generate_ed25519()).await;
         let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        // No work at all: whatever relayed it has not looked.
+        // Invalid proof of work: a peer that relays this block cannot have checked its header.
         let mut block = field.block(1, false);
         let target = block.header.bits.to_target().expect("our own");
         while target.is_met_by(&block.header.hash()) {
@@ -65,23 +66,23 @@ fn p06_invalid_block_gossip_is_not_relayed_and_its_sender_is_cut() {
                 .await
         );
         if field.ground.is_public() {
-            attacker.closed("it sent a block without work").await;
+            attacker.closed("a block with invalid proof of work").await;
         } else {
-            // Local peers are warned about and not banned; gossip trusts them less all the same.
+            // Local peers are logged instead of banned, but their gossipsub score still drops.
             let id = attacker.id;
             until("it is named", || !field.ground.lines_about(id).is_empty()).await;
             let info = field.info(&attacker).await.expect("it stays connected");
             assert!(info.gossip_score <= -90.0, "{info:?}");
         }
         a_while().await;
-        assert_eq!(observer.published(), [], "it was relayed");
+        assert_eq!(observer.published(), [], "the invalid block was relayed");
         assert_eq!(field.victim.tip(), tip);
         field.end(Some(&attacker)).await;
     });
 }
 
-/// A body that is not its header's: the honest block with that header is still taken (trap 9: the id of a message is no hash of a
-/// block).
+/// A mutated body must not block the genuine block with the same header. The gossipsub message ID
+/// therefore cannot be the block hash.
 #[test]
 fn trap09_an_altered_body_does_not_keep_the_honest_one_away() {
     alone(|ground| async {
@@ -97,14 +98,14 @@ fn trap09_an_altered_body_does_not_keep_the_honest_one_away() {
             .await;
         let id = attacker.id;
         until("it is named", || !field.ground.lines_about(id).is_empty()).await;
-        // Sent by hand by a peer that is honest now.
+        // A well-behaved mock peer sends the genuine block.
         let news = Rpc::block(&blocks, &BlockGossip::Whole(good.clone()));
         assert!(observer.gossip(&news).await);
-        until("the honest body is taken", || {
+        until("the genuine body is accepted", || {
             field.victim.tip().1 == good.hash()
         })
         .await;
-        agree("and relayed", &[&field.victim, &field.witness]).await;
+        agree("the block is relayed", &[&field.victim, &field.witness]).await;
         field.end(Some(&attacker)).await;
     });
 }
@@ -118,7 +119,7 @@ fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_cut() {
         let txs = field.topic("txs");
         for (number, coin) in field.coins.iter().take(3).enumerate() {
             let mut payment = pay(*coin, 1_000);
-            // A signature of something else.
+            // Changing an output invalidates the signature.
             payment.outputs[0].value.0 -= 1;
             let batch = encode_transaction_batch(&[payment], 0);
             attacker.gossip(&Rpc::message(&txs, batch)).await;
@@ -134,7 +135,7 @@ fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_cut() {
                 };
                 let info = tokio::time::timeout(LIMIT, judged)
                     .await
-                    .expect("it is judged");
+                    .expect("the batch is validated");
                 assert!(info.score > 30.0 && info.gossip_score < 0.0, "{info:?}");
             }
         }
@@ -145,14 +146,15 @@ fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_cut() {
             until("it is named", || !field.ground.lines_about(id).is_empty()).await;
         }
         a_while().await;
-        assert_eq!(observer.published(), [], "they were relayed");
+        assert_eq!(observer.published(), [], "invalid transactions were relayed");
         let waiting = field.victim.mempool.info().await.expect("it runs");
         assert_eq!(waiting.count, 0);
         field.end(Some(&attacker)).await;
     });
 }
 
-/// Whoever relays a block after the checks of its header, as we do, cannot know that its body breaks a rule.
+/// Nodes relay a block after validating only its header, so a relaying peer cannot know that the
+/// body is invalid.
 #[test]
 fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
     alone(|ground| async {
@@ -166,10 +168,11 @@ fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
             let mut block = field.block(salt, large);
             let coinbase = &mut block.transactions[0];
             if salt < 3 {
-                // A unit too much.
+                // Claim one satoshi too much.
                 coinbase.outputs[0].value.0 += 1;
             } else {
-                // It has 64 bytes, like two hashes: its block was taken for one that somebody on the way had mutated.
+                // A 64-byte transaction looks like a merkle node, so the block is classed as
+                // mutated. The relaying peer must not be blamed for that either.
                 coinbase.inputs[0].script_sig = vec![0; 4].into();
                 coinbase.outputs[0].script_pubkey = Vec::new().into();
                 assert_eq!(coinbase.encoded_len(), 64);
@@ -198,7 +201,7 @@ fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
     });
 }
 
-/// Sends gossip, on a new connection where the node does not take it on the old one.
+/// Sends a gossipsub RPC, reconnecting if the node has stopped reading from the attacker.
 async fn send(field: &Field, attacker: &mut Hostile, rpc: &Rpc) {
     for _ in 0..3 {
         if attacker.gossip(rpc).await {
@@ -206,10 +209,10 @@ async fn send(field: &Field, attacker: &mut Hostile, rpc: &Rpc) {
         }
         *attacker = field.join(&Keypair::generate_ed25519()).await;
     }
-    panic!("the attack does not arrive");
+    panic!("the node accepted the RPC on none of three connections");
 }
 
-/// CVE-2026-33040 and CVE-2026-34219: times that overflow when they are added to now.
+/// CVE-2026-33040 and CVE-2026-34219: PRUNE backoffs that overflow when added to the current time.
 #[test]
 fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
     alone(|ground| async {
@@ -236,7 +239,7 @@ fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
             send(&field, &mut attacker, &Rpc::control(control)).await;
         }
         let topics = |range: std::ops::Range<u32>| range.map(|number| Some(format!("t{number}")));
-        // Within the limits of a request, and far beyond them.
+        // Batch sizes within gossipsub's per-RPC limits, and far beyond them.
         for (at_once, until) in [(16, 100_000), (2_000, 1_000_000), (40_000, 1_000_000)] {
             for first in (0..until).step_by(at_once as usize) {
                 let subscriptions = topics(first..first + at_once).map(|topic| Subscription {
@@ -263,7 +266,7 @@ fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
     });
 }
 
-/// Whether yamux says goodbye with code 1, a protocol error, among the frames that a node sent.
+/// Returns whether the Yamux frames contain a GoAway with code 1 (protocol error).
 fn told_protocol_error(mut frames: &[u8]) -> bool {
     const HEADER: usize = 12;
     const DATA: u8 = 0;
@@ -283,7 +286,7 @@ fn told_protocol_error(mut frames: &[u8]) -> bool {
     false
 }
 
-/// Whether the node closes a connection with these frames because they break the protocol.
+/// Sends raw Yamux frames. Returns whether the node closes the connection with a protocol error.
 async fn is_blamed(field: &Field, frames: &[u8]) -> bool {
     let key = Keypair::generate_ed25519();
     let mut io = secure(field.address(), &key).await.expect("it is taken");
@@ -291,7 +294,7 @@ async fn is_blamed(field: &Field, frames: &[u8]) -> bool {
     chosen.expect("yamux is spoken");
     let (mut from, mut to) = io.split();
     let attack = async {
-        // The node may close before it has all.
+        // The node may close the connection before reading everything.
         let _ = to.write_all(frames).await;
         let _ = to.flush().await;
     };
@@ -306,7 +309,8 @@ async fn is_blamed(field: &Field, frames: &[u8]) -> bool {
     told_protocol_error(&heard)
 }
 
-/// CVE-2026-32314 and CVE-2026-31814, and more streams than are allowed: below the protocols, frames of yamux by hand.
+/// Raw Yamux frames that exceed or overflow the window (CVE-2026-32314, CVE-2026-31814), or open
+/// too many streams.
 #[test]
 fn p10_frames_that_break_yamux_close_the_connection() {
     alone(|ground| async {
@@ -337,7 +341,8 @@ fn p10_frames_that_break_yamux_close_the_connection() {
             ("a window that overflows", overflow),
             ("10,000 streams", streams),
         ] {
-            // A node that is slow may first miss the handshake of our own protocols, and close without such a word: then once more.
+            // A slow node may hit its status handshake timeout first, and close without an error
+            // code. Retry in that case.
             let blamed = async { while !is_blamed(&field, &bytes).await {} };
             let blamed = tokio::time::timeout(LIMIT, blamed).await;
             assert!(blamed.is_ok(), "no protocol error for {what}");
@@ -346,8 +351,8 @@ fn p10_frames_that_break_yamux_close_the_connection() {
     });
 }
 
-/// One block in any number of messages: with sequence numbers, which anonymous gossip does not have, and by short ids under other
-/// nonces.
+/// One block is sent in many distinct messages: with sequence numbers, which anonymous gossipsub
+/// forbids, and as compact blocks with different nonces.
 #[test]
 fn p11_a_block_in_many_messages_is_relayed_once() {
     alone(|ground| async {
@@ -361,28 +366,30 @@ fn p11_a_block_in_many_messages_is_relayed_once() {
             rpc.publish[0].seqno = Some(number.to_be_bytes().to_vec());
             attacker.gossip(&rpc).await;
         }
-        // Numbered messages are refused, and with them the trust in who sent them.
+        // Messages with sequence numbers are rejected and lower the sender's score, so use a new
+        // peer.
         let mut relay = field.join(&Keypair::generate_ed25519()).await;
         let large = field.block(2, true);
         for nonce in 0..50 {
             let gossip = BlockGossip::announce(&large, Some(nonce));
             relay.gossip(&Rpc::block(&blocks, &gossip)).await;
         }
-        until("the large block is taken", || {
+        until("the large block is accepted", || {
             field.victim.tip().1 == large.hash()
         })
         .await;
         agree("by all", &[&field.victim, &field.witness]).await;
         a_while().await;
         let relayed = observer.published();
-        assert_eq!(relayed.len(), 1, "one form of one block");
+        assert_eq!(relayed.len(), 1, "expected exactly one relayed announcement");
         field.end(None).await;
     });
 }
 
-/// A payment that everybody has, in ever new messages: each was judged and remembered for two minutes, and cost its sender nothing.
-/// Then it was a fault. But who gives a payment to many nodes at once, to each in another message, makes honest peers pass on what
-/// their neighbours have, and so made them ban one another. Then their gossip was dropped for a while, and blocks with it.
+/// A known transaction repeated in thousands of distinct messages costs validation time and cache
+/// memory, so the sender is disconnected. It must not be penalized: an attacker can make honest
+/// peers relay duplicates by sending each a different message, and they would ban each other. Nor
+/// may the sender's gossip be muted, because that would drop its blocks.
 #[test]
 fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
     alone(|ground| async {
@@ -401,31 +408,32 @@ fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
                 ..Rpc::default()
             }
         };
-        // As many as an honest peer may send within seconds. Its next block is heard.
+        // An honest peer could send this many within seconds. Its next block must still be
+        // accepted.
         let mut sent = 0;
         while sent < 64 * 20 {
-            assert!(attacker.gossip(&messages(sent)).await, "it is cut");
+            assert!(attacker.gossip(&messages(sent)).await, "the peer was disconnected too early");
             sent += 64;
         }
         a_while().await;
         let block = field.block(1, false);
         let news = Rpc::block(&field.topic("blocks"), &BlockGossip::Whole(block.clone()));
         assert!(attacker.gossip(&news).await);
-        until("its block is taken", || {
+        until("the peer's block is accepted", || {
             field.victim.tip().1 == block.hash()
         })
         .await;
         while !attacker.is_closed() {
-            assert!(sent < 200_000, "it goes on and on");
+            assert!(sent < 200_000, "the peer was never disconnected");
             attacker.gossip(&messages(sent)).await;
             sent += 64;
         }
         println!("{sent} messages");
-        // Those of honest peers come through, and nobody was blamed for passing on what was news.
+        // Honest peers' transactions still propagate, and no peer was penalized for relaying.
         let other = pay(field.coins[1], 1_000);
         let taken = field.witness.mempool.submit(other, TxSource::Local).await;
         taken.expect("it is valid");
-        all_hold("honest news arrive", 2, &[&field.victim, &field.witness]).await;
+        all_hold("the honest transaction propagates", 2, &[&field.victim, &field.witness]).await;
         until("all are relayed", || observer.published().len() >= 3).await;
         for info in field.victim.network.peers().await {
             let is_witness = info.peer_id == field.witness.network.local_peer_id();
@@ -437,13 +445,14 @@ fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
     });
 }
 
-/// P5: whoever announces a block by short ids and then withholds what is missing delays it by seconds at most.
+/// P5: a peer that announces a compact block and withholds the missing transactions delays the
+/// block by seconds at most.
 #[test]
 fn p05_an_announced_block_that_is_withheld_comes_from_another_peer() {
     alone(|ground| async {
         let field = Field::new(ground).await;
         let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        // Nobody has these payments, so they must be asked for.
+        // No mempool has these transactions, so the node must request them.
         let count = 400;
         let coins = field.witness.mine_coins(9, count).await;
         agree("coins", &[&field.victim, &field.witness]).await;
@@ -461,10 +470,10 @@ fn p05_an_announced_block_that_is_withheld_comes_from_another_peer() {
                     .any(|request| matches!(request, quarry::wire::Request::BlockTransactions(_)))
             })
         };
-        until("the announcer is asked", is_asked).await;
+        until("the node requests the missing transactions", is_asked).await;
         field.witness.submit(&block).await;
         agree(
-            "the block comes from the other",
+            "the block arrives from the honest peer",
             &[&field.victim, &field.witness],
         )
         .await;
@@ -474,8 +483,8 @@ fn p05_an_announced_block_that_is_withheld_comes_from_another_peer() {
     });
 }
 
-/// P5: whoever copies a fresh header, makes up the rest, and is the first. Neighbours are given that once, and then the right
-/// announcement.
+/// P5: an attacker is first to announce a new header, with a forged compact block body. The node
+/// relays the forgery once, then the correct announcement.
 #[test]
 fn p05_a_made_up_announcement_is_put_right() {
     alone(|ground| async {
@@ -487,18 +496,18 @@ fn p05_a_made_up_announcement_is_put_right() {
         let block = field.block(3, true);
         let right = BlockGossip::announce(&block, Some(1));
         let BlockGossip::Compact(mut copied) = right.clone() else {
-            panic!("it is too large to go whole");
+            panic!("the block is large enough for compact relay");
         };
         let unknown = copied.coinbase.txid();
         copied.short_ids.push(copied.key().short_id(&unknown));
         copied.coinbase.lock_time += 1;
         let made_up = Rpc::block(&topic, &BlockGossip::Compact(copied));
         assert!(forger.gossip(&made_up).await);
-        until("it is relayed", || observer.published().len() == 1).await;
+        until("the forged announcement is relayed", || observer.published().len() == 1).await;
         assert!(relay.gossip(&Rpc::block(&topic, &right)).await);
         until("the block arrives", || field.victim.tip().1 == block.hash()).await;
         agree("by all", &[&field.victim, &field.witness]).await;
-        until("neighbours are told", || observer.published().len() == 2).await;
+        until("the correct announcement is relayed", || observer.published().len() == 2).await;
         let told = observer.published();
         let told = told[1].data.as_deref().expect("a message has data");
         match BlockGossip::decode(told) {

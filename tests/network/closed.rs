@@ -1,4 +1,4 @@
-//! Closed networks: nothing but a node with the key connects.
+//! Private networks: only nodes with the pre-shared key can connect.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -20,8 +20,8 @@ async fn node(key: Option<&PathBuf>, peers: &[&Node]) -> Node {
 }
 
 /// ```text
-/// stranger (no key) ──× a ── b     a and b have the key
-///    other (another) ──×
+/// keyless (no key) ──× a ── b     a and b share the key
+/// other (wrong key) ──×
 /// ```
 #[test]
 fn only_nodes_with_the_key_connect_and_the_log_says_so_once() {
@@ -35,20 +35,20 @@ fn only_nodes_with_the_key_connect_and_the_log_says_so_once() {
         let a = node(Some(&key), &[]).await;
         let stranger = node(None, &[&a]).await;
         let other = node(Some(&another), &[&a]).await;
-        // Reserved peers are dialled every second or so.
+        // Manual peers are redialled about once per second, but the hint must be logged only once.
         let hints = || ground.lines_with("needs the same --network-key-file").len();
-        until("it is told", || hints() > 0).await;
+        until("the hint is logged", || hints() > 0).await;
         tokio::time::sleep(Duration::from_secs(7)).await;
         assert_eq!(hints(), 1);
         let b = node(Some(&key), &[&a]).await;
-        until("those with the key meet", || {
+        until("nodes with the key connect", || {
             (a.peers(), b.peers()) == (1, 1)
         })
         .await;
         a.mine(0, 0).await;
-        agree("news arrive", &[&a, &b]).await;
+        agree("the block propagates", &[&a, &b]).await;
         assert_eq!((a.peers(), stranger.peers(), other.peers()), (1, 0, 0));
-        // The key is in no line, whatever was logged.
+        // Neither key appears in the log.
         for path in [&key, &another] {
             let text = std::fs::read_to_string(path).expect("it was made");
             let digits = text.lines().nth(2).expect("digits");

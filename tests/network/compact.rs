@@ -1,4 +1,4 @@
-//! Large blocks, announced by the short ids of their transactions.
+//! Compact block relay: large blocks are announced by the short IDs of their transactions.
 
 use libp2p::identity::Keypair;
 use quarry::{
@@ -12,10 +12,11 @@ use crate::{
     node::{Node, OwnCoin, agree, all_hold, pay, until},
 };
 
-/// Enough payments for a block that is too large to go whole.
+/// Enough transactions to make a block too large to gossip in full.
 const PAYMENTS: usize = 500;
 
-/// `a` — `b` — `c`: what `c` lacks it asks of `b`, which has just asked `a`.
+/// Starts a line of nodes `a` — `b` — `c`. `c` requests missing transactions from `b`, which has
+/// just requested them from `a`.
 async fn line() -> [Node; 3] {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
@@ -41,10 +42,10 @@ async fn blocks_arrive_whatever_part_of_them_is_known() {
             .submit_many(payments[..known].to_vec(), TxSource::Local)
             .await;
         assert!(results.iter().all(Result::is_ok), "{results:?}");
-        all_hold("the payments arrive", known, &nodes).await;
+        all_hold("the transactions propagate", known, &nodes).await;
         a.mine_payments(salt, payments).await;
         agree("the block arrives", &nodes).await;
-        all_hold("the payments are done", 0, &nodes).await;
+        all_hold("the mempools are empty", 0, &nodes).await;
     }
     for node in nodes {
         for peer in node.network.peers().await {
@@ -56,7 +57,7 @@ async fn blocks_arrive_whatever_part_of_them_is_known() {
     }
 }
 
-/// What a peer may ask for: any part of any block that is here, sixteen times in ten seconds.
+/// A peer may request any transactions of any stored block, sixteen times per ten seconds.
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_of_blocks_are_served_within_the_quota() {
     let node = Node::new(&[]).await;
@@ -67,7 +68,7 @@ async fn parts_of_blocks_are_served_within_the_quota() {
     until("they meet", || node.peers() == 1).await;
     let network = node.spec.chain_id().short();
     let ask = async |hash: BlockHash, places: Vec<u32>| {
-        let request = BlockTransactionsRequest::new(hash, places).expect("ascending places");
+        let request = BlockTransactionsRequest::new(hash, places).expect("the indexes are ascending");
         peer.ask(&network, &Request::BlockTransactions(request))
             .await
     };
@@ -93,6 +94,6 @@ async fn parts_of_blocks_are_served_within_the_quota() {
         let answer = ask(block.hash(), vec![0]).await;
         refused += u32::from(matches!(answer, Some(Response::RateLimited)));
     }
-    assert!(refused > 0, "asked 200 times without being refused");
+    assert!(refused > 0, "200 requests were not rate limited");
     node.stop().await;
 }

@@ -1,4 +1,5 @@
-//! Where attacks take place: a node, an honest peer of it, and what must hold afterwards.
+//! Fixture for attack tests: a victim node, an honest peer, and the checks that must hold
+//! afterwards.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -11,7 +12,8 @@ use crate::{
     node::{LIMIT, Node, OwnCoin, agree, spec, to_us},
 };
 
-/// So much may memory grow under attack: what the node keeps by its limits, and what the allocator does not give back.
+/// Allowed memory growth under attack, in MiB: the node's bounded buffers plus memory that the
+/// allocator retains.
 const GROWTH: u64 = 64;
 
 /// ```text
@@ -22,7 +24,7 @@ pub struct Field {
     pub victim: Node,
     pub witness: Node,
     pub coins: Vec<OwnCoin>,
-    /// That of the witness.
+    /// Connection number of the witness's link to the victim, used to detect a reconnect.
     link: Option<u64>,
     memory: Option<u64>,
 }
@@ -50,7 +52,7 @@ impl Field {
         }
     }
 
-    /// Where attackers connect.
+    /// Returns the victim's address for attackers.
     pub fn address(&self) -> SocketAddr {
         let ip = format!("/{}/", self.ground.ip);
         let all = self.victim.network.listen_addresses();
@@ -69,7 +71,7 @@ impl Field {
         self.victim.spec.chain_id().short()
     }
 
-    /// Connects a peer that is in the mesh of both topics.
+    /// Connects a mock peer and grafts it into the mesh of both gossip topics.
     pub async fn join(&self, key: &Keypair) -> Hostile {
         let habits = honest(self.victim.chain.reader());
         let mut peer = Hostile::connect(self.address(), key, habits).await;
@@ -82,7 +84,7 @@ impl Field {
             }
         };
         let greeted = tokio::time::timeout(LIMIT, greeted).await;
-        assert!(greeted.is_ok(), "the node does not greet it");
+        assert!(greeted.is_ok(), "the status handshake timed out");
         peer
     }
 
@@ -92,20 +94,21 @@ impl Field {
         peers.into_iter().find(|info| info.peer_id == id)
     }
 
-    /// A block for the next height, not given to anybody; larger than goes whole if `large`.
+    /// Builds the next block without submitting it. If `large`, it is too large to gossip in full.
     pub fn block(&self, salt: u32, large: bool) -> Block {
         let mut outputs = vec![to_us(self.victim.subsidy())];
         outputs.extend(vec![to_us(0); if large { 3_000 } else { 0 }]);
         self.victim.next_block(salt, outputs, Vec::new())
     }
 
-    /// The honest nodes are as they were: on one tip and by the same link, on which the news of either arrive within a block time.
+    /// Asserts that the attack had no effect, then stops both nodes. They must share a tip, keep
+    /// their original connection, and relay blocks both ways within one block interval.
     pub async fn end(self, attacker: Option<&Hostile>) {
         assert_eq!(self.victim.tip(), self.witness.tip());
         assert_eq!(
             link(&self.witness).await,
             self.link,
-            "the honest link broke"
+            "the honest peers were disconnected"
         );
         self.hears(&self.victim, &self.witness, 1_000).await;
         self.hears(&self.witness, &self.victim, 2_000).await;
@@ -125,14 +128,14 @@ impl Field {
             assert!(expected.contains(&lines.len()), "{lines:#?}");
         }
         for (peer, lines) in self.ground.banned() {
-            assert_eq!(lines, 1, "{peer} is named again and again");
+            assert_eq!(lines, 1, "the ban of {peer} was logged more than once");
         }
         self.victim.stop().await;
         self.witness.stop().await;
     }
 
-    /// What one node mines the other has before the next block is due. A machine may be busy for one block time, not for three in
-    /// a row.
+    /// Asserts that a new block reaches `listener` within one block interval. Allows three
+    /// attempts, in case the machine is busy.
     async fn hears(&self, miner: &Node, listener: &Node, salt: u32) {
         let block_time = Duration::from_secs(self.victim.spec.target_spacing.into());
         for chance in 0..3 {
@@ -146,17 +149,18 @@ impl Field {
                 return;
             }
         }
-        panic!("honest news take longer than a block time");
+        panic!("block propagation takes longer than a block interval");
     }
 }
 
-/// The number of the only link of an honest node.
+/// Returns the connection number of the witness's only peer.
 async fn link(witness: &Node) -> Option<u64> {
     let links = witness.network.peers().await;
     links.first().map(|info| info.number)
 }
 
-/// A short while in which something must not happen. Long enough for it on any machine that is not stuck.
+/// Sleeps long enough that an event which must not happen would have happened, even on a busy
+/// machine.
 pub async fn a_while() {
     tokio::time::sleep(Duration::from_secs(2)).await;
 }

@@ -1,4 +1,5 @@
-//! Attacks by number: requests for more than there may be, answers that nobody reads, a million messages without sense.
+//! Flooding attacks: oversized requests, responses that are never read, and a million garbage
+//! messages.
 
 use std::{
     cell::Cell,
@@ -25,7 +26,8 @@ use crate::{
     node::{LIMIT, Node, agree, spec, until},
 };
 
-/// Opens a stream and asks; does not read the answer. `None` where the node does not take the request.
+/// Opens a stream and sends a request without reading the response. Returns `None` if the node does
+/// not accept the request.
 async fn ask_silently(
     peer: &Hostile,
     network: &str,
@@ -43,12 +45,12 @@ async fn ask_silently(
     timeout(Duration::from_secs(5), asked).await.ok()?
 }
 
-/// P13: 50,000 hashes in a request are refused by its length, before they are read.
+/// P13: a request with 50,000 hashes is rejected by its length prefix, before its body is read.
 #[test]
 fn p13_a_request_for_50_000_things_gets_no_answer() {
     alone(|ground| async {
         let field = Field::new(ground).await;
-        // As the hashes of a request for blocks are written: a tag, a length, and 32 bytes.
+        // Protobuf encoding of one hash in a blocks request: tag, length and 32 bytes.
         let item = [&[0x0a, 32][..], &[7; 32]].concat();
         let frame = item.repeat(50_000);
         for protocol in Protocol::ALL {
@@ -60,7 +62,8 @@ fn p13_a_request_for_50_000_things_gets_no_answer() {
                     .await
                     .expect("the node speaks it");
                 let (mut reader, mut writer) = stream.split();
-                // The length is enough for the node to refuse it: it does not take the rest.
+                // The node rejects the request by its length and stops reading, so the write may
+                // block.
                 let write = async {
                     let _ = write_frame(&mut writer, &frame).await;
                     pending().await
@@ -81,11 +84,11 @@ fn p13_a_request_for_50_000_things_gets_no_answer() {
     });
 }
 
-/// Requests that an attacker has open at once: more than a node serves.
+/// Concurrent requests per attacker: more than a node serves to one peer.
 const OPEN: usize = 8;
 
-/// Asks for blocks without end and reads of the answers only how long they are; counts those that are blocks. Comes again when it
-/// is cut.
+/// Requests blocks endlessly and reads only each response's length prefix. Counts the large
+/// responses in `large`, and reconnects when disconnected.
 async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
     let network = node.spec.chain_id().short();
     let key = Keypair::generate_ed25519();
@@ -97,7 +100,7 @@ async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
             held.clear();
             attacker = connect().await;
         }
-        // What is older the node has given up.
+        // The node has timed out older streams.
         held.retain(|(since, _)| since.elapsed() < Duration::from_secs(31));
         if held.len() < OPEN
             && let Some(mut stream) =
@@ -107,7 +110,7 @@ async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
             let read = timeout(Duration::from_millis(100), stream.read_exact(&mut length)).await;
             let length = u32::from_be_bytes(length);
             large.set(large.get() + usize::from(length > 100_000));
-            // Nothing yet: it waits until it may be answered.
+            // A read timeout means that the request is queued at the node.
             if read.is_err() || length > 100_000 {
                 held.push_back((Instant::now(), stream));
             }
@@ -116,7 +119,7 @@ async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
     }
 }
 
-/// Notes the most memory that this process has had, in MiB.
+/// Tracks this process's peak resident memory, in MiB.
 async fn watch_memory(most: &Cell<u64>) {
     loop {
         most.set(most.get().max(resident().unwrap_or(0)));
@@ -124,12 +127,12 @@ async fn watch_memory(most: &Cell<u64>) {
     }
 }
 
-/// So much may memory grow, in MiB, while nobody reads: what the node keeps by its limits, and as much again that the allocator
-/// does not give back and that the attackers have, which are in the same process.
+/// Allowed memory growth with unread responses, in MiB: the node's response budget, plus as much
+/// again for the allocator and for the attackers, which share this process.
 const UNREAD: u64 = 120;
 
-/// P13: sixteen peers ask for blocks as often as they may and read none. They hold what the limits allow, and others are served
-/// at once: there is room for them, so that nobody has to go.
+/// P13: sixteen peers request blocks at the maximum rate and never read them. Their memory use is
+/// bounded, and an honest peer is served at once without any peer being disconnected.
 #[test]
 fn p13_answers_that_nobody_reads_leave_room_for_others() {
     alone(|ground| async {
@@ -145,13 +148,13 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
         let (large, most) = (Cell::new(0), Cell::new(0));
         let flood = join_all((0..16).map(|_| hoard(&field.victim, &request, &large)));
         let sync = async {
-            until("the attackers are there", || field.victim.peers() == 17).await;
-            until("they hold answers", || large.get() >= 8).await;
+            until("the attackers connect", || field.victim.peers() == 17).await;
+            until("the attackers hold unread responses", || large.get() >= 8).await;
             a_while().await;
             let under_flood = most.get();
             let start = Instant::now();
             let newcomer = Node::new(&[&field.victim]).await;
-            agree("others are served", &[&field.victim, &newcomer]).await;
+            agree("the new peer syncs", &[&field.victim, &newcomer]).await;
             (newcomer, under_flood, start.elapsed())
         };
         let (newcomer, under_flood, time) = tokio::select! {
@@ -160,7 +163,7 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
             served = sync => served,
         };
         println!(
-            "{} answers unread; MiB before, under the flood, with a newcomer: {before:?}, {under_flood}, {}; it needed {time:?}",
+            "{} unread responses; MiB before, under the flood, with a new peer: {before:?}, {under_flood}, {}; sync took {time:?}",
             large.get(),
             most.get()
         );
@@ -171,7 +174,7 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
             );
         }
         let cut = field.ground.lines_with("others wait for the room");
-        assert!(cut.is_empty(), "there was room: {cut:#?}");
+        assert!(cut.is_empty(), "peers were disconnected despite free budget: {cut:#?}");
         let links = newcomer.network.peers().await;
         assert_eq!(links.len(), 1);
         assert_eq!(links[0].number, 1, "it was disconnected");
@@ -187,7 +190,8 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
     });
 }
 
-/// P13: where blocks may be so large that five answers fill the half that is for everybody, those that do not read have to go.
+/// P13: with blocks so large that five responses fill the shared half of the response budget, peers
+/// that do not read are disconnected.
 #[test]
 fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
     alone(|ground| async move {
@@ -205,9 +209,9 @@ fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
         let large = Cell::new(0);
         let flood = join_all((0..6).map(|_| hoard(&victim, &request, &large)));
         let sync = async {
-            until("they hold answers", || large.get() >= 5).await;
+            until("the attackers hold unread responses", || large.get() >= 5).await;
             let newcomer = Node::start(large_blocks, None, &[&victim]).await;
-            let time = agree("others are served", &[&victim, &newcomer]).await;
+            let time = agree("the new peer syncs", &[&victim, &newcomer]).await;
             (newcomer, time)
         };
         let (newcomer, time) = tokio::select! {
@@ -215,8 +219,8 @@ fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
             served = sync => served,
         };
         let cut = ground.lines_with("others wait for the room");
-        println!("{} were cut; the newcomer needed {time:?}", cut.len());
-        assert!(!cut.is_empty(), "nobody was cut");
+        println!("{} peers were disconnected; the new peer synced in {time:?}", cut.len());
+        assert!(!cut.is_empty(), "no attacker was disconnected");
         let id = newcomer.network.local_peer_id();
         assert!(cut.iter().all(|line| !line.contains(id)), "{cut:#?}");
         assert_eq!(newcomer.network.peers().await[0].number, 1);
@@ -225,14 +229,14 @@ fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
     });
 }
 
-/// P10: streams that say nothing, and behind them others full of what nobody reads. These waited for the first ones with 256 KiB
-/// each, 30 MiB on every connection.
+/// P10: stalled streams occupy the negotiation slots, followed by streams full of unread data. If
+/// the node queued those, each would hold 256 KiB, or 30 MiB per connection.
 #[test]
 fn p10_streams_in_a_queue_hold_no_memory() {
     alone(|ground| async {
         let field = Field::new(ground).await;
         let before = resident();
-        // Begins a line that does not end.
+        // Starts a multistream-select negotiation that never completes.
         let bytes = vec![19; 256 << 10];
         let mut attackers = Vec::new();
         for _ in 0..6 {
@@ -264,18 +268,20 @@ fn p10_streams_in_a_queue_hold_no_memory() {
             assert!(after < before + 64, "from {before} to {after} MiB");
         }
         for (mut attacker, _streams) in attackers {
-            attacker.closed("it has too many streams").await;
+            attacker.closed("too many streams").await;
         }
         field.end(None).await;
     });
 }
 
-/// Messages of the flood; `QUARRY_TEST_MESSAGES` asks for another number.
+/// Default number of flood messages; override with `QUARRY_TEST_MESSAGES`.
 const MESSAGES: u64 = 1_000_000;
-/// Lines that all of it may write. Each kind has a budget, which is told once when it is used up.
+/// Maximum number of log lines for the whole flood. Each kind of line is rate limited, and hitting
+/// a limit is logged once.
 const LINES: usize = 150;
 
-/// P19: gossip and requests that mean nothing, connections that speak something else, and one identity after the other.
+/// P19: garbage gossip and requests, connections with a foreign protocol, and a stream of new peer
+/// IDs.
 #[test]
 fn p19_a_million_bad_messages_write_a_few_lines() {
     alone(|ground| async {
@@ -284,7 +290,7 @@ fn p19_a_million_bad_messages_write_a_few_lines() {
         let count = env::var("QUARRY_TEST_MESSAGES")
             .map_or(MESSAGES, |text| text.parse().expect("a number"));
 
-        // Local peers are not banned, so that it can go on and on.
+        // Connect over loopback: local peers are never banned, so the flood can continue.
         let socket = field.victim.socket();
         let key = Keypair::generate_ed25519();
         let connect = || Hostile::connect(socket, &key, honest(field.victim.chain.reader()));
@@ -336,13 +342,13 @@ fn p19_a_million_bad_messages_write_a_few_lines() {
             };
             let key = Keypair::generate_ed25519();
             let mut stranger = Hostile::connect(socket, &key, std::sync::Arc::new(habits)).await;
-            stranger.closed("it is on another network").await;
+            stranger.closed("the peer is on another chain").await;
         }
         a_while().await;
         let lines = field.ground.lines_with("").len() - before;
         println!("{lines} lines");
         assert!(lines <= LINES, "{lines} lines");
-        assert!(lines > 0, "nothing was told at all");
+        assert!(lines > 0, "nothing was logged");
         drop(attacker);
         field.end(None).await;
     });

@@ -1,4 +1,4 @@
-//! The network on real sockets.
+//! P2P tests with in-process nodes on real sockets.
 
 mod alone;
 mod answers;
@@ -16,6 +16,6 @@ mod skipped;
 mod together;
 mod transports;
 mod traps;
-#[allow(dead_code, reason = "what a test says goes to the terminal")]
+#[allow(dead_code, reason = "output goes to the terminal, so `output_of` is unused")]
 #[path = "../shared/watchdog.rs"]
 mod watchdog;

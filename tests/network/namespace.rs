@@ -1,9 +1,10 @@
-//! A network of its own for a program: a namespace with a loopback device, where the system allows to make one.
+//! Runs a program in a private network namespace, where the system permits it.
 
 use std::process::{Command, Stdio};
 
-/// Begins a command in a new network namespace after `setup`, a line of shell, has succeeded there; the program and its arguments
-/// are to be added. `None` where `unshare` or `ip` is missing or not allowed.
+/// Returns a command that creates a network namespace and runs the shell line `setup` in it. The
+/// caller appends the program and its arguments. Returns `None` if `unshare` or `ip` is missing or
+/// not permitted.
 pub fn command(setup: &str) -> Option<Command> {
     let ways: [&[&str]; 2] = [&["--net"], &["--net", "--map-root-user"]];
     let begin = |way: &[&str], line: &str| {

@@ -1,4 +1,5 @@
-//! Real nodes (chain, mempool, network) on loopback, with mDNS off, in this process. Shared by tests and benches.
+//! In-process nodes (chain, mempool, network) on loopback, with mDNS off. Shared by tests and
+//! benchmarks.
 
 use std::{
     net::SocketAddr,
@@ -21,7 +22,7 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Regtest with coinbases that can be spent in the next block.
+/// Returns a regtest chain spec whose coinbases are spendable in the next block.
 pub fn spec() -> ChainSpec {
     ChainSpec {
         name: "loopback".into(),
@@ -32,13 +33,13 @@ pub fn spec() -> ChainSpec {
 }
 
 pub fn key() -> SecretKey {
-    SecretKey::from_bytes(&[7; 32]).expect("a small number is a key")
+    SecretKey::from_bytes(&[7; 32]).expect("a small repeated byte is a valid secret key")
 }
 
-/// A node's folder, kept over restarts.
+/// A node's data directory and port, which persist across restarts.
 pub struct Folder {
     pub dir: TempDir,
-    /// 0 until the first start has chosen one.
+    /// The listen port; 0 until the first start has picked one.
     pub port: u16,
 }
 
@@ -64,7 +65,7 @@ impl Node {
         Self::start_with(spec, folder, |config| config.peers = peers).await
     }
 
-    /// With settings of the network changed by `change`.
+    /// Starts a node whose network configuration is adjusted by `change`.
     pub async fn start_with(
         spec: ChainSpec,
         folder: Option<Folder>,
@@ -87,7 +88,7 @@ impl Node {
         let listen = vec![listen.parse().expect("an address")];
         let mut config = NetworkConfig::new(folder.dir.path(), listen);
         config.mdns = false;
-        // The links are those that a test draws.
+        // Disable address exchange, so that the test fully controls the topology.
         config.ask_addresses = false;
         change(&mut config);
         let places = config.listen.len() * (1 + usize::from(config.quic));
@@ -118,14 +119,14 @@ impl Node {
         on_loopback(&self.network)
     }
 
-    /// The first address where it listens that begins and goes on so.
+    /// Returns the first listen address that starts with `begin` and contains `then`.
     pub fn address_like(&self, begin: &str, then: &str) -> String {
         let mut all = self.network.listen_addresses().into_iter();
         let found = all.find(|address| address.starts_with(begin) && address.contains(then));
-        found.unwrap_or_else(|| panic!("it listens nowhere like {begin}…{then}"))
+        found.unwrap_or_else(|| panic!("no listen address matches {begin}…{then}"))
     }
 
-    /// Where it listens on loopback.
+    /// Returns the loopback listen address.
     pub fn socket(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.folder.port))
     }
@@ -139,13 +140,14 @@ impl Node {
         self.network.status().borrow().peers
     }
 
-    /// What the next block pays.
+    /// Returns the next block's subsidy, in satoshis.
     pub fn subsidy(&self) -> u64 {
         let height = self.chain.reader().tip().height + 1;
         self.spec.subsidy_at(height).units()
     }
 
-    /// The next block, solved: its coinbase has `outputs`, behind it come `transactions`; `salt` makes blocks differ.
+    /// Builds and solves the next block, with `outputs` in its coinbase. `salt` makes otherwise
+    /// equal blocks differ.
     pub fn next_block(
         &self,
         salt: u32,
@@ -191,7 +193,7 @@ impl Node {
             .expect("our own block is valid");
     }
 
-    /// Mines a block with `outputs` worthless outputs of 34 bytes.
+    /// Mines a block padded with `outputs` zero-value outputs of 34 bytes each.
     pub async fn mine(&self, salt: u32, outputs: usize) -> Block {
         let mut all = vec![to_us(self.subsidy())];
         all.extend(vec![to_us(0); outputs]);
@@ -200,7 +202,7 @@ impl Node {
         block
     }
 
-    /// Mines a block that makes `count` coins, and one that lets them be spent.
+    /// Mines a coinbase with `count` outputs, and one more block to mature it.
     pub async fn mine_coins(&self, salt: u32, count: usize) -> Vec<OwnCoin> {
         let value = self.subsidy() / count as u64;
         let block = self.next_block(salt, vec![to_us(value); count], Vec::new());
@@ -227,7 +229,8 @@ impl Node {
         }
     }
 
-    /// Stops the network without a farewell, as a crash would, and the rest in order.
+    /// Aborts the network task without closing its connections gracefully, as a crash would. Then
+    /// shuts down the mempool and the chain normally.
     pub async fn crash(self) -> Folder {
         self.task.abort();
         let _ = self.task.await;
@@ -266,7 +269,7 @@ impl Node {
     }
 }
 
-/// No wait takes longer. Generous, since machines that run tests are busy; nothing is decided by it.
+/// Timeout for every wait. It is generous, for busy machines, and is not a performance target.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// Waits until `condition` holds.
@@ -286,14 +289,14 @@ pub async fn agree(what: &str, nodes: &[&Node]) -> Duration {
     .await
 }
 
-/// The address on loopback; there may be others.
+/// Returns the node's loopback TCP multiaddr.
 fn on_loopback(network: &NetworkHandle) -> String {
     let mut all = network.listen_addresses().into_iter();
     let address = all.find(|address| address.starts_with("/ip4/127.0.0.1/tcp/"));
     address.expect("the node listens on loopback")
 }
 
-/// Finds the nonce of a header.
+/// Finds a nonce that meets the header's target.
 pub fn solve(header: &mut BlockHeader) {
     let target = header.bits.to_target().expect("our own target");
     while !target.is_met_by(&header.hash()) {
@@ -301,7 +304,7 @@ pub fn solve(header: &mut BlockHeader) {
     }
 }
 
-/// An output to ourselves.
+/// Builds an output that pays to the test key.
 pub fn to_us(value: u64) -> TxOut {
     TxOut {
         value: UncheckedAmount(value),
@@ -309,7 +312,7 @@ pub fn to_us(value: u64) -> TxOut {
     }
 }
 
-/// A coin of ours.
+/// An unspent output that the test key can spend.
 #[derive(Debug, Clone, Copy)]
 pub struct OwnCoin {
     pub outpoint: OutPoint,
@@ -329,7 +332,7 @@ impl OwnCoin {
     }
 }
 
-/// A signed payment of `coin` to ourselves, 191 or 192 bytes.
+/// Builds a signed transaction of 191 or 192 bytes that spends `coin` back to the test key.
 pub fn pay(coin: OwnCoin, fee: u64) -> Transaction {
     let mut payment = Transaction {
         version: 1,
@@ -345,7 +348,7 @@ pub fn pay(coin: OwnCoin, fee: u64) -> Transaction {
     payment
 }
 
-/// A signed payment of the coinbase of `block` to ourselves.
+/// Builds a signed transaction that spends the coinbase of `block` back to the test key.
 pub fn spend(block: &Block, fee: u64) -> Transaction {
     pay(OwnCoin::first_of(&block.transactions[0]), fee)
 }

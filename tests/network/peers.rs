@@ -1,4 +1,4 @@
-//! How nodes come to know each other, and whom they keep and refuse.
+//! Peer discovery, the address book, bans and connection limits.
 
 use std::{env, net::SocketAddr, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
     node::{Folder, LIMIT, Node, agree, spec, until},
 };
 
-/// A node that asks for addresses and was told of `peers`.
+/// Starts a node with address exchange enabled and `peers` as its bootnodes.
 async fn curious(peers: &[&Node]) -> Node {
     let bootnodes = peers.iter().map(|peer| peer.address()).collect();
     Node::start_with(spec(), None, |config| {
@@ -29,15 +29,15 @@ async fn curious(peers: &[&Node]) -> Node {
 }
 
 /// ```text
-/// a ── b ── c      c is told of b alone, and finds a
+/// a ── b ── c      c knows only b, and discovers a
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_tell_of_peers() {
     let a = curious(&[]).await;
     let b = curious(&[&a]).await;
-    until("b knows where a is", || b.peers() == 1).await;
+    until("b connects to a", || b.peers() == 1).await;
     let c = curious(&[&b]).await;
-    until("all know all", || {
+    until("all nodes are connected to each other", || {
         [&a, &b, &c].iter().all(|node| node.peers() == 2)
     })
     .await;
@@ -48,7 +48,8 @@ async fn peers_tell_of_peers() {
     }
 }
 
-/// P15: what a node knows outlives it, so a restart is no chance to choose its peers for it.
+/// P15: anchors persist across restarts, so a restart gives an attacker no chance to eclipse the
+/// node.
 #[tokio::test(flavor = "multi_thread")]
 async fn p15_after_a_restart_the_same_peers_are_dialled() {
     let a = Node::new(&[]).await;
@@ -60,17 +61,17 @@ async fn p15_after_a_restart_the_same_peers_are_dialled() {
     let id = a.network.local_peer_id();
     assert_eq!(file["anchors"], serde_json::json!([id]));
     assert!(file["peers"][id]["reached"].as_u64() > Some(0));
-    // Nobody is given to it this time.
+    // Restart without any configured peer.
     let b = Node::start(spec(), Some(folder), &[]).await;
-    until("it finds its old peer", || b.peers() == 1).await;
+    until("the node reconnects to its anchor", || b.peers() == 1).await;
     let infos = b.network.peers().await;
     assert!(!infos[0].inbound);
     a.stop().await;
     b.stop().await;
 }
 
-/// A peer whose only address is one of QUIC was proposed again every half second to a node that does not speak it, and kept for
-/// ever.
+/// A TCP-only node must count a QUIC-only address as a failed dial and back off. Otherwise it would
+/// retry twice a second and never expire the entry.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_cannot_be_dialled_rests_in_the_book() {
     let dir = TempDir::new().expect("a folder");
@@ -91,7 +92,8 @@ async fn who_cannot_be_dialled_rests_in_the_book() {
     assert_eq!(file["peers"][id]["failures"], 1, "{file}");
 }
 
-/// An id behind a name was not looked at: whoever answered there was kept, above limits and bans.
+/// A DNS multiaddr with a peer ID grants manual-peer status, which bypasses limits and bans, only
+/// to a peer with that ID.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_with_an_id_leads_to_nobody_else() {
     let a = Node::new(&[]).await;
@@ -99,7 +101,7 @@ async fn a_name_with_an_id_leads_to_nobody_else() {
     for (expected, is_kept) in [(id, true), (PeerId::random().to_string(), false)] {
         let name = format!("/dns4/localhost/tcp/{}/p2p/{expected}", a.folder.port);
         let b = Node::start_with(spec(), None, |config| config.peers = vec![name]).await;
-        // Whoever answers is a peer like any other.
+        // A peer with another ID still connects, as an ordinary peer.
         until("they meet", || b.peers() == 1).await;
         assert_eq!(b.network.peers().await[0].reserved, is_kept);
         b.stop().await;
@@ -136,16 +138,16 @@ async fn who_is_banned_by_hand_is_gone_until_the_ban_ends() {
     let id = b.network.local_peer_id().to_owned();
     let target: BanTarget = id.parse().expect("an id");
     assert!(a.network.ban(target, unix_now() + 3_600).await);
-    until("it is gone", || a.peers() == 0 && b.peers() == 0).await;
+    until("the banned peer is disconnected", || a.peers() == 0 && b.peers() == 0).await;
     assert_eq!(a.network.bans().await[0].target, id);
-    // Bans are kept over restarts.
+    // Bans persist across restarts.
     let folder = a.stop().await;
     let a = Node::start(spec(), Some(folder), &[]).await;
     assert_eq!(a.network.bans().await.len(), 1);
     assert_eq!(a.peers(), 0);
     assert!(a.network.unban(target).await && !a.network.unban(target).await);
-    until("it is back", || a.peers() == 1).await;
-    // Peers that are kept are not banned.
+    until("the unbanned peer reconnects", || a.peers() == 1).await;
+    // Manual peers cannot be banned.
     assert!(a.network.add_peer(&b.address()).await.expect("an address"));
     let added = a.network.added_peers().await;
     assert_eq!(added.len(), 1);
@@ -158,7 +160,8 @@ async fn who_is_banned_by_hand_is_gone_until_the_ban_ends() {
     b.stop().await;
 }
 
-/// P14: addresses are given once in five minutes; who asks on and on is told so, and held at fault.
+/// P14: a peer gets addresses once per five minutes. Further requests are rate limited and
+/// penalized.
 #[test]
 fn p14_who_asks_for_addresses_again_and_again_gets_none() {
     alone(|ground: Ground| async move {
@@ -173,7 +176,7 @@ fn p14_who_asks_for_addresses_again_and_again_gets_none() {
         let key = Keypair::generate_ed25519();
         let habits = honest(node.chain.reader());
         let attacker = Hostile::connect(attacked_at(&node, &ground), &key, habits).await;
-        until("it is greeted", || node.peers() == 1).await;
+        until("the status handshake completes", || node.peers() == 1).await;
         let ask = || attacker.ask(&network, &Request::Addresses(64));
         let first = ask().await;
         assert!(matches!(first, Some(Response::Addresses(_))), "{first:?}");
@@ -187,7 +190,7 @@ fn p14_who_asks_for_addresses_again_and_again_gets_none() {
     });
 }
 
-/// Where attackers connect.
+/// Returns the node's address for attackers.
 fn attacked_at(node: &Node, ground: &Ground) -> SocketAddr {
     let ip = format!("/{}/tcp/", ground.ip);
     let all = node.network.listen_addresses();
@@ -197,11 +200,11 @@ fn attacked_at(node: &Node, ground: &Ground) -> SocketAddr {
     SocketAddr::new(ground.ip, port.parse().expect("a number"))
 }
 
-/// Connections that the flood has; `QUARRY_TEST_CONNECTIONS=10000` is the whole of it.
+/// Default number of flood connections. `QUARRY_TEST_CONNECTIONS=10000` runs the full scenario.
 const CONNECTIONS: usize = 500;
 
-/// P8: one address opens connection after connection and says nothing. A few are waited for, and for 5 s only; a peer that is
-/// there is served meanwhile, and afterwards others are let in again.
+/// P8: one IP address opens many connections and sends nothing. The node keeps only a few pending,
+/// for at most 5 s. It serves existing peers meanwhile, and accepts new peers afterwards.
 #[test]
 fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
     alone(|ground: Ground| async move {
@@ -217,7 +220,7 @@ fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
         let address = attacked_at(&node, &ground);
         let count = env::var("QUARRY_TEST_CONNECTIONS")
             .map_or(CONNECTIONS, |text| text.parse().expect("a number"));
-        // 4 of one public address; of local ones as many as may wait.
+        // The limit is 4 per public IP address. Local addresses may use all pending slots.
         let most = if ground.is_public() { 4 } else { 32 };
         let mut open = Vec::new();
         for number in 0..count {
@@ -229,7 +232,7 @@ fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
                 assert!(open.len() <= most, "{} are open", open.len());
             }
         }
-        // Who says nothing goes.
+        // Silent connections time out.
         let silent = async {
             while !open.is_empty() {
                 open = still_open(std::mem::take(&mut open)).await;
@@ -237,23 +240,23 @@ fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
         };
         assert!(
             timeout(LIMIT, silent).await.is_ok(),
-            "silence is waited for"
+            "silent connections were not closed"
         );
         let key = Keypair::generate_ed25519();
         let _friend = Hostile::connect(address, &key, honest(node.chain.reader())).await;
-        until("others are let in", || node.peers() == 2).await;
+        until("a new peer can connect", || node.peers() == 2).await;
         node.stop().await;
         witness.stop().await;
     });
 }
 
-/// Those that the node has not closed within a moment. It speaks first on none: what can be read is the end.
+/// Returns the connections on which no EOF arrives within 100 ms.
 async fn still_open(connections: Vec<TcpStream>) -> Vec<TcpStream> {
     let mut open = Vec::new();
     for mut connection in connections {
         let mut byte = [0; 256];
         let read = async {
-            // The node may begin to negotiate before it hears that it need not.
+            // The node may send negotiation bytes before it closes the connection.
             while let Ok(1..) = connection.read(&mut byte).await {}
         };
         if timeout(Duration::from_millis(100), read).await.is_err() {
@@ -263,8 +266,8 @@ async fn still_open(connections: Vec<TcpStream>) -> Vec<TcpStream> {
     open
 }
 
-/// P15: of the places for connections a quarter is kept for those that a node chose itself; one that has chosen nobody yet counts
-/// as one that has the usual eight.
+/// P15: a quarter of the connections is reserved for outbound peers. A node without outbound peers
+/// counts as having the default eight, so it accepts 24 inbound.
 #[tokio::test(flavor = "multi_thread")]
 async fn p15_no_more_come_in_than_three_for_each_that_was_chosen() {
     let node = Node::new(&[]).await;
@@ -275,15 +278,15 @@ async fn p15_no_more_come_in_than_three_for_each_that_was_chosen() {
         peers.push(peer.await);
     }
     let closed = || peers.iter().filter(|peer| peer.is_closed()).count();
-    until("the places are taken", || node.peers() == 24).await;
-    until("the others have gone", || closed() >= 6).await;
+    until("all inbound slots are filled", || node.peers() == 24).await;
+    until("the excess peers are disconnected", || closed() >= 6).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!((node.peers(), closed()), (24, 6));
     node.stop().await;
 }
 
 /// ```text
-/// 1 ─ a        both mine alone; when b has its network again, the longer branch wins
+/// 1 ─ a        both mine separately; once b's network is active again, the longer branch wins
 ///   └ b ─ b
 /// ```
 #[tokio::test(flavor = "multi_thread")]
@@ -291,11 +294,11 @@ async fn a_node_that_is_taken_off_the_network_goes_on_alone() {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
     a.mine(0, 0).await;
-    agree("both have the first block", &[&a, &b]).await;
+    agree("both have block 1", &[&a, &b]).await;
     b.network.set_active(false).await;
-    until("nobody is connected", || a.peers() == 0 && b.peers() == 0).await;
+    until("the nodes disconnect", || a.peers() == 0 && b.peers() == 0).await;
     assert!(!b.network.status().borrow().active);
-    // Neither of them gets through: a dials a peer that it keeps.
+    // Neither direction connects, even though a dials b as a manual peer.
     let added = a.network.add_peer(&b.address()).await;
     assert_eq!(added, Ok(true));
     a.mine(1, 0).await;

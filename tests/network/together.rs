@@ -1,4 +1,4 @@
-//! What honest nodes must do together.
+//! Sync, relay and partition recovery between honest nodes.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::node::{Node, agree, all_hold, pay, spec, spend, until};
 
-/// What gossip brings is there by then, on a busy machine too.
+/// Upper bound on gossip latency, even on a busy machine.
 const SOON: Duration = Duration::from_secs(10);
 
-/// The network of tests that tell gossip from polls: these come as rarely as blocks should, and bring what gossip does not.
+/// Returns a chain spec for tests that must distinguish gossip from status polling. Polls follow
+/// the target spacing, so a long spacing keeps them from masking lost gossip.
 fn rarely_polled() -> ChainSpec {
     ChainSpec {
         target_spacing: 30,
@@ -35,7 +36,7 @@ async fn a_late_joiner_catches_up_and_news_reach_everyone() {
     a.mine_many(0, 300).await;
     let b = rarely_polling(&[&a]).await;
     let c = rarely_polling(&[&b]).await;
-    agree("the late joiners catch up", &[&a, &b, &c]).await;
+    agree("the late joiners sync", &[&a, &b, &c]).await;
     assert_eq!(c.tip().0, 300);
 
     for (salt, miner) in [&a, &b, &c].into_iter().enumerate() {
@@ -69,7 +70,7 @@ async fn a_late_joiner_catches_up_and_news_reach_everyone() {
         {
             break;
         }
-        assert!(start.elapsed() < SOON, "the payments arrive");
+        assert!(start.elapsed() < SOON, "the transactions did not propagate");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
@@ -83,7 +84,7 @@ async fn a_late_joiner_catches_up_and_news_reach_everyone() {
 
 /// ```text
 /// genesis ── 10 common ── 5  (a, b)
-///                     └── 25 (c, d)     then b and c meet
+///                     └── 25 (c, d)     then b and c connect
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn p17_two_partitions_heal_and_agree_on_the_most_work() {
@@ -102,13 +103,13 @@ async fn p17_two_partitions_heal_and_agree_on_the_most_work() {
     assert!(time < 2 * SOON, "healed after {time:?}");
     assert_eq!(a.tip(), best);
     a.mine(9, 0).await;
-    agree("news cross the former border", &[&a, &b, &c, &d]).await;
+    agree("a new block crosses the healed partition", &[&a, &b, &c, &d]).await;
     for node in [a, b, c, d] {
         node.stop().await;
     }
 }
 
-/// A node that comes back with the same key must be heard.
+/// Gossip must work in both directions after a node restarts with the same peer ID.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_node_comes_back_into_the_gossip() {
     let a = rarely_polling(&[]).await;
@@ -119,20 +120,20 @@ async fn a_restarted_node_comes_back_into_the_gossip() {
     let folder = b.crash().await;
     a.mine_many(1, 5).await;
     let b = Node::start(rarely_polled(), Some(folder), &[&a]).await;
-    agree("it catches up", &[&a, &b]).await;
+    agree("the restarted node syncs", &[&a, &b]).await;
     for salt in 0..3 {
         a.mine(salt, 0).await;
-        let time = agree("it hears", &[&a, &b]).await;
-        assert!(time < SOON, "heard after {time:?}");
+        let time = agree("the restarted node receives a block", &[&a, &b]).await;
+        assert!(time < SOON, "received after {time:?}");
         b.mine(salt, 0).await;
-        let time = agree("it is heard", &[&a, &b]).await;
-        assert!(time < SOON, "was heard after {time:?}");
+        let time = agree("the restarted node's block propagates", &[&a, &b]).await;
+        assert!(time < SOON, "propagated after {time:?}");
     }
     a.stop().await;
     b.stop().await;
 }
 
-/// Addresses outlive restarts: nobody needs to be told twice.
+/// The address book persists across restarts.
 #[tokio::test(flavor = "multi_thread")]
 async fn known_peers_are_dialled_after_a_restart() {
     let a = Node::new(&[]).await;
@@ -146,7 +147,7 @@ async fn known_peers_are_dialled_after_a_restart() {
     b.stop().await;
 }
 
-/// P16: another network is cut off at the handshake.
+/// P16: a peer on another chain is disconnected during the handshake.
 #[tokio::test(flavor = "multi_thread")]
 async fn p16_nodes_of_two_networks_do_not_mix() {
     let a = Node::new(&[]).await;
@@ -157,7 +158,7 @@ async fn p16_nodes_of_two_networks_do_not_mix() {
     };
     let b = Node::start(other, None, &[&a]).await;
     let c = Node::new(&[&a]).await;
-    until("those of one network meet", || {
+    until("nodes of the same chain connect", || {
         a.peers() == 1 && c.peers() == 1
     })
     .await;
@@ -168,7 +169,7 @@ async fn p16_nodes_of_two_networks_do_not_mix() {
     }
 }
 
-/// What was published while nobody was there is published again.
+/// A transaction submitted while the node has no peers is rebroadcast later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_made_alone_arrives_when_somebody_comes() {
     let a = Node::new(&[]).await;
@@ -184,23 +185,24 @@ async fn a_payment_made_alone_arrives_when_somebody_comes() {
     agree("blocks", &[&a, &b]).await;
     let start = Instant::now();
     while !b.mempool.contains(payment.txid()).await {
-        assert!(start.elapsed() < SOON, "the payment arrives");
+        assert!(start.elapsed() < SOON, "the transaction did not propagate");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     a.stop().await;
     b.stop().await;
 }
 
-/// Gossip tells of a payment once, and only the node where it was made repeats it: without that node newcomers never heard of it.
+/// Gossip announces a transaction once, and only its origin rebroadcasts it. A new peer must
+/// therefore obtain it through mempool sync.
 ///
 /// ```text
-/// origin ── keeper ── newcomer      the origin is gone before the newcomer starts
+/// origin ── keeper ── new_peer      the origin stops before the new peer starts
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_whose_origin_is_gone_reaches_newcomers() {
     let keeper = Node::new(&[]).await;
     let origin = Node::new(&[&keeper]).await;
-    // Too many for one answer.
+    // More transactions than fit in one mempool response.
     let coins = keeper.mine_coins(0, 6_000).await;
     agree("coins", &[&keeper, &origin]).await;
     let payments: Vec<_> = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
@@ -210,13 +212,13 @@ async fn a_payment_whose_origin_is_gone_reaches_newcomers() {
     all_hold("the keeper has them", count, &[&keeper]).await;
     origin.stop().await;
     let newcomer = Node::new(&[&keeper]).await;
-    all_hold("the newcomer hears of all", count, &[&newcomer]).await;
+    all_hold("the new peer receives all transactions", count, &[&newcomer]).await;
     keeper.stop().await;
     newcomer.stop().await;
 }
 
 /// ```text
-/// origin ── left  ╳  right ── far     right has more work; the origin is gone before the halves meet
+/// origin ── left  ╳  right ── far    right has more work; the origin stops before the heal
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_whose_origin_is_gone_passes_between_halves_that_meet() {
@@ -224,28 +226,29 @@ async fn a_payment_whose_origin_is_gone_passes_between_halves_that_meet() {
     let far = Node::new(&[&right]).await;
     let left = Node::new(&[&right]).await;
     let coins = right.mine_coins(0, 1).await;
-    agree("a common past", &[&right, &far, &left]).await;
+    agree("the common chain", &[&right, &far, &left]).await;
     let left_id = left.network.local_peer_id().parse().expect("an id");
     let cut = BanTarget::Peer(left_id);
     assert!(right.network.ban(cut, u64::MAX).await);
-    until("they are apart", || left.peers() == 0 && right.peers() == 1).await;
+    until("the nodes are partitioned", || left.peers() == 0 && right.peers() == 1).await;
     let origin = Node::new(&[&left]).await;
     agree("the left half", &[&left, &origin]).await;
     let payment = pay(coins[0], 1_000);
     let taken = origin.mempool.submit(payment, TxSource::Local).await;
     taken.expect("a valid payment");
-    all_hold("it is known on the left", 1, &[&left]).await;
+    all_hold("the left partition has the transaction", 1, &[&left]).await;
     origin.stop().await;
     right.mine_many(7, 5).await;
     assert!(right.network.unban(cut).await);
     agree("one chain", &[&right, &far, &left]).await;
-    all_hold("it is known to all", 1, &[&right, &far, &left]).await;
+    all_hold("all nodes have the transaction", 1, &[&right, &far, &left]).await;
     for node in [right, far, left] {
         node.stop().await;
     }
 }
 
-/// Trap 1: with too little headroom a burst of messages near the limit kills the link for good.
+/// If gossipsub's maximum transmit size has too little headroom, a burst of messages near the limit
+/// permanently breaks gossip on the connection.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap01_a_burst_of_large_messages_leaves_the_gossip_alive() {
     let a = rarely_polling(&[]).await;
@@ -253,7 +256,7 @@ async fn trap01_a_burst_of_large_messages_leaves_the_gossip_alive() {
     a.mine(0, 0).await;
     agree("they meet", &[&a, &b]).await;
     for salt in 0..60 {
-        // About 60,000 bytes: whole in gossip, just below its limit.
+        // About 60,000 bytes: just below the limit for gossiping a full block.
         a.mine(salt, 1_760).await;
     }
     agree("the burst arrives", &[&a, &b]).await;
@@ -267,11 +270,12 @@ async fn trap01_a_burst_of_large_messages_leaves_the_gossip_alive() {
     b.stop().await;
 }
 
-/// Headers with more work whose bodies nobody has: they silenced a node, and stopped its miner, for ever.
+/// Headers with more work whose bodies are unavailable must not leave the node syncing forever,
+/// which would stop its relay and mining.
 ///
 /// ```text
 /// genesis ── 3            (a, b)
-///        └── 12 headers   (a; the node that had the bodies is gone)
+///        └── 12 headers   (a; no connected peer has the bodies)
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn withheld_bodies_do_not_silence_a_node() {
@@ -290,23 +294,23 @@ async fn withheld_bodies_do_not_silence_a_node() {
     a.chain.submit_headers(headers).await.expect("good headers");
     assert_eq!(a.chain.reader().best_header().height, 12);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    until("nothing is waited for", || {
+    until("the node reports that it is synced", || {
         a.network.status().borrow().sync == SyncState::Synced { height: 3 }
     })
     .await;
 
     for salt in 3..6 {
         a.mine(salt, 0).await;
-        let time = agree("its blocks are announced", &[&a, &b]).await;
+        let time = agree("the node announces its blocks", &[&a, &b]).await;
         assert!(time < SOON, "after {time:?}");
         b.mine(salt, 0).await;
-        agree("and it takes those of others", &[&a, &b]).await;
+        agree("the node accepts its peer's blocks", &[&a, &b]).await;
     }
     a.stop().await;
     b.stop().await;
 }
 
-/// A port that is taken is told as such, so that the caller can step over it.
+/// A port in use has its own error variant, so that the caller can try the next port.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_port_is_an_error_that_says_so() {
     let a = Node::new(&[]).await;

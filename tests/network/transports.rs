@@ -1,4 +1,4 @@
-//! QUIC beside TCP, IPv6 beside IPv4, addresses set by hand, and Kademlia.
+//! QUIC and TCP, IPv6 and IPv4, configured external addresses, and Kademlia discovery.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
@@ -25,7 +25,7 @@ async fn with_quic(change: impl FnOnce(&mut NetworkConfig)) -> Node {
     .await
 }
 
-/// How the only peer of a node is connected.
+/// Returns the transport of the node's only connection.
 async fn transport(node: &Node) -> String {
     let peers = node.network.peers().await;
     assert_eq!(peers.len(), 1);
@@ -62,7 +62,7 @@ async fn two_nodes_speak_quic_and_one_without_it_speaks_tcp() {
     }
 }
 
-/// A folder whose node remembers a peer at these addresses.
+/// Creates a data directory whose address book lists `peer` at these addresses.
 fn folder_that_knows(peer: &Node, addresses: &[String]) -> Folder {
     let dir = TempDir::new().expect("a folder");
     let id = peer.network.local_peer_id();
@@ -78,13 +78,13 @@ fn without_id(address: &str) -> String {
     address.to_owned()
 }
 
-/// Of two addresses of one peer QUIC is tried first; where UDP does not get through, TCP after it.
+/// If a peer has both addresses, QUIC is tried first, with TCP as the fallback when UDP is blocked.
 #[tokio::test(flavor = "multi_thread")]
 async fn quic_is_tried_first_and_tcp_where_it_fails() {
     let a = with_quic(|_| {}).await;
     let by_tcp = without_id(&a.address());
     let by_quic = without_id(&a.address_like("/ip4/127.0.0.1/udp/", "/quic-v1"));
-    // Bound, so that nobody else answers; nobody reads there.
+    // A bound socket that never responds, to simulate blocked UDP.
     let silent = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let port = silent.local_addr().expect("it is bound").port();
     let dead = format!("/ip4/127.0.0.1/udp/{port}/quic-v1");
@@ -109,7 +109,7 @@ async fn nodes_meet_by_ipv6_with_tcp_and_quic() {
     let Ok(probe) = TcpListener::bind("[::1]:0") else {
         return skipped(
             "QUIC and TCP by IPv6",
-            "this machine has none, not even ::1",
+            "this machine has no IPv6, not even ::1",
         );
     };
     drop(probe);
@@ -134,7 +134,7 @@ async fn nodes_meet_by_ipv6_with_tcp_and_quic() {
     a.stop().await;
 }
 
-/// What is set by hand is told first, to whoever asks.
+/// A configured external address comes first in address responses.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_set_by_hand_is_told() {
     let node = Node::start_with(spec(), None, |config| {
@@ -145,7 +145,7 @@ async fn an_address_set_by_hand_is_told() {
         "/ip4/203.0.113.5/tcp/7667/p2p/{}",
         node.network.local_peer_id()
     );
-    until("it is shown", || {
+    until("the external address appears in the status", || {
         node.network.status().borrow().external == [told.clone()]
     })
     .await;
@@ -167,7 +167,7 @@ async fn an_address_set_by_hand_is_told() {
 }
 
 /// ```text
-/// b ── a ── c      b and c are told of a alone, and are not given addresses: Kademlia brings them together
+/// b ── a ── c      b and c know only a, and address exchange is off: Kademlia connects them
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_are_found_by_kademlia() {
@@ -181,7 +181,7 @@ async fn peers_are_found_by_kademlia() {
     let a = node(Vec::new(), true).await;
     let b = node(vec![a.address()], true).await;
     let c = node(vec![a.address()], true).await;
-    // One that does not speak it is neither found nor asked.
+    // A node with Kademlia off is neither discovered nor queried.
     let silent = node(vec![a.address()], false).await;
     until("b and c find each other", || {
         b.peers() == 2 && c.peers() == 2 && a.peers() == 3

@@ -1,5 +1,5 @@
-//! Traps of libp2p that a network of real sockets shows, each with the remedy at work. The others have their tests beside what
-//! they are about; `docs/network.md` lists all.
+//! Regression tests for libp2p pitfalls that appear only on real sockets. The other pitfalls are
+//! tested next to the affected code; see `docs/dev/architecture.md`.
 
 use std::{
     net::SocketAddr,
@@ -32,7 +32,7 @@ fn topic(node: &Node, name: &str) -> String {
     format!("/quarry/{}/{name}/1", node.spec.chain_id().short())
 }
 
-/// A node that soon takes a link without gossip for a broken one, and a node of its network that it does not know.
+/// Starts a node with a short gossip silence timeout, and an unconnected node on the same chain.
 async fn impatient_node_and_source() -> (Node, Node) {
     let quick = ChainSpec {
         target_spacing: 1,
@@ -45,8 +45,9 @@ async fn impatient_node_and_source() -> (Node, Node) {
     (node, Node::start(quick, None, &[]).await)
 }
 
-/// A link on which gossip no longer arrives looks whole: the mesh stands, statuses come. The peer that tells of blocks by status,
-/// and whose gossip never brings them, is disconnected; one that has no news is left alone, however silent.
+/// A connection whose gossip has stalled looks healthy: the mesh stands and status polls work. A
+/// peer whose status shows new blocks that its gossip never delivers is disconnected. A peer that
+/// is silent because it has no new blocks is kept.
 ///
 /// ```text
 /// source ══ mute ── node ── quiet
@@ -65,8 +66,8 @@ async fn trap02_a_link_without_gossip_is_found_and_closed() {
     let mut salt = 0;
     let start = std::time::Instant::now();
     while !mute.is_closed() {
-        assert!(start.elapsed() < 2 * LIMIT, "the link is never found");
-        // A poll tells of the block, sync brings it.
+        assert!(start.elapsed() < 2 * LIMIT, "the stalled connection was never closed");
+        // A status poll reveals the block, and sync downloads it.
         source.mine(salt, 0).await;
         salt += 1;
         let told = async {
@@ -76,21 +77,21 @@ async fn trap02_a_link_without_gossip_is_found_and_closed() {
         };
         tokio::time::timeout(LIMIT, told).await.expect("sync works");
     }
-    assert!(salt >= 3, "after {salt} blocks it was too early to tell");
+    assert!(salt >= 3, "disconnected too early, after {salt} blocks");
     assert!(!quiet.is_closed());
     for peer in node.network.peers().await {
         assert!(peer.score < 10.0, "{peer:?}");
     }
     let again = Hostile::connect(node.socket(), &key, honest(node.chain.reader())).await;
-    until("it may come back", || node.peers() == 2).await;
+    until("the peer can reconnect", || node.peers() == 2).await;
     drop((again, quiet));
     node.stop().await;
     source.stop().await;
 }
 
-/// Neighbours need not send what a node has from others. While it had yet to judge a block, their statuses told of a tip that it
-/// lacked, and a slow node took that for gossip that does not arrive: it cut them every few minutes. Others were cut within
-/// hours, since now and then a status is faster than gossip.
+/// A mesh peer need not gossip a block that the node already got from another peer. Its status may
+/// show that block while the node is still validating it, or just before gossip delivers it.
+/// Neither case may be mistaken for stalled gossip.
 ///
 /// ```text
 /// source ══ first ── node ── second     only the first one's gossip brings blocks
@@ -98,7 +99,7 @@ async fn trap02_a_link_without_gossip_is_found_and_closed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn trap02_who_is_always_second_is_left_alone() {
     let (node, source) = impatient_node_and_source().await;
-    // A body that comes late stands for one that takes long to judge.
+    // A delayed body stands in for a block that is slow to validate.
     let is_late = Arc::new(AtomicBool::new(false));
     let habits = || -> Habits {
         let (honest, is_late) = (honest(source.chain.reader()), Arc::clone(&is_late));
@@ -117,7 +118,7 @@ async fn trap02_who_is_always_second_is_left_alone() {
     }
     until("they meet", || node.peers() == 2).await;
     let network = node.spec.chain_id().short();
-    // Three times was enough.
+    // Three strikes would disconnect the peer, so run three rounds of each ordering.
     for salt in 0..6 {
         is_late.store(true, Ordering::Relaxed);
         let block = source.mine(salt, 0).await;
@@ -137,7 +138,7 @@ async fn trap02_who_is_always_second_is_left_alone() {
         }
         is_late.store(false, Ordering::Relaxed);
         agree("the block comes", &[&node, &source]).await;
-        // Until then gossip may bring it.
+        // Wait out the grace period in which gossip may still deliver the block.
         tokio::time::sleep(Duration::from_secs(4)).await;
         assert!(!second.is_closed(), "after {} blocks", salt + 1);
     }
@@ -146,7 +147,7 @@ async fn trap02_who_is_always_second_is_left_alone() {
     source.stop().await;
 }
 
-/// Passes connections on to a node, and never tells it that they are gone.
+/// Starts a proxy to `node` that keeps the node's side open after the client disconnects.
 async fn half_open(node: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("it listens");
@@ -162,7 +163,7 @@ async fn half_open(node: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Copies both ways until either side ends, and closes neither.
+/// Copies data both ways until either side ends, without closing either socket.
 async fn copy_until_gone(from: &mut TcpStream, to: &mut TcpStream) {
     let (mut from_read, mut from_write) = from.split();
     let (mut to_read, mut to_write) = to.split();
@@ -172,12 +173,13 @@ async fn copy_until_gone(from: &mut TcpStream, to: &mut TcpStream) {
     }
 }
 
-/// A node that is killed and comes back before its peer notices: libp2p tells subscriptions on the first connection only, which
-/// leads to its former life, so it would stay mute. Payments travel by gossip alone, so they show it.
+/// A peer crashes and reconnects while the node still holds its half-open connection. Gossipsub
+/// sends subscriptions only on a peer's first connection, so gossip would stay dead. Transactions
+/// are relayed by gossip only, so the test uses them as the probe.
 ///
 /// ```text
-/// restarted ── proxy ── node     the former life, which the node holds open
-///     └──────────────────┘       the new one
+/// restarted ── proxy ── node     the old connection, which the node holds open
+///     └──────────────────┘       the new connection
 /// ```
 #[tokio::test(flavor = "multi_thread")]
 async fn trap04_a_peer_that_returns_before_it_is_missed_hears_and_is_heard() {
@@ -196,7 +198,7 @@ async fn trap04_a_peer_that_returns_before_it_is_missed_hears_and_is_heard() {
     agree("before", &[&node, &peer]).await;
     tokio::time::sleep(2 * short.restart_age).await;
     let folder = peer.crash().await;
-    assert_eq!(node.peers(), 1, "it was missed at once");
+    assert_eq!(node.peers(), 1, "the node noticed the crash too early");
 
     let peer = Node::start(spec(), Some(folder), &[&node]).await;
     until("they meet again", || peer.peers() == 1).await;
@@ -216,14 +218,14 @@ async fn trap04_a_peer_that_returns_before_it_is_missed_hears_and_is_heard() {
             }
         };
         let arrived = tokio::time::timeout(LIMIT, arrived).await;
-        assert!(arrived.is_ok(), "payment {number} never arrives");
+        assert!(arrived.is_ok(), "transaction {number} never arrived");
     }
     node.stop().await;
     peer.stop().await;
 }
 
-/// Whoever dials an address where a peer answers that he is connected with hangs up, and keeps the link that there was. The other
-/// side took the second connection for a restart, and closed both.
+/// A node that dials an address and reaches an already connected peer closes the new connection.
+/// The peer must not mistake that connection for a restart and close the old one too.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap04_a_link_outlives_a_second_dial_by_address() {
     let short = LinkTimes {
@@ -245,7 +247,7 @@ async fn trap04_a_link_outlives_a_second_dial_by_address() {
     let second = tokio::spawn(async move {
         let (mut from, _) = listener.accept().await.expect("it is dialled");
         let mut to = TcpStream::connect(socket).await.expect("the node listens");
-        // An error is an end, too.
+        // An I/O error also ends the connection.
         let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
     });
     let tried = peer.network.try_peer(&other_address.to_string()).await;
@@ -253,7 +255,7 @@ async fn trap04_a_link_outlives_a_second_dial_by_address() {
     let ended = tokio::time::timeout(LIMIT, second).await;
     ended
         .expect("the second connection ends")
-        .expect("as it should");
+        .expect("the proxy task does not panic");
     a_while().await;
     for side in [&node, &peer] {
         let links = side.network.peers().await;
@@ -263,7 +265,8 @@ async fn trap04_a_link_outlives_a_second_dial_by_address() {
     peer.stop().await;
 }
 
-/// Under a protocol id of its own gossipsub would not send IDONTWANT, which saves most duplicates of large messages.
+/// Gossipsub sends IDONTWANT, which avoids most duplicates of large messages, only under the
+/// standard protocol ID.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap06_peers_are_told_what_need_not_be_sent() {
     let node = Node::new(&[]).await;
@@ -277,11 +280,11 @@ async fn trap06_peers_are_told_what_need_not_be_sent() {
             control.any(|control| !control.idontwant.is_empty())
         })
     };
-    // The mesh is there with the first heartbeats; blocks before it go without.
+    // The mesh forms after a few heartbeats, and IDONTWANT is sent only to mesh peers.
     let start = std::time::Instant::now();
     let mut salt = 0;
     while !is_told() {
-        assert!(start.elapsed() < LIMIT, "never told");
+        assert!(start.elapsed() < LIMIT, "no IDONTWANT was received");
         node.mine(salt, 100).await;
         salt += 1;
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -289,8 +292,9 @@ async fn trap06_peers_are_told_what_need_not_be_sent() {
     node.stop().await;
 }
 
-/// With the usual negotiation a request waits for the other side to agree to the protocol: two round trips. Ours travels with the
-/// proposal, so it arrives at a peer that never agrees.
+/// Default multistream-select waits for the protocol to be confirmed, so a request takes two round
+/// trips. Quarry sends the request with the proposal, so it reaches even a peer that never
+/// confirms.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap07_a_request_does_not_wait_for_the_protocol_to_be_agreed() {
     let node = Node::new(&[]).await;
@@ -326,8 +330,8 @@ async fn trap07_a_request_does_not_wait_for_the_protocol_to_be_agreed() {
     node.stop().await;
 }
 
-/// With the default score of a topic, peers are punished for messages that nobody sent (P3), after some seconds and for ever. And
-/// without scores nobody would be worth more than another.
+/// Gossipsub's default topic score (P3, mesh message deliveries) permanently penalizes peers on a
+/// quiet topic. Quarry's parameters must instead let quiet peers gain score over time.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap08_quiet_peers_gain_trust() {
     let a = Node::new(&[]).await;
@@ -339,7 +343,7 @@ async fn trap08_quiet_peers_gain_trust() {
                 peers.iter().all(|peer| peer.gossip_score >= 0.0),
                 "{peers:?}"
             );
-            // Twelve seconds in the mesh of both topics.
+            // A score of 2 takes twelve seconds in the mesh of both topics.
             if peers.len() == 2 && peers.iter().all(|peer| peer.gossip_score >= 2.0) {
                 return;
             }
@@ -347,12 +351,12 @@ async fn trap08_quiet_peers_gain_trust() {
         }
     };
     let trusted = tokio::time::timeout(LIMIT, trusted).await;
-    assert!(trusted.is_ok(), "no trust after a minute");
+    assert!(trusted.is_ok(), "the score did not rise within a minute");
     a.stop().await;
     b.stop().await;
 }
 
-/// What another libp2p program tells by identify.
+/// The identify message of a foreign libp2p application.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Identify {
     #[prost(bytes, tag = "1")]
@@ -365,7 +369,8 @@ struct Identify {
     agent_version: String,
 }
 
-/// mDNS shares its name with every libp2p program of the LAN: they are found out and left alone.
+/// All libp2p applications on a LAN share one mDNS service name. The node must recognize foreign
+/// peers and disconnect them.
 #[tokio::test(flavor = "multi_thread")]
 async fn trap10_another_program_is_left_alone() {
     let node = Node::new(&[]).await;
@@ -390,8 +395,8 @@ async fn trap10_another_program_is_left_alone() {
         });
     })
     .await;
-    other.closed("it is no Quarry node").await;
-    // A new connection is closed as soon as the node knows who is there.
+    other.closed("the peer is not a Quarry node").await;
+    // A new connection is closed as soon as the peer ID is known.
     let again = async {
         let mut io = secure(node.socket(), &key).await?;
         crate::hostile::choose(&mut io, "/yamux/1.0.0").await?;
@@ -400,12 +405,12 @@ async fn trap10_another_program_is_left_alone() {
         Ok::<_, std::io::Error>(())
     };
     let again = tokio::time::timeout(LIMIT, again).await;
-    assert!(again.is_ok(), "it is taken again");
+    assert!(again.is_ok(), "the foreign peer was accepted again");
     assert_eq!(node.peers(), 0);
     node.stop().await;
 }
 
-/// Two nodes with one copied identity ignore each other; the operator is told why, once.
+/// Two nodes with the same identity key cannot connect. The node logs the reason once.
 #[test]
 fn trap10_a_copied_identity_is_told() {
     alone(|ground| async move {
@@ -425,9 +430,9 @@ fn trap10_a_copied_identity_is_told() {
                 .lines_with("a node with our own identity answers")
                 .len()
         };
-        until("it is told", || told() > 0).await;
+        until("the duplicate peer ID is logged", || told() > 0).await;
         tokio::time::sleep(Duration::from_secs(3)).await;
-        assert_eq!(told(), 1, "reserved peers are dialled every second or so");
+        assert_eq!(told(), 1, "the warning must not repeat with every redial");
         a.stop().await;
         b.stop().await;
     });

@@ -1,4 +1,5 @@
-//! The cable between two switches: two TAP devices, between which this process carries every frame, late, twice or not at all.
+//! An emulated link between two bridges. This process forwards every Ethernet frame between two TAP
+//! devices, and can delay, duplicate, reorder or drop it.
 
 use std::{
     cmp::Reverse,
@@ -11,26 +12,26 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 use tokio_tun::Tun;
 
-/// Frames under way in one direction; more are lost, as in a full queue of a router.
+/// Maximum frames in flight per direction. Further frames are dropped, as by a full router queue.
 const MAX_UNDER_WAY: usize = 20_000;
 
-/// What happens to frames, in each direction alike.
+/// Link conditions, applied equally in both directions.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Weather {
-    /// Nothing arrives, and nobody is told.
+    /// Silently drop all frames.
     pub cut: bool,
-    /// Every frame takes so long.
+    /// One-way delay of every frame.
     pub delay: Duration,
-    /// Frames of a thousand that are lost.
+    /// Frames dropped, per thousand.
     pub lost: u32,
-    /// Frames of a thousand that arrive twice.
+    /// Frames duplicated, per thousand.
     pub twice: u32,
-    /// Frames of a thousand that take half as long again, so that later ones overtake them.
+    /// Frames delayed by an extra 50 %, and so reordered, per thousand.
     pub late: u32,
 }
 
 impl Weather {
-    /// After which times a frame arrives: each of them once.
+    /// Returns the delay of each delivered copy of a frame; empty if the frame is dropped.
     fn fate(self, dice: &mut Dice) -> Vec<Duration> {
         if self.cut || dice.falls(self.lost) {
             return Vec::new();
@@ -44,11 +45,11 @@ impl Weather {
     }
 }
 
-/// A small generator: what happens to the n-th frame is the same in every run.
+/// A seeded xorshift generator, so that the n-th frame is treated the same in every run.
 struct Dice(u64);
 
 impl Dice {
-    /// Whether something happens that happens `of` times in a thousand.
+    /// Returns true with probability `of / 1000`.
     fn falls(&mut self, of: u32) -> bool {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -57,16 +58,16 @@ impl Dice {
     }
 }
 
-/// The cable; it lies until it is dropped.
+/// The emulated link. It forwards frames until it is dropped.
 pub struct Cable {
     weather: Arc<Mutex<Weather>>,
     carried: Arc<Mutex<Carried>>,
-    /// The carrier ends when this is dropped.
+    /// Dropping this sender stops the forwarding thread.
     end: Option<oneshot::Sender<()>>,
     carrier: Option<JoinHandle<()>>,
 }
 
-/// Frames since the start, of both directions.
+/// Frame counters, summed over both directions.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Carried {
     pub frames: u64,
@@ -74,7 +75,8 @@ pub struct Carried {
 }
 
 impl Cable {
-    /// Makes two TAP devices with these names in the namespace of this process. They may be moved to another.
+    /// Creates two TAP devices with these names in this process's network namespace. They may then
+    /// be moved to another namespace.
     pub fn lay(ends: [String; 2]) -> Result<Self, String> {
         let weather = Arc::new(Mutex::new(Weather::default()));
         let carried = Arc::new(Mutex::new(Carried::default()));
@@ -135,10 +137,10 @@ fn tap(name: &str) -> Result<Tun, String> {
     devices.pop().ok_or_else(|| format!("no TAP device {name}"))
 }
 
-/// A frame under way: when it arrives, its number, its bytes.
+/// A frame in flight: delivery time, sequence number and bytes.
 type UnderWay = Reverse<(Instant, u64, Vec<u8>)>;
 
-/// Carries frames one way, for ever.
+/// Forwards frames in one direction until cancelled.
 async fn carry(
     from: &Tun,
     to: &Tun,
@@ -180,7 +182,7 @@ async fn carry(
             }
             () = arrival => {
                 if let Some(Reverse((_, _, frame))) = under_way.pop() {
-                    // What the device does not take is lost.
+                    // A frame that the device rejects is lost.
                     let _ = to.send(&frame).await;
                 }
             }

@@ -1,5 +1,5 @@
-//! A network of mining nodes, each in a namespace of its own, through all that happens to machines: they come late, are restarted,
-//! are cut off from each other, stand still. It must be one network after each.
+//! A network of mining nodes, one per network namespace, goes through late joins, restarts,
+//! partitions and frozen processes. It must converge after each.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,12 +14,13 @@ use crate::group::{
 use crate::lan::Lan;
 use crate::support::{Node, eventually};
 
-/// Nodes in the short form; `make real-network` takes more.
+/// Default number of nodes; `make real-network` uses more.
 const NODES: usize = 6;
-/// Cuts in the short form.
+/// Default number of partitions.
 const ROUNDS: usize = 1;
 
-/// Times of the short form, and of the long one.
+/// Timing of a run. All values are in seconds, except `late`, the height at which the last node
+/// joins.
 struct Times {
     spacing: u32,
     late: u64,
@@ -34,7 +35,8 @@ const SHORT: Times = Times {
     freeze: 12,
 };
 
-/// Some of the cuts and the freeze outlive the links, which are given up 20 to 40 s after the last sign of life.
+/// Timing of long runs. The freeze and some partitions outlast the connections, which time out
+/// after 20 to 40 s of silence.
 const LONG: Times = Times {
     spacing: 5,
     late: 40,
@@ -43,7 +45,7 @@ const LONG: Times = Times {
 };
 
 /// ```text
-/// 0 … n/2 ══ cable ══ n/2+1 … n      each mines; the last one comes late
+/// 0 … n/2 ══ cable ══ n/2+1 … n      every node mines; the last one joins late
 /// ```
 #[test]
 fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
@@ -56,13 +58,14 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
         return;
     };
     let spec = Spec::with_spacing("dev", times.spacing);
-    // All of them together take about one core.
+    // All miners together use about one core.
     let share = format!("{:.3}", 1.0 / count as f64);
-    // At the usual niceness other work on this machine would leave next to nothing of the hashes that difficulty counts on.
+    // At the default niceness, other processes could starve the miners, and difficulty would lag
+    // behind the lost hash rate.
     let flags = ["--threads", "1", "--cpu-share", &share, "--miner-nice", "0"];
     let node = |host| lan.node(host, &spec.path(), &flags);
     let mut nodes: Vec<Node> = (0..count - 1).map(node).collect();
-    // Up to 10 nodes everybody is connected to everybody.
+    // Networks of up to 10 nodes are fully connected.
     let least = u64::try_from(count - 1).expect("small").min(8);
     let tell = |what: String| println!("{count} nodes: {what}");
 
@@ -100,7 +103,7 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
     }
     freeze(&nodes, times.freeze, least, &tell);
 
-    // --- What is left of all that.
+    // --- Final checks.
     let took = agree(60, "one tip at the end", &nodes);
     let height = highest(&nodes);
     tell(format!("one tip at height {height} ({took:.1} s)"));
@@ -112,7 +115,7 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
     end(&mut nodes);
 }
 
-/// One after the other is stopped, every other one by SIGKILL, and started again.
+/// Restarts each node in turn, alternating between graceful shutdown and SIGKILL.
 fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
     let mut slowest: f64 = 0.0;
     for host in 0..nodes.len() {
@@ -136,7 +139,7 @@ fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
     ));
 }
 
-/// Nothing passes between the halves for `lasts` seconds, and nobody is told.
+/// Silently drops all traffic between the two halves for `lasts` seconds.
 ///
 /// ```text
 /// ── a1 … am      the near half
@@ -159,18 +162,18 @@ fn cut(lan: &Lan, nodes: &[Node], lasts: u64, tell: &impl Fn(String)) {
     for (node, tip) in [(near, &far_tip), (far, &near_tip)] {
         assert!(
             node.rpc("getblockheader", &[tip]).is_err(),
-            "a block passed through a cable that is cut"
+            "a block crossed the partition"
         );
     }
     let lasted = start.elapsed().as_secs_f64();
     lan.cable().set(Weather::default());
     let took = agree(120, "one tip after a cut", nodes);
     tell(format!(
-        "cut in halves for {lasted:.0} s; one tip {took:.1} s after the cable was whole"
+        "partitioned for {lasted:.0} s; converged {took:.1} s after the heal"
     ));
 }
 
-/// One of them stands still for `lasts` seconds, with all its connections open.
+/// Suspends one node with SIGSTOP for `lasts` seconds, leaving its connections open.
 fn freeze(nodes: &[Node], lasts: u64, least: u64, tell: &impl Fn(String)) {
     let frozen = &nodes[1];
     let before = nodes[0].height();

@@ -1,4 +1,4 @@
-//! Several nodes of one network, looked at together.
+//! Assertions over all nodes of a test network.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use tempfile::TempDir;
 
 use crate::support::{Node, eventually};
 
-/// A node is of use below this much resident memory, kB.
+/// Limit on a node's resident memory, in kB.
 const MAX_RESIDENT: u64 = 120_000;
 
-/// A built-in network as a spec file, with another time between blocks.
+/// A chain spec file: a built-in chain with a different target spacing.
 pub struct Spec {
     folder: TempDir,
 }
@@ -38,14 +38,14 @@ impl Spec {
         Self { folder }
     }
 
-    /// For `--chain`.
+    /// Returns the file's path, for `--chain`.
     pub fn path(&self) -> String {
         let path: PathBuf = self.folder.path().join("spec.toml");
         path.to_str().expect("a plain path").to_owned()
     }
 }
 
-/// What every node answers, asked at the same time: the next block is never far.
+/// Queries all nodes concurrently, so that a new block is unlikely to arrive between the queries.
 fn ask<T: Send>(nodes: &[Node], question: impl Fn(&Node) -> T + Sync) -> Vec<T> {
     let question = &question;
     scope(|scope| {
@@ -53,12 +53,12 @@ fn ask<T: Send>(nodes: &[Node], question: impl Fn(&Node) -> T + Sync) -> Vec<T> 
         let asked: Vec<_> = asked.collect();
         asked
             .into_iter()
-            .map(|answer| answer.join().expect("the question does not panic"))
+            .map(|answer| answer.join().expect("the query does not panic"))
             .collect()
     })
 }
 
-/// Waits until all have one tip; tells how long that took.
+/// Waits until all nodes have the same tip. Returns the seconds that this took.
 pub fn agree(seconds: u64, what: &str, nodes: &[Node]) -> f64 {
     let start = Instant::now();
     eventually(seconds, what, || {
@@ -68,13 +68,13 @@ pub fn agree(seconds: u64, what: &str, nodes: &[Node]) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
-/// Connections of a node.
+/// Returns a node's connection count.
 pub fn connections(node: &Node) -> u64 {
     let count = node.rpc("getconnectioncount", &[]).ok();
     count.and_then(|count| count.as_u64()).unwrap_or(0)
 }
 
-/// Waits until each has `least` connections.
+/// Waits until every node has at least `least` connections.
 pub fn connected(seconds: u64, what: &str, nodes: &[Node], least: u64) {
     eventually(seconds, what, || {
         let counts = ask(nodes, connections);
@@ -82,12 +82,12 @@ pub fn connected(seconds: u64, what: &str, nodes: &[Node], least: u64) {
     });
 }
 
-/// The greatest height of all.
+/// Returns the greatest height of any node.
 pub fn highest(nodes: &[Node]) -> u64 {
     ask(nodes, Node::height).into_iter().max().expect("nodes")
 }
 
-/// Links, each from both ends: who, with whom, and how many messages came from there.
+/// Messages received per connection, keyed by `(local peer ID, remote peer ID)`.
 type Links = BTreeMap<(String, String), u64>;
 
 fn links(nodes: &[Node]) -> Links {
@@ -108,8 +108,8 @@ fn links(nodes: &[Node]) -> Links {
     ask(nodes, of_one).into_iter().flatten().collect()
 }
 
-/// Every link is known at both ends, and messages come on it both ways: more within `pause` than there were. Answers how many
-/// there are.
+/// Asserts that both ends list every connection, and that each receives messages on it within
+/// `pause`. Returns the number of connections.
 pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
     eventually(60, "links are known at both ends", || {
         let links = links(nodes);
@@ -126,7 +126,7 @@ pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
                 now > received,
                 "nothing came on the link {ends:?} within {pause:?}: {received} messages, then {now}"
             ),
-            // Who has very many lets some go.
+            // In large networks, nodes with many peers evict some.
             None if nodes.len() > 15 => continue,
             None => panic!("the link {ends:?} is gone"),
         }
@@ -136,17 +136,18 @@ pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
     live / 2
 }
 
-/// A payment of one node's coins becomes known to all: payments travel by gossip alone.
+/// Asserts that a transaction reaches all nodes. Transactions are relayed by gossip only, so this
+/// checks that gossip works.
 pub fn assert_payments_arrive(nodes: &[Node]) {
     let address = |node: &Node| node.rpc("getnewaddress", &[]).ok();
     let payee = nodes.iter().rev().find_map(address);
-    let payee = payee.expect("somebody has a wallet");
+    let payee = payee.expect("some node has a wallet");
     let payee = payee.as_str().expect("an address");
     let pay = |node: &Node| node.rpc("sendtoaddress", &[payee, "0.25"]).ok();
     let txid = nodes.iter().find_map(pay);
-    let txid = txid.expect("somebody has coins");
+    let txid = txid.expect("some node has funds");
     let txid = txid.as_str().expect("a txid");
-    eventually(60, "all know the payment", || {
+    eventually(60, "all nodes have the transaction", || {
         let known = ask(nodes, |node| {
             node.rpc("getrawtransaction", &[txid, "1"]).is_ok()
         });
@@ -154,7 +155,8 @@ pub fn assert_payments_arrive(nodes: &[Node]) {
     });
 }
 
-/// Each takes little memory; tells the median and the most, now and so far, in MB.
+/// Asserts that every node's peak memory is below the limit. Returns a summary of the median and
+/// maximum of current and peak memory.
 pub fn assert_memory(nodes: &[Node]) -> String {
     let (mut now, mut most): (Vec<_>, Vec<_>) = nodes.iter().map(Node::resident).unzip();
     now.sort_unstable();
@@ -163,12 +165,12 @@ pub fn assert_memory(nodes: &[Node]) -> String {
         let last = sizes.len() - 1;
         format!("{} to {}", sizes[last / 2] / 1_000, sizes[last] / 1_000)
     };
-    let told = format!("now {} MB, so far {} MB", told(&now), told(&most));
+    let told = format!("current {} MB, peak {} MB", told(&now), told(&most));
     assert!(most.iter().all(|size| *size < MAX_RESIDENT), "{told}");
     told
 }
 
-/// Stops all, and recomputes their coins from their blocks.
+/// Stops all nodes and verifies each UTXO set against its blocks.
 pub fn end(nodes: &mut [Node]) {
     for node in nodes {
         node.stop();
@@ -176,7 +178,7 @@ pub fn end(nodes: &mut [Node]) {
     }
 }
 
-/// The number in a variable, or the usual one.
+/// Reads an integer from an environment variable, defaulting to `usual`.
 pub fn number(variable: &str, usual: usize) -> usize {
     match std::env::var(variable) {
         Ok(text) => text.parse().expect("a number"),

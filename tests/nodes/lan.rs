@@ -1,4 +1,5 @@
-//! A local network of network namespaces: hosts on one switch, or on two with a cable between them. Needs root and `ip`.
+//! A virtual LAN of network namespaces: hosts on one bridge, or on two bridges joined by an
+//! emulated link. Requires root and `ip`.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,12 +8,12 @@ use crate::cable::Cable;
 use crate::skipped::skipped;
 use crate::support::Node;
 
-/// Networks that this process has made.
+/// Number of LANs that this process has created, for unique names.
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
-/// Namespaces joined by bridges in one more namespace. Everything goes when this is dropped.
+/// One namespace per host, joined by bridges in a further namespace. All are deleted on drop.
 pub struct Lan {
-    /// Begins every name, so that networks of several processes and tests stay apart.
+    /// Prefix of all namespace and device names, unique across concurrent tests and processes.
     prefix: String,
     hosts: usize,
     cable: Option<Cable>,
@@ -33,13 +34,13 @@ fn ip(words: &str) -> Result<(), String> {
 }
 
 impl Lan {
-    /// `hosts` namespaces with addresses 10.77.0.1, 10.77.0.2, … that reach one another and nothing else; `None`, after a message
-    /// that says why, where there can be none.
+    /// Creates `hosts` namespaces with addresses 10.77.0.1, 10.77.0.2, … that reach only each
+    /// other. If that is impossible, reports the test as skipped and returns `None`.
     pub fn new(hosts: usize) -> Option<Self> {
         Self::build_or_tell(hosts, false)
     }
 
-    /// The same in two halves: the second half of the hosts is at the other end of a cable.
+    /// Like [`Self::new`], but a [`Cable`] separates the second half of the hosts from the first.
     pub fn in_halves(hosts: usize) -> Option<Self> {
         Self::build_or_tell(hosts, true)
     }
@@ -97,12 +98,12 @@ impl Lan {
         Ok(())
     }
 
-    /// Whether a host is at the other end of the cable.
+    /// Returns whether a host is in the second half.
     pub fn is_far(&self, host: usize) -> bool {
         host >= self.hosts.div_ceil(2)
     }
 
-    /// The cable of a network in halves.
+    /// Returns the link between the two halves.
     pub fn cable(&self) -> &Cable {
         self.cable.as_ref().expect("the network is in halves")
     }
@@ -119,7 +120,7 @@ impl Lan {
         format!("veth{index}")
     }
 
-    /// Takes a host off the network, or joins it again.
+    /// Sets a host's network link up or down.
     pub fn set_link(&self, host: usize, up: bool) {
         let state = if up { "up" } else { "down" };
         ip(&format!(
@@ -130,7 +131,7 @@ impl Lan {
         .expect("the link exists");
     }
 
-    /// A stopped node in a host's namespace.
+    /// Creates a node in a host's namespace, without starting it.
     pub fn node(&self, host: usize, chain: &str, flags: &[&str]) -> Node {
         Node::new(&["ip", "netns", "exec", &self.host(host)], chain, flags)
     }

@@ -1,8 +1,9 @@
-//! Several nodes on loopback, on `regtest`, where blocks are made on demand: every test decides itself who mines what.
+//! Multi-node tests on loopback. They use `regtest`, so each test controls which node mines which
+//! block.
 
 use crate::support::{Node, eventually};
 
-/// Anybody's address on regtest: nothing is ever spent from it.
+/// A regtest address outside the test wallets. Nothing is ever spent from it.
 const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 
 fn node() -> Node {
@@ -33,8 +34,8 @@ fn a_late_joiner_catches_up_and_then_follows() {
 }
 
 /// ```text
-/// 0 ── a1 … a5          made by one while they did not know each other
-///  └── b1 ……… b8        made by the other: more work, so both end here
+/// 0 ── a1 … a5          mined by `one` before the nodes connect
+///  └── b1 ……… b8        mined by `other`: more work, so both converge here
 /// ```
 #[test]
 fn two_partitions_that_meet_agree_on_the_most_work() {
@@ -51,7 +52,7 @@ fn two_partitions_that_meet_agree_on_the_most_work() {
     assert_eq!(
         tips.as_array().expect("a list").len(),
         2,
-        "the lost branch is still known: {tips}"
+        "the stale branch must still be listed: {tips}"
     );
     for node in [&mut one, &mut other] {
         node.stop();
@@ -66,18 +67,18 @@ fn a_restarted_node_comes_back_into_the_gossip() {
     second.up(&["--peer", &first.peer_address()]);
     first.generate(3, SOMEBODY);
     eventually(60, "the second follows", || second.tip() == first.tip());
-    // The same identity comes back before the first has noticed that it was gone.
+    // The node restarts with the same peer ID before its peer notices the disconnect.
     second.kill();
     second.up(&["--peer", &first.peer_address()]);
     eventually(60, "it is connected again", || {
         second.call("getconnectioncount", &[]) != 0
     });
     first.generate(1, SOMEBODY);
-    eventually(60, "it hears of the next block", || {
+    eventually(60, "the restarted node receives the next block", || {
         second.tip() == first.tip()
     });
     second.generate(1, SOMEBODY);
-    eventually(60, "and is heard", || second.tip() == first.tip());
+    eventually(60, "the restarted node's block propagates", || second.tip() == first.tip());
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn a_payment_made_on_one_node_is_mined_by_the_other() {
     eventually(60, "the second follows", || second.tip() == first.tip());
     let txid = first.call("sendtoaddress", &[SOMEBODY, "12.5"]);
     let txid = txid.as_str().expect("a txid");
-    eventually(60, "the other node knows the payment", || {
+    eventually(60, "the other node has the transaction", || {
         second.call("getrawmempool", &[]).to_string().contains(txid)
     });
     second.generate(1, SOMEBODY);
@@ -129,7 +130,7 @@ fn known_peers_are_listed_and_bans_take_a_mask() {
         .split('/')
         .nth(4)
         .and_then(|port| port.parse::<u64>().ok());
-    eventually(60, "the other is in the book", || {
+    eventually(60, "the peer is in the address book", || {
         let known = second.call("getnodeaddresses", &["0"]);
         let mut known = known.as_array().into_iter().flatten();
         known.any(|peer| peer["port"].as_u64() == port && peer["network"] == "ipv4")

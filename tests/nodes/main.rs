@@ -1,4 +1,4 @@
-//! Real nodes, the real binary: several of them on loopback, and in network namespaces of their own.
+//! End-to-end tests with several `quarry` processes, on loopback and in network namespaces.
 
 #[cfg(target_os = "linux")]
 #[path = "../../benches/import/block.rs"]

@@ -1,4 +1,5 @@
-//! Nodes in network namespaces: a network of their own, with no configuration at all. Needs root and `ip`; skipped otherwise.
+//! Zero-configuration discovery between nodes in network namespaces. Requires root and `ip`;
+//! skipped otherwise.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         start.elapsed().as_secs_f64()
     );
 
-    // Agreement: a block that one has is soon the other's too, whoever made it.
+    // Blocks propagate promptly in both directions.
     eventually(60, "they have one tip", || one.tip() == other.tip());
     let mut delays = Vec::new();
     for round in 0..6 {
@@ -59,7 +60,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
             .is_ok_and(|tx| tx["confirmations"].as_u64() >= Some(1))
     });
 
-    // Cut apart, both mine on; joined again, they end on one chain.
+    // Both nodes keep mining while partitioned, and converge after the heal.
     lan.set_link(1, false);
     let cut_at = one.height().max(other.height());
     eventually(180, "each mines alone", || {
@@ -74,8 +75,8 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
     }
 }
 
-/// Whoever copied a data folder to a second machine had two nodes that never met, and neither said why: what finds peers by mDNS
-/// leaves out our own id.
+/// Two nodes with a copied data directory share a peer ID, so mDNS hides them from each other. The
+/// node must log why it finds no peer.
 #[test]
 fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
     let Some(lan) = Lan::new(2) else {
@@ -93,11 +94,11 @@ fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
         log.matches("a node with our own identity answers").count()
     };
     one.up(&[]);
-    // It hears its own announcements.
+    // The node receives its own mDNS announcements, which must not trigger the warning.
     sleep(Duration::from_secs(8));
-    assert_eq!(told(&one), 0, "it is alone");
+    assert_eq!(told(&one), 0, "a lone node must not warn");
     copy.up(&[]);
-    eventually(30, "the copy says it", || told(&copy) > 0);
+    eventually(30, "the copy logs the duplicate peer ID", || told(&copy) > 0);
     sleep(Duration::from_secs(8));
     assert_eq!(told(&copy), 1);
     assert!(told(&one) <= 1);

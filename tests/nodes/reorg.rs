@@ -1,6 +1,6 @@
-//! Deep reorganisations under a whole node (row B21): what mempool and wallet say of them, and what memory they take.
+//! Deep reorgs on a full node (scenario B21): mempool and wallet state, and memory usage.
 //!
-//! That every row of the database is right, is in `chain::tests::reorgs`.
+//! The chain module's unit tests check the database contents after reorgs.
 #![cfg(target_os = "linux")]
 
 use std::collections::BTreeSet;
@@ -15,30 +15,30 @@ use serde_json::{Value, json};
 use crate::block;
 use crate::support::Node;
 
-/// Payments on the branches, each of a coin from below the fork.
+/// Transactions per branch. Each spends a coinbase from below the fork point.
 const PAYMENTS: u64 = 40;
-/// Depths of the row; smaller ones are in the tests of mempool and wallet.
+/// Reorg depths to test. The mempool and wallet unit tests cover shallower ones.
 const DEPTHS: [u64; 2] = [100, 1_088];
-/// Blocks until a coinbase can be spent.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
-/// Anybody's address: nothing is ever spent from it.
+/// An address outside the test wallet. Nothing is ever spent from it.
 const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
-/// By how much a reorganisation may raise the most memory that the node has had, in KiB.
+/// Allowed increase of the node's peak memory during a reorg, in KiB.
 const MOST_MORE_KIB: u64 = 48 << 10;
-/// Depth of a reorganisation of full blocks, and by how much it may raise that memory, whatever the depth. As one batch it takes
-/// twice as much.
+/// Depth of the full-block reorg, and its allowed increase of peak memory, which does not depend on
+/// the depth. Applying the reorg as a single write batch would take twice as much.
 const FULL_BLOCKS: u32 = 60;
 const MOST_MORE_KIB_FULL: u64 = 768 << 10;
-/// Coins that a full block makes: as many as it may have signature operations.
+/// Outputs per full block: the maximum that the sigop limit allows.
 const FULL_OUTPUTS: usize = 20_000;
 
-/// A node with a wallet, asked directly.
+/// An RPC client for a node with a wallet.
 struct Scene {
     client: Client,
     address: String,
 }
 
-/// What depends on the active chain and on what waits.
+/// All observable state that depends on the active chain and the mempool.
 #[derive(Debug, PartialEq)]
 struct State {
     tip: Value,
@@ -58,7 +58,7 @@ impl Scene {
         text(&self.call(method, params))
     }
 
-    /// Mines; the hashes.
+    /// Mines `count` blocks and returns their hashes.
     fn mine(&self, count: u64, address: &str) -> Vec<String> {
         texts(&self.call("generatetoaddress", json!([count, address])))
     }
@@ -75,7 +75,8 @@ impl Scene {
             .collect()
     }
 
-    /// Pays somebody from the coinbase of a block, the rest but a fee to the wallet.
+    /// Spends the coinbase at `height`: one coin to an external address, and the change to the
+    /// wallet.
     fn pay_from(&self, height: u64) -> String {
         let hash = self.call("getblockhash", json!([height]));
         let block = self.call("getblock", json!([hash]));
@@ -92,7 +93,7 @@ impl Scene {
         self.text("sendrawtransaction", json!([signed["hex"]]))
     }
 
-    /// The state; the wallet's part must be what a rescan finds.
+    /// Returns the current state, and asserts that a rescan does not change the wallet's part.
     fn state(&self) -> State {
         let look = || {
             let unspent = self.call("listunspent", json!([0]));
@@ -112,7 +113,7 @@ impl Scene {
         assert_eq!(
             followed,
             look(),
-            "the wallet says something else than a rescan"
+            "the wallet state differs from a rescan"
         );
         let (balances, unspent) = followed;
         let mut coins = self.call("gettxoutsetinfo", json!([]));
@@ -139,8 +140,8 @@ fn texts(list: &Value) -> Vec<String> {
 }
 
 /// ```text
-/// 0 ── … ── fork ── a1 … an           payments of coins from below the fork, and one of a1's own coin
-///             └──── b1 … bn ── b(n+1)  the payments again, all in b1
+/// 0 ── … ── fork ── a1 … an            spends of pre-fork coinbases, and one of a1's coinbase
+///             └──── b1 … bn ── b(n+1)  the pre-fork spends again, all in b1
 /// ```
 #[test]
 fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
@@ -164,7 +165,7 @@ fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
             a.extend(scene.mine(1, &scene.address));
         }
         assert_eq!(payments.len() as u64, PAYMENTS);
-        // It depends on a coin of this branch, and must go with it.
+        // This transaction spends a coinbase of branch a, so the reorg must drop it.
         let of_branch = (depth > MATURITY).then(|| {
             let txid = scene.pay_from(fork + 1);
             a.extend(scene.mine(1, &scene.address));
@@ -194,13 +195,13 @@ fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
         scene.call("reconsiderblock", json!([a[0]]));
         assert_eq!(scene.state(), on_b, "less work changes nothing");
 
-        // One transition each: n + 1 blocks back and n on; then the other way.
+        // Each call is a single reorg: disconnect n + 1 blocks and connect n, then the reverse.
         scene.call("invalidateblock", json!([b[0]]));
         assert_eq!(scene.state(), on_a, "depth {depth}");
         scene.call("reconsiderblock", json!([b[0]]));
         assert_eq!(scene.state(), on_b, "depth {depth}");
         let more = node.resident().1.saturating_sub(before);
-        eprintln!("depth {length}: the most memory rose by {more} KiB from {before} KiB");
+        eprintln!("depth {length}: peak memory rose by {more} KiB from {before} KiB");
         assert!(more < MOST_MORE_KIB, "{more} KiB");
         drop(scene);
         node.stop();
@@ -208,7 +209,7 @@ fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
     }
 }
 
-/// Blocks on the first one, each as full of coins as can be.
+/// Builds a chain on the genesis block whose blocks each create the maximum number of outputs.
 fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
     let spec = ChainSpec::regtest();
     let mut parent = spec.genesis_block().hash();
@@ -260,7 +261,7 @@ fn b21_a_reorganisation_of_full_blocks_takes_bounded_memory() {
     import(std::slice::from_ref(last));
     assert_eq!(node.tip(), last.hash().to_string());
     let more = node.resident().1.saturating_sub(before);
-    eprintln!("{FULL_BLOCKS} full blocks: the most memory rose by {more} KiB from {before} KiB");
+    eprintln!("{FULL_BLOCKS} full blocks: peak memory rose by {more} KiB from {before} KiB");
     assert!(more < MOST_MORE_KIB_FULL, "{more} KiB");
     node.stop();
     node.assert_sound();

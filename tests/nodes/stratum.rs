@@ -1,4 +1,4 @@
-//! External miners on a node whose blocks a second node takes.
+//! End-to-end Stratum tests: external miners find blocks, and a second node accepts them.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::stratum_client::Miner;
 use crate::support::{Node, eventually, wait_for};
 
-/// Anybody's address on regtest, and one on `dev`.
+/// Payout addresses for `regtest` and `dev`.
 const ON_REGTEST: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 const ON_DEV: &str = "1111111111111111111114oLvT2";
 
-/// A node that serves miners, and where.
+/// Starts a node with a Stratum server, and returns the server's address.
 fn serving(chain: &'static str, flags: &[&str]) -> (Node, SocketAddr) {
     let mut node = Node::on_loopback(chain, &["--no-mine", "--stratum-listen", "127.0.0.1:0"]);
     node.up(flags);
@@ -52,7 +52,7 @@ fn a_miner_finds_blocks_that_another_node_takes() {
     eventually(60, "the other node has the blocks", || {
         other.tip() == node.tip()
     });
-    // A worker whose name is no address mines for the node.
+    // A worker whose name is not an address mines to the node's mining address.
     let mut nameless = Miner::start(address, "bitaxe", "x");
     let job = nameless.job.clone().expect("a job");
     let share = nameless.solve_block(&job, 0);
@@ -84,7 +84,7 @@ fn a_miner_finds_blocks_that_another_node_takes() {
     });
 }
 
-/// Every block has another target there, and shares are below 1.
+/// On `dev` the target changes with every block, and the share difficulty is below 1.
 #[test]
 fn blocks_of_a_chain_that_retargets_every_block() {
     let (node, address) = serving("dev", &[]);
@@ -101,7 +101,7 @@ fn blocks_of_a_chain_that_retargets_every_block() {
     eventually(60, "the other node has the blocks", || {
         other.tip() == node.tip()
     });
-    // Somebody else's block is news to the miner, too.
+    // A block from another node also triggers a new job.
     let job = miner.job.clone().expect("a job");
     other.generate(1, ON_DEV);
     assert!(miner.job_after(&job).clean);
@@ -110,7 +110,7 @@ fn blocks_of_a_chain_that_retargets_every_block() {
 
 #[test]
 fn shares_that_are_duplicate_stale_low_or_wrong_are_told_by_their_numbers() {
-    // Without a share's difficulty of its own every share on `dev` would be a block.
+    // Request a low share difficulty. At the default, every share on `dev` would be a block.
     let (node, address) = serving("dev", &[]);
     let mut miner = Miner::start(address, ON_DEV, "d=0.00001");
     let job = miner.job.clone().expect("a job");
@@ -181,7 +181,7 @@ fn hundreds_of_miners_at_once_each_with_headers_of_its_own() {
     assert_eq!(nonces.len(), 300);
     let info = node.call("getstratuminfo", &[]);
     assert_eq!(info["active_workers"], 300);
-    // Each in turn finds a block, and all hear of it.
+    // Three miners each find a block, and all miners receive a new job each time.
     for turn in [0, 150, 299] {
         let job = miners[turn].job.clone().expect("a job");
         let share = miners[turn].solve_block(&job, 0);
@@ -201,11 +201,11 @@ fn hundreds_of_miners_at_once_each_with_headers_of_its_own() {
 fn floods_and_nonsense_are_bounded_and_others_go_on() {
     let (node, address) = serving("regtest", &[]);
     let mut honest = Miner::start(address, ON_REGTEST, "x");
-    // A line without an end.
+    // An unterminated line.
     let mut endless = Miner::connect(address);
     endless.send_raw(&[b'x'; 100_000]);
     assert_eq!(endless.line(), None);
-    // What is no request is told so, until it is too much.
+    // Malformed lines get error responses until the server's limit closes the connection.
     let mut nonsense = Miner::connect(address);
     nonsense.send_raw("GET / HTTP/1.1\n".repeat(64).as_bytes());
     let mut told = 0;
@@ -214,7 +214,8 @@ fn floods_and_nonsense_are_bounded_and_others_go_on() {
         told += 1;
     }
     assert_eq!(told, 64);
-    // A flood of well formed requests that are never read: the server waits with it, not the others.
+    // A client that floods requests without reading responses gets backpressure, and does not block
+    // other clients.
     let mut flood = Miner::connect(address);
     flood.never_wait();
     let pings = "{\"id\":1,\"method\":\"mining.ping\",\"params\":[]}\n".repeat(50_000);
@@ -223,7 +224,7 @@ fn floods_and_nonsense_are_bounded_and_others_go_on() {
     });
     assert!(
         filled.is_some(),
-        "the server reads no faster than it answers"
+        "the server must apply backpressure"
     );
     let job = honest.job.clone().expect("a job");
     let share = honest.solve_block(&job, 0);

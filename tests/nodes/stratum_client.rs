@@ -1,4 +1,5 @@
-//! A small miner that speaks Stratum, written from the protocol's description: it shares no code with the server.
+//! A minimal Stratum miner, written from the protocol description. It shares no code with the
+//! server.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,15 +8,15 @@ use std::time::Duration;
 use bitcoin::hashes::{Hash, sha256d};
 use serde_json::{Value, json};
 
-/// How long an answer or a job may take; a busy machine is slow.
+/// Timeout for a response or a job. Generous, to allow for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A job as it was told.
+/// A job as received in `mining.notify`.
 #[derive(Debug, Clone)]
 pub struct Job {
     pub id: String,
     pub params: Value,
-    /// The difficulty that was told before it.
+    /// The share difficulty in force when the job was received.
     pub difficulty: f64,
     pub clean: bool,
 }
@@ -39,7 +40,7 @@ pub struct Miner {
 }
 
 impl Miner {
-    /// Connects and says nothing.
+    /// Connects without sending anything.
     pub fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the server listens");
         stream
@@ -79,7 +80,7 @@ impl Miner {
         &self.extra_nonce1
     }
 
-    /// From now on sending fails where it would have to wait.
+    /// Makes the socket non-blocking, so that a write fails if the send buffer is full.
     pub fn never_wait(&self) {
         self.stream
             .get_ref()
@@ -87,24 +88,24 @@ impl Miner {
             .expect("a socket");
     }
 
-    /// Sends bytes as they are; the server may have closed the connection.
+    /// Sends raw bytes. Returns false if the write fails, for example on a closed connection.
     pub fn send_raw(&mut self, bytes: &[u8]) -> bool {
         self.stream.get_mut().write_all(bytes).is_ok()
     }
 
-    /// The next line; `None` once the server has closed the connection.
+    /// Reads the next message. Returns `None` once the server has closed the connection.
     pub fn line(&mut self) -> Option<Value> {
         let mut line = String::new();
         match self.stream.read_line(&mut line) {
             Ok(0) => None,
             Ok(_) => Some(serde_json::from_str(&line).expect("a line is JSON")),
-            // The server closed it with our bytes unread.
+            // The server closed the connection while it had unread input.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => None,
             Err(error) => panic!("no line: {error}"),
         }
     }
 
-    /// Takes in what was not asked for; gives back an answer.
+    /// Applies a notification to the miner's state, or returns the message if it is a response.
     fn learn(&mut self, message: Value) -> Option<Value> {
         match message["method"].as_str() {
             Some("mining.set_difficulty") => {
@@ -126,7 +127,7 @@ impl Miner {
         }
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends a request and waits for its response.
     pub fn ask(&mut self, method: &str, params: Value) -> Value {
         self.next_id += 1;
         let id = self.next_id;
@@ -142,7 +143,7 @@ impl Miner {
         }
     }
 
-    /// Waits for a job other than the one it has.
+    /// Waits for a job other than the current one.
     pub fn next_job(&mut self) -> Job {
         let before = self.job.as_ref().map(|job| job.id.clone());
         loop {
@@ -156,7 +157,7 @@ impl Miner {
         }
     }
 
-    /// Waits for a job on another parent than this one's.
+    /// Waits for a job that builds on a different parent block than `old`.
     pub fn job_after(&mut self, old: &Job) -> Job {
         loop {
             match &self.job {
@@ -166,7 +167,7 @@ impl Miner {
         }
     }
 
-    /// The first share that `fits` says is one, of all nonces.
+    /// Scans nonces and returns the first share whose hash satisfies `fits`.
     pub fn search(&self, job: &Job, version_bits: u32, fits: impl Fn([u8; 32]) -> bool) -> Share {
         let field = |index: usize| hex::decode(text(&job.params[index])).expect("hex");
         let number = |index: usize| u32::from_str_radix(&text(&job.params[index]), 16);
@@ -202,13 +203,13 @@ impl Miner {
         panic!("no nonce fits");
     }
 
-    /// A share of the job's difficulty that is no block.
+    /// Finds a share that meets the share target but not the block target.
     pub fn solve(&self, job: &Job) -> Share {
         let (block, share) = (block_target(job), 4_294_901_760.0 / job.difficulty);
         self.search(job, 0, |hash| (block + 1.0..=share).contains(&top(hash)))
     }
 
-    /// A share that is a block.
+    /// Finds a share that meets the block target.
     pub fn solve_block(&self, job: &Job, version_bits: u32) -> Share {
         let target = block_target(job);
         self.search(job, version_bits, |hash| top(hash) < target)
@@ -230,14 +231,14 @@ impl Miner {
     }
 }
 
-/// The highest eight bytes of a block's target; those of the tests have hardly any bits below.
+/// Returns the top 64 bits of the job's block target. The lower bits are negligible in these tests.
 fn block_target(job: &Job) -> f64 {
     let bits = u32::from_str_radix(&text(&job.params[6]), 16).expect("hex");
     let shift = i32::try_from((bits >> 24) * 8).expect("a byte") - 24 - 192;
     f64::from(bits & 0x007f_ffff) * 2_f64.powi(shift)
 }
 
-/// The highest eight bytes of a hash, as a number.
+/// Returns the top 64 bits of a hash.
 fn top(mut hash: [u8; 32]) -> f64 {
     hash.reverse();
     let mut bytes = [0; 8];

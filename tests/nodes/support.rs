@@ -1,4 +1,4 @@
-//! Starting nodes, asking them, waiting for them. Every wait is bounded and says what it waited for.
+//! Helpers to start, query and wait for node processes. Every wait has a timeout and a description.
 
 use std::process::{Child, Command, Output, Stdio};
 use std::thread::sleep;
@@ -10,10 +10,11 @@ use tempfile::TempDir;
 
 use crate::watchdog::{Watchdog, output_of};
 
-/// How long a started node may take until its RPC answers.
+/// Timeout for a node's RPC server to start.
 const START: Duration = Duration::from_secs(60);
 
-/// A data folder, the place (host, namespace) where its commands run, and the node that may be running on it.
+/// A data directory, the command prefix that selects its network namespace, and the node process,
+/// if one is running.
 pub struct Node {
     prefix: Vec<String>,
     chain: String,
@@ -24,7 +25,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A stopped node of a network on loopback with free ports and no discovery, and an empty data folder.
+    /// Creates a stopped node with an empty data directory, ephemeral loopback ports and no mDNS.
     pub fn on_loopback(chain: &str, flags: &[&str]) -> Self {
         let mut all = vec![
             "--no-mdns",
@@ -38,7 +39,7 @@ impl Node {
         Self::new(&[], chain, &all)
     }
 
-    /// A stopped node of a network whose commands run behind `prefix`, with an empty data folder.
+    /// Creates a stopped node with an empty data directory. Its commands run under `prefix`.
     pub fn new(prefix: &[&str], chain: &str, flags: &[&str]) -> Self {
         Self {
             prefix: prefix.iter().map(|&word| word.to_owned()).collect(),
@@ -62,19 +63,19 @@ impl Node {
         };
         command.arg("--datadir").arg(self.dir.path());
         command.args(["--chain", &self.chain]);
-        // Settings of the machine must not reach the tests.
+        // Keep the host's `QUARRY_*` settings out of the test.
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
             command.env_remove(name);
         }
         command
     }
 
-    /// Runs a command of the program on the node's data folder.
+    /// Runs a Quarry command on the node's data directory.
     pub fn run(&self, words: &[&str]) -> Output {
         output_of(self.command().args(words)).expect("the program starts")
     }
 
-    /// The same, which must succeed; its standard output without the line end.
+    /// Like [`Self::run`], but asserts success and returns the trimmed standard output.
     pub fn ok(&self, words: &[&str]) -> String {
         let output = self.run(words);
         assert!(
@@ -89,7 +90,7 @@ impl Node {
             .to_owned()
     }
 
-    /// Runs a node that cannot start to its end.
+    /// Runs `quarry up` to completion, for a node that is expected to fail at startup.
     pub fn run_up(&self, more: &[&str]) -> Output {
         output_of(self.command().arg("up").args(&self.flags).args(more))
             .expect("the program starts")
@@ -117,28 +118,29 @@ impl Node {
         self.child = Some(child);
     }
 
-    /// Starts the node and waits until its RPC answers.
+    /// Starts the node and waits until its RPC server responds.
     pub fn up(&mut self, more: &[&str]) {
         self.spawn(more);
         self.await_ready();
     }
 
-    /// Waits until the RPC of a node that was started answers.
+    /// Waits until a spawned node's RPC server responds.
     pub fn await_ready(&self) {
         let ready = wait_for(START, || self.rpc("getblockcount", &[]).ok());
         assert!(
             ready.is_some(),
-            "the node's RPC does not answer:\n{}",
+            "the node's RPC server did not start:\n{}",
             self.log()
         );
     }
 
-    /// What the node has written.
+    /// Returns the node's output so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.dir.path().join("test.log")).unwrap_or_default()
     }
 
-    /// Takes the identity of another node, as a copy of its data folder has it. Both have run and are stopped.
+    /// Copies another node's identity key, as copying its data directory would. Both nodes must
+    /// have run before and be stopped.
     pub fn copy_identity_of(&self, other: &Self) {
         let key = |node: &Self| node.dir.path().join(&node.chain).join("node.key");
         std::fs::copy(key(other), key(self)).expect("a key to copy");
@@ -152,13 +154,14 @@ impl Node {
         rustix::process::kill_process(id, signal).expect("the node runs");
     }
 
-    /// With a prefix the child has become the node: `ip netns exec` replaces itself.
+    /// Returns the node's PID. It equals the child's even with a prefix, because `ip netns exec`
+    /// execs.
     #[cfg(target_os = "linux")]
     fn process_id(&self) -> u32 {
         self.child.as_ref().expect("the node runs").id()
     }
 
-    /// Resident memory of the running node in KiB, which the system calls kB: now, and at most so far.
+    /// Returns the running node's current and peak resident memory, in KiB.
     #[cfg(target_os = "linux")]
     pub fn resident(&self) -> (u64, u64) {
         let path = format!("/proc/{}/status", self.process_id());
@@ -182,7 +185,7 @@ impl Node {
         self._watchdog = None;
     }
 
-    /// Asks the node to stop, and waits until its process has ended well.
+    /// Stops the node over RPC and asserts that it exits successfully.
     pub fn stop(&mut self) {
         self.ok(&["rpc", "stop"]);
         self.await_end();
@@ -207,14 +210,14 @@ impl Node {
         }
     }
 
-    /// Calls an RPC method; the error is the program's message.
+    /// Calls an RPC method through the CLI. The error is the CLI's output.
     pub fn rpc(&self, method: &str, params: &[&str]) -> Result<Value, String> {
         let output = self.run(&[&["rpc", method], params].concat());
         let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         if !output.status.success() {
             return Err(format!("{text}{}", String::from_utf8_lossy(&output.stderr)));
         }
-        // As with bitcoin-cli, a text comes without quotes, and nothing for null.
+        // Like bitcoin-cli, the CLI prints strings unquoted, and nothing for null.
         Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
     }
 
@@ -224,7 +227,7 @@ impl Node {
             .unwrap_or_else(|error| panic!("{method} failed: {error}\n{}", self.log()))
     }
 
-    /// Asks the running node without a process for each question.
+    /// Returns an in-process RPC client, which avoids spawning a process per call.
     pub fn client(&self) -> Client {
         Client::find(&self.dir.path().join(&self.chain)).expect("the node runs")
     }
@@ -246,7 +249,7 @@ impl Node {
         }
     }
 
-    /// What the running node wrote about itself.
+    /// Returns the contents of the running node's `node.json`.
     pub fn node_file(&self) -> Value {
         let found = std::fs::read_dir(self.dir.path())
             .expect("the data folder")
@@ -256,12 +259,13 @@ impl Node {
         serde_json::from_str(&found).expect("node.json is JSON")
     }
 
-    /// Asks for blocks that pay `address`.
+    /// Mines `count` blocks that pay to `address`.
     pub fn generate(&self, count: u32, address: &str) {
         self.call("generatetoaddress", &[&count.to_string(), address]);
     }
 
-    /// Recomputes the coins from the blocks and compares; the node must not be running.
+    /// Runs `verify-chain`, which recomputes the UTXO set from the blocks. The node must be
+    /// stopped.
     pub fn assert_sound(&self) {
         self.ok(&["verify-chain"]);
     }
@@ -280,7 +284,7 @@ fn text(value: &Value) -> String {
     value.as_str().expect("a text").to_owned()
 }
 
-/// Tries until there is an answer, or `limit` has passed.
+/// Retries `attempt` until it returns a value or `limit` has passed.
 pub fn wait_for<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
     let start = Instant::now();
     loop {
@@ -294,8 +298,8 @@ pub fn wait_for<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> O
     }
 }
 
-/// Waits until `condition` holds; panics with `what` where it does not within `seconds`.
+/// Waits until `condition` holds. Panics with `what` after `seconds`.
 pub fn eventually(seconds: u64, what: &str, mut condition: impl FnMut() -> bool) {
     let met = wait_for(Duration::from_secs(seconds), || condition().then_some(()));
-    assert!(met.is_some(), "not within {seconds} s: {what}");
+    assert!(met.is_some(), "timed out after {seconds} s waiting for: {what}");
 }

@@ -1,5 +1,5 @@
-//! A network whose halves are joined by a bad line: half a second there and back, frames that are lost, come twice, overtake each
-//! other; and connections of which one end is gone. Whatever is asked is answered in the end.
+//! Two halves of a network joined by a poor link: 500 ms round trips, packet loss, duplication,
+//! reordering and half-open connections. Sync and relay must still complete.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use crate::group::{
 use crate::lan::Lan;
 use crate::support::{Node, eventually};
 
-/// There and back takes half a second, 1 % is lost.
+/// 500 ms round-trip time, 1 % loss, 1 % duplication and 2 % reordering.
 const BAD: Weather = Weather {
     cut: false,
     delay: Duration::from_millis(250),
@@ -20,13 +20,13 @@ const BAD: Weather = Weather {
     late: 20,
 };
 
-/// Blocks that the far half has to fetch.
+/// Length of the chain that the far half must download.
 const BLOCKS: u32 = 1_500;
-/// Blocks that are sent across; `make real-network` takes as many in each of its rounds.
+/// Blocks relayed across the link per round; `make real-network` runs several rounds.
 const NEWS: usize = 10;
 
 /// ```text
-/// 0  1 ══ a bad line ══ 2  3
+/// 0  1 ══ lossy link ══ 2  3
 /// ```
 #[test]
 fn p18_a_slow_and_lossy_line_delays_and_stops_nothing() {
@@ -42,7 +42,7 @@ fn p18_a_slow_and_lossy_line_delays_and_stops_nothing() {
     let payee = payee.strip_prefix("New address: ").expect("the address");
     nodes[0].generate(BLOCKS, payee);
 
-    // --- The first node behind the line has only the line.
+    // --- Initial block download. The first far node can sync only over the lossy link.
     let start = Instant::now();
     for host in [2, 3] {
         let mut far = node(host);
@@ -56,7 +56,7 @@ fn p18_a_slow_and_lossy_line_delays_and_stops_nothing() {
     }
     connected(60, "all are connected", &nodes, 3);
 
-    // --- News both ways.
+    // --- Block relay in both directions.
     let mut delays = Vec::new();
     for number in 0..NEWS * number("QUARRY_TEST_ROUNDS", 1) {
         nodes[number * 2 % 4].generate(1, payee);
@@ -83,15 +83,15 @@ fn p18_a_slow_and_lossy_line_delays_and_stops_nothing() {
         "bad line: {} of {} frames were lost",
         carried.lost, carried.frames
     );
-    assert!(carried.lost > 0, "the line was not bad");
+    assert!(carried.lost > 0, "the link dropped no frames");
     let links = assert_links_live(&nodes, Duration::from_secs(15));
-    assert_eq!(links, 6, "everybody is connected to everybody");
+    assert_eq!(links, 6, "the network is fully connected");
     println!("bad line: memory: {}", assert_memory(&nodes));
     end(&mut nodes);
 }
 
-/// A node dies while nothing passes, so nobody hears of it; it comes back as soon as the line is there again. The others hold a
-/// connection to its former life.
+/// Kills a node during a partition and restarts it right after the heal, so that its peers still
+/// hold half-open connections to the old process.
 fn half_open(lan: &Lan, nodes: &mut [Node], payee: &str) {
     lan.cable().set(Weather { cut: true, ..BAD });
     nodes[2].kill();
@@ -106,8 +106,8 @@ fn half_open(lan: &Lan, nodes: &mut [Node], payee: &str) {
         connections(restarted) == 3
     });
     println!(
-        "bad line: killed while it was cut, a node had what it missed {took:.1} s after its start"
+        "bad line: a node killed during a partition synced {took:.1} s after its restart"
     );
     restarted.generate(1, payee);
-    agree(60, "what it says is heard", nodes);
+    agree(60, "the restarted node's block propagates", nodes);
 }

@@ -1,10 +1,11 @@
-//! Parts of tests that cannot run on this machine.
+//! Reports tests, or parts of tests, that cannot run on this machine.
 
 use std::io::{self, Write};
 
-/// Says why a part was not run: past the harness, which shows what a passing test prints with `--nocapture` only.
+/// Prints why something was skipped. Writes to stderr directly, because the test harness hides a
+/// passing test's captured output.
 pub fn skipped(what: &str, why: &str) {
     let line = format!("SKIPPED: {what}: {why}\n");
-    // Where nobody can read it there is nobody to tell.
+    // A failure to write to stderr cannot be reported.
     let _ = io::stderr().write_all(line.as_bytes());
 }

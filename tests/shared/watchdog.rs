@@ -1,4 +1,4 @@
-//! An end for programs that hang: their tests fail, and the tests after them are run.
+//! Kills hung child processes, so that their test fails and the remaining tests still run.
 
 use std::io::{self, Write};
 use std::process::{Child, Command, Output, Stdio};
@@ -6,12 +6,14 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-/// How long a program of a test may run. None needs as long, on a machine that is busy with other work neither.
+/// Time limit for a child process. No test comes close to it, even on a busy machine.
 const HOUR: Duration = Duration::from_secs(3_600);
-/// The same where a number such as `QUARRY_TEST_SOAK_SECONDS` asks for more than the short form of a test.
+/// Time limit if a numeric `QUARRY_TEST_*` variable, such as `QUARRY_TEST_SOAK_SECONDS`, requests a
+/// long run.
 const WEEK: Duration = Duration::from_secs(7 * 24 * 3_600);
 
-/// Kills a program that has run for too long, unless it is dropped before, which is to be once the program has ended.
+/// Kills a child process that exceeds the time limit. Drop the watchdog once the process has
+/// exited.
 pub struct Watchdog {
     _called_off: Sender<()>,
 }
@@ -23,8 +25,8 @@ impl Watchdog {
         let (called_off, listening) = channel::<()>();
         thread::spawn(move || {
             if listening.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
-                let told = format!("process {id} is killed: it has run for {limit:?}\n");
-                // Past the harness, as the test may be one that never ends.
+                let told = format!("killing process {id}: it has run for {limit:?}\n");
+                // Bypass the harness's output capture, because the test may never finish.
                 let _ = io::stderr().write_all(told.as_bytes());
                 let _ = Command::new("kill").args(["-KILL", &id]).status();
             }
@@ -44,7 +46,7 @@ fn limit() -> Duration {
     if asks_for_more { WEEK } else { HOUR }
 }
 
-/// Runs a program, which reads nothing, to its end, and keeps what it says.
+/// Runs a command under a watchdog with no standard input, and captures its output.
 pub fn output_of(command: &mut Command) -> io::Result<Output> {
     let child = command
         .stdin(Stdio::null())

@@ -1,7 +1,8 @@
-//! The blocks of a simulation, and what one host has of them.
+//! The simulation's global block store, and each host's view of the chain.
 //!
-//! Headers are real: they obey the rules of regtest, proof of work included (two hashes each). Bodies are a size. What a host
-//! stores is judged by the product's own rules through `weigh`; the rest of the chain (connecting, scripts, disk) is left out.
+//! Headers are valid under the regtest rules, including proof of work (about two hashes each). A
+//! body is only a size in bytes. Quarry's headers presync validates what a host stores; block
+//! connection, scripts and disk I/O are not simulated.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,23 +11,23 @@ use quarry::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
 use quarry::network::sync::{BlockVerdict, Ends, Facts, HeadersVerdict, PeerStatus};
 use quarry::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
-/// Bodies that sync looks ahead for, as the product does.
+/// Size of the block download window, as in Quarry.
 pub const MISSING_WINDOW: usize = 2_048;
-/// Headers in an answer.
+/// Maximum headers per response.
 const MAX_HEADERS: usize = 2_000;
-/// Blocks whose bodies are smaller are gossiped whole.
+/// Blocks up to this size in bytes are gossiped in full.
 const GOSSIPED_WHOLE: u64 = 64 << 10;
 
-/// A block that somebody made.
+/// A block that some host has mined.
 pub struct Made {
     pub header: BlockHeader,
-    /// The chain that ends in it.
+    /// The header chain that ends at this block.
     pub chain: HeaderChain,
-    /// What its body weighs.
+    /// Size of the block body.
     pub bytes: u64,
 }
 
-/// Every block there is.
+/// Every block in the simulation.
 pub struct Ledger {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
@@ -70,7 +71,7 @@ impl Ledger {
         self.get(hash).bytes <= GOSSIPED_WHOLE
     }
 
-    /// The chain up to a block, as a peer would claim it.
+    /// Returns the status that a peer with this tip would advertise.
     pub fn status(&self, hash: &BlockHash) -> PeerStatus {
         PeerStatus {
             best_hash: *hash,
@@ -79,7 +80,8 @@ impl Ledger {
         }
     }
 
-    /// A new block after `parent`, dated `time` or as early as may be after that.
+    /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
+    /// later.
     pub fn make(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
         let mut chain = self.get(parent).chain.clone();
         let earliest = chain.end().median_time_past + 1;
@@ -109,14 +111,14 @@ impl Ledger {
     }
 }
 
-/// What a host has stored.
+/// The headers and blocks that one host has stored.
 #[derive(Clone)]
 pub struct Chain {
     headers: HashSet<BlockHash>,
     bodies: HashSet<BlockHash>,
-    /// Blocks whose bodies are here down to the first block.
+    /// Blocks whose own and ancestors' bodies are all stored.
     linked: HashSet<BlockHash>,
-    /// Bodies that wait for their parent's.
+    /// Stored bodies whose parent is not yet linked, keyed by parent.
     waiting: HashMap<BlockHash, Vec<BlockHash>>,
     best: BlockHash,
     active: Vec<BlockHash>,
@@ -151,7 +153,7 @@ impl Chain {
         self.headers.len()
     }
 
-    /// Stores a header, at the host's time.
+    /// Validates and stores a header. `now` is the host's clock.
     pub fn take_header(
         &mut self,
         ledger: &Ledger,
@@ -175,7 +177,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Stores a body. Whether the tip is another one then is told by [`Chain::tip`].
+    /// Stores a block body and activates the best chain. Use [`Chain::tip`] to detect a tip change.
     pub fn take_body(&mut self, ledger: &Ledger, hash: &BlockHash, now: u64) -> BlockVerdict {
         match self.take_header(ledger, hash, now) {
             Ok(()) => {}
@@ -213,7 +215,7 @@ impl Chain {
         self.active.extend(path.iter().rev());
     }
 
-    /// The block of the active chain at a height.
+    /// Returns the active chain's block at a height.
     pub fn active_at(&self, height: u32) -> BlockHash {
         self.active[height as usize]
     }
@@ -249,7 +251,7 @@ impl Chain {
         }
     }
 
-    /// The blocks up to `end` whose bodies are not here, lowest first.
+    /// Returns the blocks up to `end` whose bodies are missing, lowest first.
     fn missing(&self, ledger: &Ledger, end: &BlockHash) -> Vec<(u32, BlockHash)> {
         let mut missing = Vec::new();
         let mut at = *end;
@@ -280,7 +282,7 @@ impl Chain {
         }
     }
 
-    /// Headers of the active chain after the first of `locator` that is in it.
+    /// Returns the active chain's headers after the first `locator` hash that is on it.
     pub fn headers_after(&self, ledger: &Ledger, locator: &[BlockHash]) -> Vec<BlockHeader> {
         let place = |hash: &BlockHash| {
             let known = self.has_header(hash).then(|| ledger.height(hash) as usize);

@@ -1,4 +1,5 @@
-//! One host: the product's sync machine and peer scores, and a shell around them as thin as that around the swarm.
+//! A simulated host: Quarry's sync state machine and peer scoring, with a thin driver in place of
+//! the libp2p swarm.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -10,32 +11,33 @@ use quarry::primitives::{BlockHash, Work};
 use crate::chain::{Chain, Ledger};
 use crate::plan::Manner;
 
-/// The unix time at which simulations begin.
+/// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;
 
 pub struct Host {
     pub number: usize,
     pub manner: Manner,
     pub share: u64,
-    /// Seconds that its clock is ahead.
+    /// Offset of the host's clock, in seconds.
     pub clock_error: i64,
     pub up: bool,
-    /// Counts its starts, so that what an earlier life ordered is not done in this one.
+    /// Incremented on every crash and start, so that events scheduled before a crash are discarded.
     pub life: u64,
     started: u64,
     pub chain: Chain,
     pub sync: Sync,
     stamp: u64,
     pub ends: Ends,
-    /// The link of each connected peer.
+    /// The link index of each connected peer.
     pub peers: BTreeMap<PeerKey, usize>,
-    /// Blocks that came or went by gossip, and in which form.
+    /// Blocks sent or received by gossip, and whether in full.
     pub gossiped: HashSet<(BlockHash, bool)>,
     pub facts_due: bool,
     pub catching_up: bool,
     pub scores: Scores,
     pub banned: BTreeSet<usize>,
-    /// Of a host that floods: the ends of the branches that it has made up, and how many it has sent.
+    /// For a flooding host: the tips of its fabricated branches, and how many responses it has
+    /// sent.
     pub made_up: Vec<BlockHash>,
     pub floods: usize,
 }
@@ -69,7 +71,7 @@ impl Host {
         self.manner == Manner::Honest
     }
 
-    /// The process dies, and the disk with it or not.
+    /// Crashes the host. Unless `keeps_disk` is set, its chain is lost too.
     pub fn crash(&mut self, ledger: &Ledger, keeps_disk: bool) {
         self.up = false;
         self.life += 1;
@@ -93,17 +95,18 @@ impl Host {
         self.sync = Sync::new(self.chain.facts(ledger, &Ends::default(), 0));
     }
 
-    /// Milliseconds since its start.
+    /// Returns the host's uptime in milliseconds.
     pub fn own_time(&self, now: u64) -> u64 {
         now - self.started
     }
 
-    /// Its clock, in seconds since 1970.
+    /// Returns the host's wall clock, as Unix time.
     pub fn unix(&self, now: u64) -> u64 {
         (EPOCH + now / 1_000).saturating_add_signed(self.clock_error)
     }
 
-    /// Reads the chain for sync; `end` is a chain that a peer has just shown to have.
+    /// Takes a chain snapshot for the sync state machine. `end` is a tip that a peer has just
+    /// proved to have.
     pub fn facts(&mut self, ledger: &Ledger, end: Option<BlockHash>) -> Facts {
         self.stamp += 1;
         self.ends.had.extend(end);
@@ -114,7 +117,7 @@ impl Host {
         Event::Facts(self.facts(ledger, None))
     }
 
-    /// What it tells of its chain.
+    /// Returns the status that the host advertises, which a malicious host may inflate.
     pub fn claim(&self, ledger: &Ledger) -> PeerStatus {
         let truth = ledger.status(&self.chain.tip());
         match self.manner {
@@ -128,10 +131,10 @@ impl Host {
     }
 }
 
-/// The name by which scores know a host.
+/// Returns the peer ID under which a host is scored.
 pub fn peer_id(host: usize) -> PeerId {
-    // An Ed25519 key in the form that libp2p's names have; that it is no point of the curve does not matter to a name.
+    // The multihash encoding of an Ed25519 public key. A peer ID need not hold a valid curve point.
     let mut bytes = [&[0x00, 0x24, 0x08, 0x01, 0x12, 0x20][..], &[0; 32]].concat();
     bytes[6..14].copy_from_slice(&(host as u64).to_le_bytes());
-    PeerId::from_bytes(&bytes).expect("the form of a name")
+    PeerId::from_bytes(&bytes).expect("the bytes encode a peer ID")
 }

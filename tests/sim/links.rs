@@ -1,14 +1,14 @@
-//! Links between hosts: latency, bandwidth, loss, and whether there is one at all.
+//! Simulated links between hosts: latency, bandwidth, loss and connection state.
 
 use quarry::network::sync::{PeerKey, PeerStatus, RequestId};
 use quarry::primitives::{BlockHash, BlockHeader};
 
-/// What one host says to another.
+/// A simulated P2P message.
 #[derive(Debug, Clone)]
 pub enum Message {
-    /// The greeting, and every poll after it.
+    /// The status handshake, and each later status poll.
     Status { claim: PeerStatus, answer: bool },
-    /// A block by gossip: whole, or its header.
+    /// A gossiped block: in full, or only its header.
     Block { hash: BlockHash, whole: bool },
     AskHeaders {
         request: RequestId,
@@ -25,37 +25,37 @@ pub enum Message {
     Blocks {
         request: RequestId,
         hashes: Vec<BlockHash>,
-        /// The bodies are not those of the headers.
+        /// The bodies do not match their headers.
         mutated: bool,
     },
 }
 
-/// Two hosts that connect whenever they can.
+/// A link between two hosts, which reconnect whenever possible.
 pub struct Link {
     pub ends: [usize; 2],
-    /// One way, in milliseconds.
+    /// One-way latency in milliseconds.
     pub latency: u64,
-    /// Bytes a millisecond, each way.
+    /// Bandwidth per direction, in bytes per millisecond.
     pub rate: u64,
-    /// Of a thousand messages, so many have to be sent again.
+    /// Messages that need retransmission, per thousand.
     pub loss: u64,
-    /// The connection: its number, and the name that each end has for the other.
+    /// The current connection, if any.
     pub session: Option<Session>,
-    /// Until when each direction is busy with what was sent before.
+    /// Per direction, the time at which all queued messages have been sent.
     pub busy_until: [u64; 2],
-    /// The next dial is under way.
+    /// Set while a dial is scheduled.
     pub dialling: bool,
 }
 
 #[derive(Clone, Copy)]
 pub struct Session {
     pub number: u64,
-    /// What each end calls the other.
+    /// The key under which each end knows the other.
     pub keys: [PeerKey; 2],
 }
 
 impl Link {
-    /// 0 or 1: which end `host` is.
+    /// Returns which end of the link `host` is: 0 or 1.
     pub fn end(&self, host: usize) -> usize {
         usize::from(self.ends[1] == host)
     }

@@ -1,9 +1,15 @@
-//! Whole networks in virtual time: the product's sync machine, peer scores and header weighing on 5 to 200 hosts, over links with
-//! latency, loss and bandwidth, with partitions, crashes, wrong clocks and hostile hosts.
+//! Deterministic network simulation in virtual time. Runs Quarry's sync state machine, peer scoring
+//! and headers presync on 5 to 200 hosts, with latency, loss, limited bandwidth, partitions,
+//! crashes, clock skew and malicious hosts.
 //!
-//! A seed says everything. Laws, for each: connected and quiet for a while, all honest hosts have one tip; no honest host bans an
-//! honest one; nothing grows beyond its limit; the same seed leaves the same trace. `make sim SEEDS=…` runs more of them, and
-//! docs/simulation.md tells what is in them.
+//! The seed determines the whole run. Every seed must satisfy these invariants:
+//!
+//! - Once the network is connected and quiet, all honest hosts converge on one tip.
+//! - No honest host is banned.
+//! - No buffer exceeds its limit.
+//! - The same seed produces the same trace.
+//!
+//! `make sim SEEDS=…` runs more seeds; see `docs/dev/testing.md`.
 
 mod chain;
 mod host;
@@ -20,22 +26,22 @@ use std::time::Instant;
 use plan::{LAST_BLOCKS, SECOND};
 use world::{Report, World};
 
-/// How many seeds are run, and from which on; a number each.
+/// Environment variable and default for the number of seeds, and for the first seed.
 const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 32);
 const FIRST: (&str, u64) = ("QUARRY_SIM_FIRST", 1);
-/// How often a long run tells what it has seen, in seeds: it may be ended early.
+/// Interval of progress reports, in seeds, so that an interrupted run still shows results.
 const TOLD_EVERY: usize = 500;
 
 fn setting((name, default): (&str, u64)) -> u64 {
     match std::env::var(name) {
         Ok(text) => text
             .parse()
-            .unwrap_or_else(|_| panic!("{name} is no number: {text}")),
+            .unwrap_or_else(|_| panic!("{name} is not a number: {text}")),
         Err(_) => default,
     }
 }
 
-/// Runs a network to its end and checks what must hold there; the rest is checked on the way.
+/// Runs one simulation and checks convergence. The other invariants are checked during the run.
 fn run(seed: u64, hosts: Option<usize>) -> World {
     let mut world = World::new(seed, hosts);
     world.run();
@@ -44,7 +50,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     let agree = tips.iter().all(|tip| *tip == tips[0]);
     assert!(
         agree,
-        "no one tip at the end, heights {heights:?}\n{}",
+        "honest hosts did not converge, heights {heights:?}\n{}",
         world.describe()
     );
     for host in &world.hosts {
@@ -54,7 +60,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     world
 }
 
-/// P17: whatever went wrong, in the end there is one tip.
+/// P17: after any combination of failures, the network converges on one tip.
 #[test]
 fn p17_networks_agree_whatever_the_seed() {
     let (first, count) = (setting(FIRST), setting(SEEDS));
@@ -75,7 +81,7 @@ fn p17_networks_agree_whatever_the_seed() {
                     match result {
                         Ok(outcome) => results.outcomes.push(outcome),
                         Err(_) => {
-                            eprintln!("seed {seed} broke a law");
+                            eprintln!("seed {seed} violated an invariant");
                             results.failed.push(seed);
                         }
                     }
@@ -89,21 +95,21 @@ fn p17_networks_agree_whatever_the_seed() {
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     results.tell(started);
     let failed = results.failed;
-    assert!(failed.is_empty(), "seeds that broke a law: {failed:?}");
+    assert!(failed.is_empty(), "seeds that violated an invariant: {failed:?}");
 }
 
-/// What became of the seeds so far.
+/// Results of the seeds run so far.
 #[derive(Default)]
 struct Results {
     outcomes: Vec<Outcome>,
-    /// Seeds that broke a law.
+    /// Seeds that violated an invariant.
     failed: Vec<u64>,
 }
 
-/// What is told of a run.
+/// Summary of one successful run.
 struct Outcome {
     hosts: usize,
-    /// Seconds from the last regular block until there was one tip.
+    /// Seconds from the end of regular mining until convergence.
     agreed_after: Option<u64>,
     report: Report,
 }
@@ -132,7 +138,7 @@ impl Results {
         }
         let seconds = started.elapsed().as_secs_f64();
         println!(
-            "{} networks, {hosts} hosts, in {seconds:.1} s, {} broke a law {:?}: {all:?}",
+            "{} networks, {hosts} hosts, in {seconds:.1} s, {} failed {:?}: {all:?}",
             self.count(),
             self.failed.len(),
             self.failed,
@@ -144,7 +150,7 @@ impl Results {
         after.sort_unstable();
         let at = |percent: usize| after.get(after.len().saturating_sub(1) * percent / 100);
         println!(
-            "seconds from the last regular block to one tip: half {:?}, 95 % {:?}, all {:?}",
+            "seconds from the last regular block to convergence: median {:?}, p95 {:?}, max {:?}",
             at(50),
             at(95),
             at(100)
@@ -152,8 +158,8 @@ impl Results {
     }
 }
 
-/// Seeds that broke a law once: hosts waited for blocks that their miner withheld, or that never were, while their neighbours had a
-/// chain that comes.
+/// Regression seeds: hosts must not keep waiting for withheld or nonexistent blocks while their
+/// peers offer a chain that can be downloaded.
 #[test]
 fn p17_seeds_that_broke_a_law_agree() {
     for seed in [72, 284, 762, 1239] {
@@ -176,7 +182,7 @@ fn the_same_seed_leaves_the_same_trace() {
     }
 }
 
-/// Seeds bring about what they are for; a simulation in which nothing goes wrong shows nothing.
+/// Checks that the seeds actually exercise reorgs, headers presync and bans.
 #[test]
 fn seeds_bring_about_what_can_go_wrong() {
     let mut all = Report::default();

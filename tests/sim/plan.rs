@@ -1,20 +1,21 @@
-//! What a seed stands for: hosts, links, and what goes wrong when.
+//! Derives a scenario from a seed: hosts, links and a schedule of failures.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-/// Milliseconds of a second.
+/// One second, in the simulation's unit of milliseconds.
 pub const SECOND: u64 = 1_000;
-/// Nothing new goes wrong after this, and nothing stays wrong.
+/// Time by which all scheduled failures have ended.
 pub const CALM: u64 = 300 * SECOND;
-/// Blocks are found up to this time.
+/// Time at which regular mining stops.
 pub const LAST_BLOCKS: u64 = 320 * SECOND;
-/// One more block decides between tips of equal work.
+/// Time of one final block, which breaks ties between tips of equal work.
 pub const DECIDER: u64 = 480 * SECOND;
-/// By then there is one tip. Peers that were silent are given up for a minute, and again for two; that much is allowed.
+/// Deadline for convergence. It allows for an unresponsive peer to be backed off for one minute and
+/// then for two.
 pub const END: u64 = 720 * SECOND;
 
-/// A source of chance, the same on every machine.
+/// A seeded random number generator that gives the same sequence on every machine.
 #[derive(Clone)]
 pub struct Chance(ChaCha8Rng);
 
@@ -27,7 +28,7 @@ impl Chance {
         self.0.next_u64()
     }
 
-    /// From 0 to `end` − 1.
+    /// Returns a number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
@@ -40,69 +41,68 @@ impl Chance {
         self.below(n) == 0
     }
 
-    /// Time until the next of events that come `mean` apart on average.
+    /// Returns an exponentially distributed delay with the given mean.
     pub fn wait(&mut self, mean: u64) -> u64 {
         let unit = (self.next() >> 11) as f64 / (1_u64 << 53) as f64;
-        // A chain of blocks differs by milliseconds at most where the logarithm's last bit does: rounded, it is the same
-        // everywhere.
+        // `libm` and rounding to milliseconds keep the result identical on every platform.
         (-libm::log(1.0 - unit) * mean as f64).round() as u64
     }
 }
 
-/// How a host behaves.
+/// The behaviour of a host: honest, or one kind of attack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
     Honest,
-    /// Greets, and answers nothing else.
+    /// Exchanges status messages but responds to nothing else.
     Silent,
-    /// Announces blocks by header and sends no body.
+    /// Announces headers but never serves block bodies.
     Withholds,
-    /// Sends bodies that are not those of their headers.
+    /// Serves bodies that do not match their headers.
     Mutates,
-    /// Claims twice the work that it has.
+    /// Advertises twice the work that it has.
     Boasts,
-    /// Claims much, and answers with headers that it has just made up.
+    /// Advertises inflated work and responds with fabricated low-work headers.
     Floods,
 }
 
-/// What goes wrong, or right again.
+/// A scheduled failure or recovery.
 #[derive(Debug, Clone)]
 pub enum Fault {
-    /// Only hosts of the same side reach each other.
+    /// Partitions the network. The flags give each host's side.
     Split(Vec<bool>),
     Heal,
-    /// The process is gone; with its disk or without.
+    /// Crashes a host, which may also lose its stored chain.
     Crash {
         host: usize,
         keeps_disk: bool,
     },
     Start(usize),
-    /// A host's clock is wrong by so many seconds.
+    /// Offsets a host's clock by `error` seconds.
     Clock {
         host: usize,
         error: i64,
     },
 }
 
-/// One simulated network.
+/// The scenario of one simulation.
 pub struct Plan {
     pub manners: Vec<Manner>,
-    /// Hash shares, not normed.
+    /// Relative hash rate of each host.
     pub shares: Vec<u64>,
-    /// Pairs of hosts with a link: latency, rate, loss.
+    /// Links as `(hosts, latency, bandwidth, loss)`.
     pub links: Vec<([usize; 2], u64, u64, u64)>,
-    /// By time.
+    /// Scheduled failures, sorted by time.
     pub faults: Vec<(u64, Fault)>,
-    /// Blocks that all but the late hosts have from the start.
+    /// Length of the initial chain, which all hosts except late joiners start with.
     pub history: u64,
-    /// These are large: a few fill an answer, and take seconds on most lines.
+    /// Whether the initial blocks are large: a few fill a response and take seconds on most links.
     pub is_heavy: bool,
-    /// Mean time between blocks.
+    /// Mean block interval, in milliseconds.
     pub spacing: u64,
 }
 
 impl Plan {
-    /// The network of a seed; `hosts` of it, or as many as the seed says.
+    /// Generates a scenario with `hosts` hosts, or with a random number of them.
     pub fn new(chance: &mut Chance, hosts: Option<usize>) -> Self {
         let count = hosts.unwrap_or_else(|| match chance.below(20) {
             0 => chance.between(21, 40) as usize,
@@ -135,7 +135,7 @@ impl Plan {
             spacing: chance.between(2, 12) * SECOND,
         };
         plan.add_faults(chance);
-        // More of them would take longer by the slowest lines than there is time.
+        // A longer chain of large blocks could not sync over the slowest links before the deadline.
         plan.is_heavy = plan.history < 20 && chance.clone().one_in(2);
         plan
     }
@@ -160,19 +160,21 @@ impl Plan {
             }
             if chance.one_in(8) {
                 let from = chance.between(1, CALM - 60 * SECOND);
-                // Blocks that are dated further ahead than the drift are rightly refused for hours.
+                // Limit the positive offset: blocks beyond the future drift limit would be rejected
+                // for hours, correctly.
                 let error = chance.between(0, 17_000) as i64 - 10_000;
                 self.faults.push((from, Fault::Clock { host, error }));
                 let until = chance.between(from, CALM);
                 self.faults.push((until, Fault::Clock { host, error: 0 }));
             }
         }
-        // Later ones of the same moment stay behind earlier ones.
+        // The sort is stable, so simultaneous events keep their order.
         self.faults.sort_by_key(|(time, _)| *time);
     }
 }
 
-/// A ring of the honest hosts, chords between any, so that honest ones reach each other over honest ones.
+/// Generates the topology: a ring of the honest hosts, which keeps them connected without relying
+/// on attackers, plus random links between any hosts.
 fn links(chance: &mut Chance, manners: &[Manner]) -> Vec<([usize; 2], u64, u64, u64)> {
     let honest: Vec<usize> = (0..manners.len())
         .filter(|host| manners[*host] == Manner::Honest)

@@ -1,4 +1,4 @@
-//! What hosts do: carry out what sync decides, answer peers, relay blocks, find blocks.
+//! Host behaviour: executing sync actions, serving peers, relaying blocks and mining.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::links::Message;
 use crate::plan::{Manner, SECOND};
 use crate::world::{Happening, World};
 
-/// What a helper takes, in milliseconds.
+/// Duration of a background validation task, in milliseconds.
 const HELPER: u64 = 5;
-/// Miners of a host that is more blocks behind than this pause.
+/// A host stops mining while it is more than this many blocks behind.
 const MINES_BEHIND: u32 = 6;
-/// The salt of all weighings.
+/// The salt of every headers presync.
 const SALT: [u8; 32] = [42; 32];
 
-/// What helpers of a host are at.
+/// A background validation task.
 pub enum Work {
     Headers {
         peer: PeerKey,
@@ -32,7 +32,7 @@ pub enum Work {
         weighing: Option<Box<Weighing>>,
     },
     Blocks(Vec<Arc<Block>>),
-    /// A gossiped block that was relayed.
+    /// A gossiped block that has been relayed and awaits validation.
     Gossip {
         peer: PeerKey,
         hash: BlockHash,
@@ -41,7 +41,7 @@ pub enum Work {
 }
 
 impl World {
-    /// Gives sync an event and does what it wants.
+    /// Feeds an event to the host's sync state machine and executes the resulting actions.
     pub fn sync_event(&mut self, host: usize, event: Event) {
         let time = self.hosts[host].own_time(self.now);
         let actions = self.hosts[host].sync.handle(time, event);
@@ -157,7 +157,7 @@ impl World {
         }
     }
 
-    /// Law: no honest peer is banned.
+    /// Penalizes a peer, and checks the invariant that no honest peer is banned.
     fn punish(&mut self, host: usize, peer: PeerKey, fault: SyncFault) {
         let Some(link) = self.hosts[host].peers.get(&peer).copied() else {
             return;
@@ -180,7 +180,7 @@ impl World {
         }
     }
 
-    /// Law: nothing grows without bound.
+    /// Checks the invariant that the sync state stays within its bounds.
     fn check_sizes(&mut self, host: usize) {
         let sizes = self.hosts[host].sync.sizes();
         let peers = self.hosts[host].peers.len();
@@ -201,7 +201,7 @@ impl World {
         report.most_weighing = report.most_weighing.max(sizes.weighing_bytes);
     }
 
-    /// A helper is done.
+    /// Completes a background validation task.
     pub fn do_work(&mut self, host: usize, work: Work) {
         match work {
             Work::Headers {
@@ -246,7 +246,7 @@ impl World {
             Err(WeighingError::OtherChain | WeighingError::TooLong) => {
                 verdict = HeadersVerdict::OtherChain;
             }
-            // All headers of a simulation obey the rules but for the time.
+            // Simulated headers can violate only the future timestamp rule.
             Err(WeighingError::Rule(_)) => verdict = HeadersVerdict::Future,
         }
         let event = Event::HeadersJudged {
@@ -312,7 +312,8 @@ impl World {
         self.after_blocks(host, before);
     }
 
-    /// The tip may have changed: sync hears of it, and so do peers that have not told us.
+    /// If the tip changed, updates the sync state machine and announces the tip unless it was
+    /// already gossiped.
     fn after_blocks(&mut self, host: usize, before: BlockHash) {
         let tip = self.hosts[host].chain.tip();
         if tip == before {
@@ -344,7 +345,7 @@ impl World {
         }
     }
 
-    /// Gossips a block to all peers but the one it came from.
+    /// Gossips a block to all peers, skipping the link `except`.
     fn announce(&mut self, host: usize, hash: BlockHash, except: Option<usize>) {
         let manner = self.hosts[host].manner;
         if manner == Manner::Silent {
@@ -358,7 +359,7 @@ impl World {
         }
     }
 
-    /// Tells all peers the own status, and asks for theirs.
+    /// Sends the host's status to all peers, which respond with theirs.
     pub fn tell_all(&mut self, host: usize) {
         let claim = self.hosts[host].claim(&self.ledger);
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
@@ -368,7 +369,7 @@ impl World {
         }
     }
 
-    /// The host finds a block, unless it is down or knows itself to be behind. Returns whether it did.
+    /// Mines a block, unless the host is down or knows that it is behind. Returns whether it mined.
     pub fn mine(&mut self, host: usize) -> bool {
         let miner = &self.hosts[host];
         if !miner.up || miner.sync.blocks_behind() > MINES_BEHIND {
@@ -388,7 +389,7 @@ impl World {
         true
     }
 
-    /// A message has come.
+    /// Handles a message from a peer.
     pub fn receive(&mut self, host: usize, peer: PeerKey, link: usize, message: Message) {
         match message {
             Message::Status { claim, answer } => {
@@ -458,7 +459,7 @@ impl World {
         }
     }
 
-    /// One of five branches on the first block that a host has made up.
+    /// Returns the headers of one of five fabricated branches that fork at genesis.
     fn made_up_headers(&mut self, host: usize) -> Vec<BlockHeader> {
         if self.hosts[host].made_up.len() < 5 {
             let mut end = self.ledger.genesis;
@@ -481,7 +482,7 @@ impl World {
         headers
     }
 
-    /// A gossiped block: relayed once its header is right, then taken.
+    /// Handles a gossiped block: relays it once its header is valid, then validates it.
     fn hear_block(
         &mut self,
         host: usize,
@@ -538,7 +539,7 @@ impl World {
     }
 }
 
-/// What makes a body another one.
+/// Returns a placeholder transaction that marks a block body as mutated.
 fn nothing() -> Transaction {
     Transaction {
         version: 1,

@@ -1,4 +1,4 @@
-//! The clock, the queue of what is to happen, and the links: everything outside the hosts.
+//! The simulation's virtual clock, event queue and links.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use crate::links::{Link, Message, Session};
 use crate::plan::{CALM, Chance, DECIDER, END, Fault, LAST_BLOCKS, Plan, SECOND};
 use crate::work::Work;
 
-/// How often a host looks at the clock.
+/// Interval of a host's timer tick, in milliseconds.
 const TICK: u64 = 500;
-/// How often it polls its peers.
+/// Interval of a host's status polls.
 const POLL: u64 = 10 * SECOND;
 
-/// Something that happens at its time.
+/// A scheduled simulation event.
 pub enum Happening {
     Deliver {
         link: usize,
@@ -29,7 +29,7 @@ pub enum Happening {
         host: usize,
         key: PeerKey,
     },
-    /// A link that is cut is noticed, if it is cut still.
+    /// A connection times out, if its link is still down.
     Noticed {
         link: usize,
         session: u64,
@@ -37,7 +37,7 @@ pub enum Happening {
     Tick(usize, u64),
     Poll(usize, u64),
     Facts(usize, u64),
-    /// A helper of a host is done.
+    /// A host's background validation task completes.
     Done(usize, u64, Work),
     TimeOut {
         host: usize,
@@ -49,7 +49,7 @@ pub enum Happening {
     Plan(Fault),
 }
 
-/// A network that runs.
+/// The state of a running simulation.
 pub struct World {
     pub now: u64,
     pub ledger: Ledger,
@@ -62,12 +62,12 @@ pub struct World {
     spacing: u64,
     next_name: u64,
     pub trace: u64,
-    /// When all honest hosts had one tip, after the last blocks.
+    /// Time since which all honest hosts have had the same tip, after the failures ended.
     pub agreed_at: Option<u64>,
     pub report: Report,
 }
 
-/// What a run has seen.
+/// Statistics of a run.
 #[derive(Debug, Default, Clone)]
 pub struct Report {
     pub messages: u64,
@@ -82,7 +82,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Sums and extremes of both.
+    /// Merges another report: adds the counters and keeps the maximums.
     pub fn add(&mut self, other: &Self) {
         self.messages += other.messages;
         self.blocks += other.blocks;
@@ -114,7 +114,7 @@ impl World {
         let hosts: Vec<_> = (plan.manners.iter().zip(&plan.shares))
             .enumerate()
             .map(|(number, (manner, share))| {
-                // Some join with nothing.
+                // Some hosts start with only the genesis block.
                 let is_late = number > 0 && chance.one_in(5);
                 let chain = if is_late {
                     Chain::new(ledger.genesis)
@@ -166,7 +166,7 @@ impl World {
         world
     }
 
-    /// Runs to the end.
+    /// Processes events until the deadline.
     pub fn run(&mut self) {
         while let Some(((time, _), happening)) = self.queue.pop_first() {
             if time > END {
@@ -187,7 +187,7 @@ impl World {
         self.at(self.now + delay, happening);
     }
 
-    /// Adds to the trace: two runs with one trace did the same (FNV-1a).
+    /// Mixes values into the FNV-1a trace hash, which shows whether two runs behaved identically.
     pub fn note(&mut self, what: &[u64]) {
         for number in what {
             self.trace = (self.trace ^ number).wrapping_mul(0x0100_0000_01b3);
@@ -261,7 +261,7 @@ impl World {
         }
     }
 
-    /// Starts a host's clocks.
+    /// Starts a host's tick and poll timers.
     fn wind_up(&mut self, host: usize) {
         let life = self.hosts[host].life;
         let (tick, poll) = (self.chance.below(TICK), self.chance.below(POLL));
@@ -302,7 +302,7 @@ impl World {
         self.links[link].session.map(|session| session.number)
     }
 
-    /// Whether nothing gets through.
+    /// Returns whether a partition or a crashed host blocks the link.
     fn is_cut(&self, link: usize) -> bool {
         let [a, b] = self.links[link].ends;
         let is_split = self
@@ -348,7 +348,7 @@ impl World {
         }
     }
 
-    /// Ends a connection; both ends hear of it, and dial again.
+    /// Closes a connection, notifies both ends and schedules a redial.
     pub fn disconnect(&mut self, link: usize) {
         let Some(session) = self.links[link].session.take() else {
             return;
@@ -361,7 +361,8 @@ impl World {
         self.dial_soon(link);
     }
 
-    /// Sends over a link, in order; what is lost is sent again, ever later, until the connection breaks.
+    /// Sends a message in order, like TCP. A lost message is retransmitted with exponential
+    /// backoff, and too many losses break the connection.
     pub fn send(&mut self, from: usize, at: usize, message: Message) {
         let link = &mut self.links[at];
         let Some(session) = link.session else { return };
@@ -425,13 +426,13 @@ impl World {
         }
     }
 
-    /// The tips of the honest hosts.
+    /// Returns the tips of the honest hosts.
     pub fn tips(&self) -> Vec<BlockHash> {
         let honest = self.hosts.iter().filter(|host| host.is_honest());
         honest.map(|host| host.chain.tip()).collect()
     }
 
-    /// Each host in a line, each of its links in another: what to look at when a law is broken.
+    /// Describes every host and its links, for debugging a failed invariant.
     pub fn describe(&self) -> String {
         let mut lines = Vec::new();
         for host in &self.hosts {
@@ -460,7 +461,7 @@ impl World {
         lines.join("\n")
     }
 
-    /// Notes when there is one tip.
+    /// Records the time at which the honest hosts converge.
     pub fn look_for_agreement(&mut self) {
         if self.now >= CALM {
             let tips = self.tips();

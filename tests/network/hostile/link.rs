@@ -1,4 +1,4 @@
-//! From a TCP connection to streams with a protocol, step by step.
+//! Manual libp2p connection setup: TCP, multistream-select, Noise and Yamux.
 
 use std::{io, net::SocketAddr};
 
@@ -13,7 +13,7 @@ pub type Secure = noise::Output<TcpStream>;
 
 const MULTISTREAM: &str = "/multistream/1.0.0";
 
-/// Connects and goes through the Noise handshake.
+/// Connects and performs the Noise handshake.
 pub async fn secure(address: SocketAddr, key: &Keypair) -> io::Result<Secure> {
     let socket = tokio::net::TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
@@ -27,15 +27,15 @@ pub async fn secure(address: SocketAddr, key: &Keypair) -> io::Result<Secure> {
     Ok(secure)
 }
 
-/// Yamux on top, once it is chosen.
+/// Starts Yamux on a connection that has already negotiated it.
 pub async fn multiplex(io: Secure) -> yamux::Muxer<Secure> {
     yamux::Config::default()
         .upgrade_outbound(io, "/yamux/1.0.0")
         .await
-        .expect("there is nothing to agree on")
+        .expect("the Yamux upgrade is infallible")
 }
 
-/// Proposes one protocol, as the dialling side of multistream-select.
+/// Negotiates one protocol as the multistream-select dialer.
 pub async fn choose(io: &mut (impl AsyncRead + AsyncWrite + Unpin), name: &str) -> io::Result<()> {
     let proposal = [line(MULTISTREAM), line(name)].concat();
     io.write_all(&proposal).await?;
@@ -43,13 +43,13 @@ pub async fn choose(io: &mut (impl AsyncRead + AsyncWrite + Unpin), name: &str) 
     for expected in [MULTISTREAM, name] {
         let answer = read_line(io).await?;
         if answer != expected {
-            return Err(io::Error::other(format!("'{answer}' for '{expected}'")));
+            return Err(io::Error::other(format!("expected '{expected}', got '{answer}'")));
         }
     }
     Ok(())
 }
 
-/// Takes the first protocol that is proposed.
+/// Accepts the first proposed protocol as the multistream-select listener.
 pub async fn accept(io: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<String> {
     read_line(io).await?;
     let name = read_line(io).await?;
@@ -61,7 +61,7 @@ pub async fn accept(io: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Resul
 
 fn line(text: &str) -> Vec<u8> {
     let length = u8::try_from(text.len() + 1).expect("our lines are short");
-    assert!(length < 128, "a longer length takes two bytes");
+    assert!(length < 128, "longer lines need a two-byte varint");
     [&[length], text.as_bytes(), b"\n"].concat()
 }
 
@@ -74,7 +74,7 @@ pub async fn read_line(io: &mut (impl AsyncRead + Unpin)) -> io::Result<String> 
     Ok(text.trim_end().to_owned())
 }
 
-/// A request or answer: four bytes of length before it.
+/// Writes a request or response with its four-byte length prefix.
 pub async fn write_frame(io: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
     let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
     io.write_all(&length.to_be_bytes()).await?;

@@ -1,6 +1,7 @@
-//! A peer that speaks the protocols by hand, so that it can break them: streams are its own, frames are bytes.
+//! A mock peer with raw access to streams and frames, so that tests can violate the protocols.
 //!
-//! It answers what a node asks, as its [`Habits`] say, notes what it hears, and sends what a test gives it.
+//! It responds to the node's requests through a [`Responder`], records what it receives, and sends
+//! whatever a test supplies.
 
 mod link;
 mod rpc;
@@ -29,17 +30,17 @@ use crate::node::LIMIT;
 
 pub type Stream = yamux::Stream;
 
-/// What the peer answers to a request; `None` leaves it unanswered.
+/// Maps a request to the mock peer's response. `None` leaves the request unanswered.
 pub type Habits = Arc<dyn Fn(&Request) -> Option<Response> + Send + Sync>;
 
-/// What the node said.
+/// The requests and gossipsub RPCs received from the node.
 #[derive(Debug, Default)]
 pub struct Heard {
     pub requests: Vec<Request>,
     pub gossip: Vec<Rpc>,
 }
 
-/// One connection to a node.
+/// A mock peer with one connection to a node.
 pub struct Hostile {
     pub id: PeerId,
     opener: mpsc::Sender<oneshot::Sender<Stream>>,
@@ -48,7 +49,7 @@ pub struct Hostile {
     gossip: Option<Stream>,
 }
 
-/// Tells a status of `chain`, serves its headers and blocks, and no parts of blocks.
+/// Returns a responder that serves the status, headers and blocks of `chain`, and nothing else.
 pub fn honest(chain: &ChainReader) -> Habits {
     let chain = chain.clone();
     Arc::new(move |request| match request {
@@ -66,7 +67,7 @@ pub fn honest(chain: &ChainReader) -> Habits {
     })
 }
 
-/// What a node with this chain says of itself.
+/// Returns the status message that a node with this chain would send.
 pub fn status(chain: &ChainReader) -> Status {
     let tip = chain.tip();
     Status {
@@ -92,7 +93,7 @@ impl Hostile {
         peer
     }
 
-    /// The same, with the streams that the node opens left to the test.
+    /// Like [`Self::connect`], but passes each inbound stream to `on_stream`.
     pub async fn connect_with(
         address: SocketAddr,
         key: &Keypair,
@@ -100,7 +101,7 @@ impl Hostile {
     ) -> Self {
         let mut io = secure(address, key)
             .await
-            .expect("the node takes the connection");
+            .expect("the node accepts the connection");
         choose(&mut io, "/yamux/1.0.0")
             .await
             .expect("the node speaks yamux");
@@ -120,20 +121,20 @@ impl Hostile {
         }
     }
 
-    /// A new stream for which no protocol is chosen yet; `None` once the connection is closed.
+    /// Opens a stream without negotiating a protocol. Returns `None` if the connection is closed.
     pub async fn stream(&self) -> Option<Stream> {
         let (reply, stream) = oneshot::channel();
         self.opener.send(reply).await.ok()?;
         stream.await.ok()
     }
 
-    /// Sends gossip; false once the node does not take it.
+    /// Sends a gossipsub RPC. Returns false if the node does not read it.
     pub async fn gossip(&mut self, rpc: &Rpc) -> bool {
         self.gossip_bytes(&rpc.frame()).await
     }
 
-    /// Sends bytes on the gossip stream. A node that has closed the stream need not say so: what it does not read for seconds it
-    /// does not take, and what comes next goes on a new stream.
+    /// Writes to the gossipsub stream. The node may drop a stream silently, so a write that blocks
+    /// for five seconds counts as failed, and the next write opens a new stream.
     async fn gossip_bytes(&mut self, bytes: &[u8]) -> bool {
         let sent = tokio::time::timeout(Duration::from_secs(5), self.write_gossip(bytes)).await;
         let is_taken = sent.unwrap_or(false);
@@ -159,10 +160,10 @@ impl Hostile {
         stream.write_all(bytes).await.is_ok() && stream.flush().await.is_ok()
     }
 
-    /// Asks as a node does; `None` where the stream ends without an answer.
+    /// Sends a well-formed request. Returns `None` if the stream ends without a response.
     pub async fn ask(&self, network: &str, request: &Request) -> Option<Response> {
         let answer = tokio::time::timeout(LIMIT, self.answer(network, request)).await;
-        answer.expect("the node answers or refuses to")
+        answer.expect("the node responds or closes the stream")
     }
 
     async fn answer(&self, network: &str, request: &Request) -> Option<Response> {
@@ -178,12 +179,12 @@ impl Hostile {
         Response::decode(protocol, &frame).ok()
     }
 
-    /// Looks at what was heard.
+    /// Inspects the messages received so far.
     pub fn heard<T>(&self, look: impl FnOnce(&Heard) -> T) -> T {
         look(&self.heard.lock().expect("nobody panics with it"))
     }
 
-    /// Everything that the node published to us.
+    /// Returns all gossip messages that the node has sent to this peer.
     pub fn published(&self) -> Vec<Message> {
         self.heard(|heard| {
             heard
@@ -203,7 +204,7 @@ impl Hostile {
     pub async fn closed(&mut self, why: &str) {
         let closed = self.closed.wait_for(|closed| *closed);
         let closed = tokio::time::timeout(LIMIT, closed).await;
-        assert!(closed.is_ok(), "the connection stays open: {why}");
+        assert!(closed.is_ok(), "the node did not disconnect: {why}");
     }
 }
 
@@ -211,7 +212,7 @@ pub fn protocol_id(network: &str, protocol: Protocol) -> String {
     format!("/quarry/{network}/{}/1", protocol.name())
 }
 
-/// Polls the connection until it ends: hands over streams that the node opens, opens those that are wanted.
+/// Drives the connection until it closes, accepting inbound streams and opening requested ones.
 async fn drive(
     mut muxer: yamux::Muxer<Secure>,
     mut wanted: mpsc::Receiver<oneshot::Sender<Stream>>,
@@ -255,7 +256,7 @@ async fn drive(
     poll_fn(poll).await;
 }
 
-/// Answers one stream that the node opened.
+/// Serves one inbound stream.
 async fn serve(mut stream: Stream, habits: Habits, heard: Arc<Mutex<Heard>>) {
     let Ok(name) = link::accept(&mut stream).await else {
         return;
@@ -277,15 +278,15 @@ async fn serve(mut stream: Stream, habits: Habits, heard: Arc<Mutex<Heard>>) {
         let Ok(frame) = link::read_frame(&mut stream).await else {
             return;
         };
-        let request = Request::decode(protocol, &frame).expect("nodes send what decodes");
+        let request = Request::decode(protocol, &frame).expect("the node sends well-formed requests");
         note(&|heard| heard.requests.push(request.clone()));
         match habits(&request) {
             Some(response) => {
-                // The node may have gone.
+                // The node may have disconnected.
                 let _ = link::write_frame(&mut stream, &response.encode(protocol)).await;
                 let _ = stream.close().await;
             }
-            // Kept open: the node waits in vain.
+            // Keep the stream open, so that the node's request times out.
             None => tokio::time::sleep(LIMIT).await,
         }
     }

@@ -1,4 +1,4 @@
-//! What gossipsub peers say to each other (its `rpc.proto`), as far as tests need it.
+//! The subset of gossipsub's `rpc.proto` that the tests need.
 
 use std::io;
 
@@ -109,7 +109,7 @@ impl Rpc {
         Self::message(topic, block.encode())
     }
 
-    /// Control data alone.
+    /// Builds an RPC with only control messages.
     pub fn control(control: Control) -> Self {
         Self {
             control: Some(control),
@@ -117,12 +117,12 @@ impl Rpc {
         }
     }
 
-    /// The bytes on the stream: a length before the message.
+    /// Returns the length-prefixed wire encoding.
     pub fn frame(&self) -> Vec<u8> {
         self.encode_length_delimited_to_vec()
     }
 
-    /// Reads the next one.
+    /// Reads one length-prefixed RPC.
     pub async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let (mut length, mut shift) = (0_usize, 0);
         loop {

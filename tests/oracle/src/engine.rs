@@ -1,4 +1,4 @@
-//! The first judge: Quarry's own engine, on a folder of its own.
+//! The implementation under test: Quarry's chain engine, in a temporary data directory.
 
 use quarry::chain::{
     Audit, ChainHandle, ChainOptions, ChainReader, ChainWriter, SubmitError, open,
@@ -7,25 +7,25 @@ use quarry::consensus::{ChainSpec, RuleError};
 use quarry::primitives::{Block, BlockHeader, Decode};
 use tempfile::TempDir;
 
-/// What the engine said.
+/// Quarry's result for a submitted block or header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The bytes are not a block.
+    /// The bytes do not decode.
     Undecodable(String),
-    /// Taken, or known.
+    /// Accepted, or already known.
     Accepted,
-    /// Refused.
+    /// Rejected.
     Refused {
-        /// The name of the rule, or of the other reason.
+        /// Name of the violated rule, or of another `SubmitError` variant.
         rule: &'static str,
-        /// The reason as RPC gives it.
+        /// The reject reason that the RPC reports.
         reason: &'static str,
-        /// The whole text.
+        /// The full error message.
         text: String,
     },
 }
 
-/// The running engine.
+/// A running Quarry chain engine.
 pub struct Engine {
     running: Option<(ChainHandle, ChainWriter)>,
     spec: ChainSpec,
@@ -33,7 +33,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// A new chain.
+    /// Starts an engine with an empty database.
     pub fn new(spec: ChainSpec) -> Self {
         let dir = crate::scratch();
         let mut engine = Self {
@@ -62,7 +62,7 @@ impl Engine {
         }
     }
 
-    /// Closes the folder and opens it again.
+    /// Closes and reopens the database.
     pub fn reopen(&mut self) {
         self.stop();
         self.start();
@@ -76,17 +76,17 @@ impl Engine {
             .0
     }
 
-    /// Questions about the chain.
+    /// Returns the read-only view of the chain.
     pub fn reader(&self) -> &ChainReader {
         self.handle().reader()
     }
 
-    /// The coins counted three ways.
+    /// Audits the UTXO set by comparing three independent computations of its statistics.
     pub fn audit(&self) -> Audit {
         self.reader().audit(&mut |_| {}).expect("the disk works")
     }
 
-    /// Takes the bytes of a block.
+    /// Submits a serialized block.
     pub fn block(&self, raw: &[u8]) -> Answer {
         let block = match Block::from_bytes(raw) {
             Ok(block) => block,
@@ -95,7 +95,7 @@ impl Engine {
         answer(self.handle().submit_block_blocking(block).map(|_| ()))
     }
 
-    /// Takes the bytes of a header.
+    /// Submits a serialized header.
     pub fn header(&self, raw: &[u8]) -> Answer {
         let header = match BlockHeader::from_bytes(raw) {
             Ok(header) => header,
@@ -133,6 +133,6 @@ fn name(error: &SubmitError) -> &'static str {
         SubmitError::KnownInvalid(_) => "KnownInvalid",
         SubmitError::InvalidParent(_) => "InvalidParent",
         SubmitError::UnknownParent(_) => "UnknownParent",
-        other => panic!("not a verdict: {other}"),
+        other => panic!("not a validation result: {other}"),
     }
 }

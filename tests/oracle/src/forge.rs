@@ -1,4 +1,4 @@
-//! Keys, signatures, payments and blocks made to order.
+//! Builders for test keys, signatures, transactions and blocks.
 
 use std::collections::HashSet;
 
@@ -12,50 +12,51 @@ use secp256k1::{All, Message, PublicKey, Secp256k1, SecretKey, ecdsa};
 use crate::sighash;
 use crate::view::{Owned, Spend, View};
 
-/// How many keys there are: few, so that they are made once.
+/// Number of test keys. They are derived once and reused.
 pub const KEYS: usize = 8;
-/// The target of every regtest block.
+/// The compact target of every regtest block.
 pub const BITS: CompactTarget = CompactTarget(0x207f_ffff);
-/// The sequence of an input without locks.
+/// The final sequence number, which disables an input's time locks.
 pub const FINAL: u32 = u32::MAX;
 
-/// A key and what follows from it.
+/// A test key pair.
 pub struct Key {
-    /// The secret.
+    /// The secret key.
     pub secret: SecretKey,
-    /// The point.
+    /// The public key.
     pub public: PublicKey,
-    /// The hash of its compressed form.
+    /// HASH160 of the compressed public key.
     pub hash: PubkeyHash,
-    /// The output script that pays it.
+    /// The P2PKH output script.
     pub script: Script,
 }
 
-/// Makes and signs.
+/// Builds and signs transactions and blocks.
 pub struct Forge {
-    /// The curve.
+    /// The libsecp256k1 context.
     pub curve: Secp256k1<All>,
-    /// The keys.
+    /// The test keys.
     pub keys: Vec<Key>,
-    /// The transactions whose input scripts are good: what the naive model knows of signatures.
+    /// Txids of validly signed transactions. The reference model consults this set instead of
+    /// verifying signatures.
     pub signed: HashSet<Txid>,
     salt: u32,
 }
 
-/// A payment before it is signed.
+/// The description of a transaction to build and sign.
 pub struct Payment {
-    /// Its version.
+    /// Transaction version.
     pub version: i32,
-    /// Its lock time.
+    /// `nLockTime`.
     pub lock_time: u32,
-    /// What it spends, and each input's sequence.
+    /// The coins to spend, each with its input's sequence number.
     pub inputs: Vec<(Owned, u32)>,
-    /// Whom it pays (a key's number) how much.
+    /// The outputs, as `(key index, satoshis)`.
     pub outputs: Vec<(usize, u64)>,
 }
 
 impl Payment {
-    /// A plain payment of whole coins to one key.
+    /// Describes a transaction that sends `coins`, minus `fee`, to one key.
     pub fn plain(coins: &[Owned], key: usize, fee: u64) -> Self {
         let total: u64 = coins.iter().map(|coin| coin.value).sum();
         Self {
@@ -74,10 +75,10 @@ impl Default for Forge {
 }
 
 impl Forge {
-    /// A forge with its keys.
+    /// Creates a builder and derives its keys.
     ///
     /// # Panics
-    /// Never: small numbers are secret keys.
+    /// Never: a small repeated byte is a valid secret key.
     pub fn new() -> Self {
         let curve = Secp256k1::new();
         let keys = (1..=KEYS)
@@ -103,7 +104,7 @@ impl Forge {
         }
     }
 
-    /// An output that pays a key.
+    /// Builds a P2PKH output to a test key.
     pub fn output(&self, key: usize, value: u64) -> TxOut {
         TxOut {
             value: UncheckedAmount(value),
@@ -111,19 +112,19 @@ impl Forge {
         }
     }
 
-    /// The signature of one input, in DER without the hash type.
+    /// Returns the DER signature for one input, without the sighash type byte.
     pub fn signature(&self, tx: &Transaction, index: usize, key: usize, hash_type: u8) -> Vec<u8> {
         let digest = sighash::signature_hash(tx, index, &self.keys[key].script, hash_type);
         self.sign_digest(&digest, key).serialize_der().to_vec()
     }
 
-    /// A low-S signature of a digest.
+    /// Returns a low-S signature of a digest.
     pub fn sign_digest(&self, digest: &[u8; 32], key: usize) -> ecdsa::Signature {
         self.curve
             .sign_ecdsa(&Message::from_digest(*digest), &self.keys[key].secret)
     }
 
-    /// Writes every input's script; the model is told that they are good.
+    /// Signs every input, and records the transaction in [`Self::signed`].
     pub fn sign(&mut self, tx: &mut Transaction, coins: &[Owned]) {
         let scripts: Vec<Script> = coins
             .iter()
@@ -140,7 +141,7 @@ impl Forge {
         self.signed.insert(tx.txid());
     }
 
-    /// A signed payment.
+    /// Builds and signs a transaction.
     pub fn pay(&mut self, payment: &Payment) -> Spend {
         let coins: Vec<Owned> = payment.inputs.iter().map(|(coin, _)| *coin).collect();
         let mut tx = Transaction {
@@ -165,7 +166,7 @@ impl Forge {
         (tx, coins)
     }
 
-    /// A coinbase that no other equals.
+    /// Builds a coinbase with a unique txid.
     pub fn coinbase(&mut self, height: u32, outputs: &[(usize, u64)]) -> Transaction {
         self.salt += 1;
         let mut script = height_push(height);
@@ -186,7 +187,7 @@ impl Forge {
         }
     }
 
-    /// A block after the view's tip, not yet mined.
+    /// Builds a block on the view's tip, without a merkle root or proof of work.
     pub fn block(&mut self, view: &View, time: u32, transactions: Vec<Transaction>) -> Block {
         Block {
             header: BlockHeader {
@@ -195,7 +196,8 @@ impl Forge {
                 merkle_root: MerkleRoot::ZERO,
                 time,
                 bits: BITS,
-                // No two headers are equal, not even of blocks without transactions.
+                // A distinct start nonce keeps headers unique, even for blocks without
+                // transactions.
                 nonce: self.salt << 8,
             },
             transactions,
@@ -203,10 +205,10 @@ impl Forge {
     }
 }
 
-/// A script of direct pushes.
+/// Builds a script of direct data pushes.
 ///
 /// # Panics
-/// Where a push is longer than 75 bytes.
+/// If an item is longer than 75 bytes.
 pub fn pushes(items: &[&[u8]]) -> Script {
     let mut script = Vec::new();
     for item in items {
@@ -217,21 +219,21 @@ pub fn pushes(items: &[&[u8]]) -> Script {
     Script::from(script)
 }
 
-/// Writes the merkle root and finds a nonce, about two hashes.
+/// Sets the merkle root and finds a valid nonce (about two hashes).
 pub fn finish(block: &mut Block) {
     block.header.merkle_root = block.compute_merkle_root().0;
     mine(&mut block.header, true);
 }
 
-/// Finds a nonce that meets the regtest target, or one that misses it. Whatever the header's own bits say, so that a header with
-/// wrong bits can be made too.
+/// Finds a nonce that meets the regtest target or, if `meet` is false, misses it. Ignores the
+/// header's own bits, so that headers with invalid bits can be mined too.
 pub fn mine(header: &mut BlockHeader, meet: bool) {
     while meets_regtest(&header.hash()) != meet {
         header.nonce = header.nonce.wrapping_add(1);
     }
 }
 
-/// Whether a hash is at most 7fffff00…00.
+/// Returns whether a hash meets the regtest target, 7fffff00…00.
 pub fn meets_regtest(hash: &BlockHash) -> bool {
     let mut limit = [0; 32];
     limit[..3].copy_from_slice(&[0x7f, 0xff, 0xff]);

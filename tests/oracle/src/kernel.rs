@@ -1,7 +1,7 @@
-//! The second judge: Bitcoin Core's validation kernel on regtest.
+//! The reference implementation: Bitcoin Core's `bitcoinkernel` library on regtest.
 //!
-//! `process_block` calls a block new that fails when it is connected; what it thinks of it is told by the callback
-//! `block_checked`, and why by the log alone.
+//! `process_block` reports success even for a block that fails to connect. The validation result
+//! comes from the `block_checked` callback, and the reject reason only from the log.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Mutex, Once};
@@ -17,28 +17,28 @@ use tempfile::TempDir;
 use crate::model::Coin;
 use crate::model::bytes::Hash;
 
-/// A block that was checked: its hash, whether it is valid, and the class of the fault.
+/// A `block_checked` notification: block hash, validity and `BlockValidationResult`.
 pub type Checked = (Hash, bool, BlockValidationResult);
 
-/// What the kernel said.
+/// Bitcoin Core's result for a submitted block or header.
 #[derive(Debug, Clone, Default)]
 pub struct Answer {
-    /// Whether the bytes were a block.
+    /// Whether the bytes decoded.
     pub decoded: bool,
-    /// Whether it was stored or known.
+    /// Whether the block or header was stored or already known.
     pub stored: bool,
-    /// What was checked, in order.
+    /// The `block_checked` notifications, in order.
     pub checked: Vec<Checked>,
-    /// The reason of the last refusal, as the log has it.
+    /// The last reject reason in the log.
     pub reason: Option<String>,
 }
 
 thread_local! {
-    /// Why this thread's last block was refused. The kernel logs on the thread that works.
+    /// The reject reason of this thread's last block. Bitcoin Core logs on the validating thread.
     static REASON: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Listens to the kernel's log for reasons.
+/// Extracts reject reasons from Bitcoin Core's log.
 struct Reasons;
 
 impl Log for Reasons {
@@ -58,17 +58,17 @@ impl Log for Reasons {
 fn listen() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // It listens until the process ends.
-        std::mem::forget(Logger::new(Reasons).expect("the kernel takes a logger"));
+        // Leak the logger, so that it stays registered until the process exits.
+        std::mem::forget(Logger::new(Reasons).expect("bitcoinkernel accepts a logger"));
     });
 }
 
-/// Whether the bytes are a transaction that obeys the rules which need neither coins nor a block.
+/// Returns whether the bytes decode to a transaction that passes `CheckTransaction`.
 pub fn takes_transaction(raw: &[u8]) -> bool {
     Transaction::new(raw).is_ok_and(|tx| matches!(tx.check(), TxCheckResult::Valid))
 }
 
-/// The running kernel. Fields are dropped in this order.
+/// A running `bitcoinkernel` instance. Field order is drop order.
 pub struct Kernel {
     chain: Option<ChainstateManager>,
     context: Context,
@@ -78,7 +78,7 @@ pub struct Kernel {
 }
 
 impl Kernel {
-    /// A new regtest chain, with its databases on disk (so that it can be opened again) or in memory.
+    /// Starts a regtest chain with its databases in memory, or on disk so that it can be reopened.
     pub fn new(on_disk: bool) -> Self {
         listen();
         let checked: Arc<Mutex<Vec<Checked>>> = Arc::default();
@@ -109,17 +109,17 @@ impl Kernel {
     fn start(&mut self) {
         let path = |name: &str| self.dir.path().join(name).display().to_string();
         let chain = ChainstateManager::builder(&self.context, &path("data"), &path("blocks"))
-            .expect("the kernel takes the folder")
+            .expect("bitcoinkernel accepts the data directory")
             .chainstate_db_in_memory(!self.on_disk)
             .block_tree_db_in_memory(!self.on_disk)
             .worker_threads(0)
             .build()
-            .expect("the kernel opens the folder");
+            .expect("bitcoinkernel opens the data directory");
         chain.import_blocks().expect("the kernel starts");
         self.chain = Some(chain);
     }
 
-    /// Closes the folder and opens it again, if it can be.
+    /// Closes and reopens the databases, if they are on disk.
     pub fn reopen(&mut self) {
         if self.on_disk {
             self.chain = None;
@@ -131,7 +131,7 @@ impl Kernel {
         self.chain.as_ref().expect("the kernel runs between calls")
     }
 
-    /// Takes the bytes of a block.
+    /// Submits a serialized block.
     pub fn block(&self, raw: &[u8]) -> Answer {
         let Ok(block) = Block::new(raw) else {
             return Answer::default();
@@ -145,7 +145,7 @@ impl Kernel {
         }
     }
 
-    /// Takes the bytes of a header.
+    /// Submits a serialized header.
     pub fn header(&self, raw: &[u8]) -> Answer {
         let Ok(header) = BlockHeader::new(raw) else {
             return Answer::default();
@@ -172,26 +172,26 @@ impl Kernel {
         }
     }
 
-    /// The end of the active chain.
+    /// Returns the hash of the active tip.
     pub fn tip(&self) -> Hash {
         self.chain().active_chain().tip().block_hash().to_bytes()
     }
 
-    /// The height of the active chain.
+    /// Returns the height of the active tip.
     pub fn height(&self) -> usize {
         usize::try_from(self.chain().active_chain().height()).expect("heights are positive")
     }
 
-    /// The hash of the active block at a height.
+    /// Returns the hash of the active chain's block at a height.
     pub fn hash_at(&self, height: usize) -> Option<Hash> {
         let entry = self.chain().active_chain().at_height(height)?;
         Some(entry.block_hash().to_bytes())
     }
 
-    /// The bytes of a known block and what it spent.
+    /// Returns a known block's bytes and, from its undo data, the coins that it spent.
     ///
     /// # Panics
-    /// Where the kernel has lost it.
+    /// If the block or its undo data is not stored.
     pub fn block_and_spent(&self, hash: &Hash) -> (Vec<u8>, Vec<Coin>) {
         let entry = self
             .chain()

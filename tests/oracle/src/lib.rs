@@ -1,18 +1,20 @@
-//! Quarry's consensus compared with Bitcoin Core's own validation code and with a naive model.
+//! Differential testing of Quarry's consensus against Bitcoin Core's `bitcoinkernel` library and a
+//! naive reference model.
 //!
-//! The same bytes go to three judges in the same order, and everything that they can be asked about is compared.
+//! All three implementations receive the same bytes in the same order, and all their observable
+//! results are compared.
 //!
-//! | where | what |
+//! | module | contents |
 //! |---|---|
-//! | [`forge`] | keys, signatures, payments and blocks made to order |
-//! | [`sighash`] | the legacy signature hash of every type, written apart from the product's |
-//! | [`view`] | the coins of one branch, as whoever makes payments sees them |
-//! | [`generator`] | seeded random chains: payments, forks, faults, restarts |
-//! | [`mutations`] | the faults: one for each way to break a rule |
-//! | [`engine`], [`kernel`], [`model`] | the three judges |
-//! | [`trial`] | the comparison, step by step and as a whole |
-//! | [`tally`] | what was compared, counted |
-//! | [`record`] | a sequence of steps as a file, so that it can be replayed |
+//! | [`forge`] | builders for keys, signatures, transactions and blocks |
+//! | [`sighash`] | an independent legacy sighash for every sighash type |
+//! | [`view`] | the spendable coins of one branch |
+//! | [`generator`] | seeded random chains with transactions, forks, invalid blocks and restarts |
+//! | [`mutations`] | one mutation for each way to violate a consensus rule |
+//! | [`engine`], [`kernel`], [`model`] | the three implementations |
+//! | [`trial`] | comparison after each step, and of the full state |
+//! | [`tally`] | coverage statistics |
+//! | [`record`] | step files for replaying a divergence |
 
 pub mod engine;
 pub mod forge;
@@ -27,10 +29,10 @@ pub mod tally;
 pub mod trial;
 pub mod view;
 
-/// A folder in memory where there is one, so that the disks of the judges cost nothing.
+/// Creates a temporary directory, on tmpfs if available, so that database I/O is cheap.
 ///
 /// # Panics
-/// Where no temporary folder can be made.
+/// If no temporary directory can be created.
 pub fn scratch() -> tempfile::TempDir {
     let memory = std::path::Path::new("/dev/shm");
     let builder = tempfile::Builder::new().prefix("quarry-oracle-").to_owned();

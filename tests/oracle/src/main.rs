@@ -1,4 +1,5 @@
-//! `oracle`: random chains before three judges, and recorded ones again.
+//! The `oracle` command: runs differential tests on random chains, or replays a recorded
+//! divergence.
 
 mod run;
 
@@ -9,7 +10,7 @@ use clap::{Parser, Subcommand};
 use quarry_oracle::record;
 use quarry_oracle::trial::Trial;
 
-/// Compares Quarry's consensus with Bitcoin Core's kernel and with a naive model.
+/// Compare Quarry's consensus with Bitcoin Core's kernel library and a reference model.
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -21,12 +22,12 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Feed the steps of a saved divergence once more.
+    /// Replay the steps of a saved divergence.
     Replay {
-        /// The file that a run saved.
+        /// The step file that a failed run saved.
         file: PathBuf,
     },
-    /// Make some of a run's chains; what a run starts, one a job.
+    /// Generate one job's share of the chains (started internally).
     #[command(hide = true)]
     Worker(run::Worker),
 }

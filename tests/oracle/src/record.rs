@@ -1,7 +1,8 @@
-//! A sequence of steps as a text file, so that a divergence can be replayed without its generator.
+//! Saves a sequence of steps as a text file, so that a divergence can be replayed without the
+//! generator.
 //!
-//! One step a line: `block HEX`, `restricted HEX`, `header HEX`, `reopen`; before them `signed TXID` for each transaction whose
-//! scripts are good.
+//! The file starts with a `signed TXID` line for each validly signed transaction. Then it has one
+//! step per line: `block HEX`, `restricted HEX`, `header HEX` or `reopen`.
 
 use std::collections::HashSet;
 use std::fs;
@@ -10,23 +11,23 @@ use std::path::Path;
 
 use quarry::primitives::Txid;
 
-/// One thing that is done to all judges.
+/// An operation applied to all implementations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// The bytes of a block.
+    /// Submit a serialized block.
     Block(Vec<u8>),
-    /// The same, where only the kernel may take it.
+    /// Submit a serialized block that only Bitcoin Core accepts.
     Restricted(Vec<u8>),
-    /// The bytes of a header.
+    /// Submit a serialized header.
     Header(Vec<u8>),
-    /// Closing and opening again.
+    /// Close and reopen the databases.
     Reopen,
 }
 
-/// Writes a sequence.
+/// Writes a step file.
 ///
 /// # Errors
-/// A failure of the disk.
+/// If the file cannot be written.
 pub fn save(path: &Path, steps: &[Step], signed: &HashSet<Txid>) -> io::Result<()> {
     let mut text = String::new();
     for txid in signed {
@@ -43,10 +44,10 @@ pub fn save(path: &Path, steps: &[Step], signed: &HashSet<Txid>) -> io::Result<(
     fs::write(path, text)
 }
 
-/// Reads one.
+/// Reads a step file.
 ///
 /// # Errors
-/// A failure of the disk, or a line that is no step.
+/// If the file cannot be read or has a malformed line.
 pub fn load(path: &Path) -> io::Result<(Vec<Step>, HashSet<Txid>)> {
     let (mut steps, mut signed) = (Vec::new(), HashSet::new());
     for (number, line) in (1..).zip(fs::read_to_string(path)?.lines()) {

@@ -1,5 +1,5 @@
-//! A run: chains by number until enough was compared, each job a process of its own, because the kernel locks itself as a whole
-//! and ends the process when an assertion of its own fails.
+//! Generates numbered chains until enough blocks have been compared. Each job is a separate
+//! process, because `bitcoinkernel` has a global lock and aborts on a failed assertion.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -13,30 +13,30 @@ use quarry_oracle::record;
 use quarry_oracle::tally::Tally;
 use serde::{Deserialize, Serialize};
 
-/// What to run.
+/// Options of a differential test run.
 #[derive(Args)]
 pub struct Run {
-    /// Blocks to compare at least.
+    /// Minimum number of blocks to compare.
     #[arg(long, default_value_t = 10_000)]
     blocks: u64,
-    /// Payments to compare at least.
+    /// Minimum number of transactions to compare.
     #[arg(long, default_value_t = 0)]
     transactions: u64,
-    /// The run's seed; equal seeds make equal chains.
+    /// Random seed; the same seed generates the same chains.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Processes at once.
+    /// Number of worker processes.
     #[arg(long, default_value_t = 2)]
     jobs: u64,
-    /// The number of the first chain; to make one chain of a run again.
+    /// Number of the first chain; use it to reproduce one chain of a run.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Where a divergence is saved.
+    /// Directory in which to save a divergence.
     #[arg(long, default_value = ".")]
     save: PathBuf,
 }
 
-/// One job's part.
+/// Options of one worker process.
 #[derive(Args)]
 pub struct Worker {
     #[arg(long)]
@@ -49,7 +49,7 @@ pub struct Worker {
     save: PathBuf,
 }
 
-/// What a job tells after each chain.
+/// A worker's report after each chain.
 #[derive(Serialize, Deserialize)]
 struct Told {
     number: u64,
@@ -58,7 +58,7 @@ struct Told {
     saved: Option<PathBuf>,
 }
 
-/// Makes chains until it is killed or finds a divergence.
+/// Generates chains until the worker is killed or finds a divergence.
 pub fn work(worker: &Worker) -> ExitCode {
     for number in (worker.first..).step_by(usize::try_from(worker.step).unwrap_or(1)) {
         let mut generator = Generator::new(worker.seed, number, Shape::DEFAULT);
@@ -79,7 +79,7 @@ pub fn work(worker: &Worker) -> ExitCode {
         }
         let line = serde_json::to_string(&told).expect("counts are JSON");
         let mut out = std::io::stdout().lock();
-        // Nobody listens any more: the run has what it wants.
+        // A closed pipe means that the parent has compared enough.
         if writeln!(out, "{line}").and_then(|()| out.flush()).is_err() {
             return ExitCode::SUCCESS;
         }
@@ -90,7 +90,7 @@ pub fn work(worker: &Worker) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Starts the jobs and adds up what they tell.
+/// Starts the workers and aggregates their reports.
 pub fn run(run: &Run) -> ExitCode {
     let scratch = quarry_oracle::scratch();
     let start = Instant::now();
@@ -132,7 +132,7 @@ pub fn run(run: &Run) -> ExitCode {
             }
             Ok(Err(text)) => {
                 failure = Some(format!(
-                    "{text}; the jobs' last whole chains: {last_of_job:?}"
+                    "{text}; last completed chain per job: {last_of_job:?}"
                 ));
             }
             Err(_) => failure = Some("no job is left".into()),
@@ -141,7 +141,7 @@ pub fn run(run: &Run) -> ExitCode {
             shown = Instant::now();
             let seconds = start.elapsed().as_secs();
             println!(
-                "{seconds:>6} s  {} chains  {} blocks  {} payments",
+                "{seconds:>6} s  {} chains  {} blocks  {} transactions",
                 tally.chains, tally.blocks, tally.transactions
             );
         }
@@ -187,7 +187,7 @@ fn describe(run: &Run, number: u64, divergence: &str, saved: Option<&Path>) -> S
         |path| format!("oracle replay {}", path.display()),
     );
     format!(
-        "divergence in chain {number} of seed {}: {divergence}\nmake it again: oracle --seed {} --first {number} --jobs 1\nreplay it:     {replay}",
+        "divergence in chain {number} of seed {}: {divergence}\nreproduce: oracle --seed {} --first {number} --jobs 1\nreplay:    {replay}",
         run.seed, run.seed
     )
 }

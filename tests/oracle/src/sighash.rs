@@ -6,12 +6,12 @@ use quarry::primitives::{Encode, Script, Transaction, sha256d};
 pub const ALL: u8 = 1;
 /// No output is signed.
 pub const NONE: u8 = 2;
-/// Only the output of the input's own place is signed.
+/// Only the output with the same index as the input is signed.
 pub const SINGLE: u8 = 3;
-/// Only this input is signed; added to one of the others.
+/// Only this input is signed. Combined with one of the other types.
 pub const ANYONE_CAN_PAY: u8 = 0x80;
 
-/// What input `index` signs with a hash type, spending an output guarded by `code`.
+/// Returns the sighash of input `index`, where `code` is the spent output's script.
 pub fn signature_hash(tx: &Transaction, index: usize, code: &Script, hash_type: u8) -> [u8; 32] {
     let mut copy = tx.clone();
     for input in &mut copy.inputs {
@@ -20,7 +20,7 @@ pub fn signature_hash(tx: &Transaction, index: usize, code: &Script, hash_type: 
     copy.inputs[index].script_sig = code.clone();
     let base = hash_type & 0x1f;
     if base == SINGLE && index >= copy.outputs.len() {
-        // The famous flaw: such a signature signs the number 1.
+        // The SIGHASH_SINGLE bug: without a matching output, the sighash is the number 1.
         let mut one = [0; 32];
         one[0] = 1;
         return one;

@@ -1,40 +1,40 @@
-//! What was compared, counted.
+//! Coverage statistics of a differential test run.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Counts that add up over chains and processes.
+/// Counters that are summed over chains and processes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Tally {
     /// Chains.
     pub chains: u64,
-    /// Different blocks that all judges took, those of side branches too.
+    /// Distinct blocks that all implementations accepted, including side branches.
     pub blocks: u64,
-    /// Payments in them, without coinbases.
+    /// Non-coinbase transactions in those blocks.
     pub transactions: u64,
-    /// Inputs of those.
+    /// Inputs of those transactions.
     pub inputs: u64,
-    /// Blocks and headers fed, with refused and repeated ones.
+    /// Blocks and headers submitted, including rejected and duplicate ones.
     pub steps: u64,
-    /// Headers that came before their blocks.
+    /// Headers submitted ahead of their blocks.
     pub headers: u64,
-    /// Times that the judges were closed and opened again.
+    /// Restarts of the implementations.
     pub reopened: u64,
-    /// Comparisons of everything.
+    /// Full-state comparisons.
     pub whole: u64,
-    /// Reorgs by the number of blocks they took out.
+    /// Reorg counts by depth.
     pub reorgs: BTreeMap<usize, u64>,
-    /// Refused blocks by rule.
+    /// Rejected block counts by rule.
     pub refused: BTreeMap<String, u64>,
-    /// Blocks that a deliberate restriction refused and the kernel took.
+    /// Blocks that Bitcoin Core accepted and a deliberate restriction of Quarry rejected.
     pub restricted: u64,
-    /// Single faults that were tried.
+    /// Mutations applied.
     pub mutations: u64,
 }
 
 impl Tally {
-    /// Adds another count to this one.
+    /// Adds another set of counters to this one.
     pub fn add(&mut self, other: &Self) {
         self.chains += other.chains;
         self.blocks += other.blocks;
@@ -54,19 +54,19 @@ impl Tally {
         }
     }
 
-    /// The table for people.
+    /// Formats the counters as a human-readable table.
     pub fn table(&self) -> String {
         let mut lines = vec![
             format!("chains                {:>12}", self.chains),
-            format!("blocks taken          {:>12}", self.blocks),
-            format!("payments in them      {:>12}", self.transactions),
-            format!("inputs of those       {:>12}", self.inputs),
-            format!("blocks and headers fed{:>12}", self.steps),
+            format!("blocks accepted       {:>12}", self.blocks),
+            format!("transactions          {:>12}", self.transactions),
+            format!("inputs                {:>12}", self.inputs),
+            format!("submissions           {:>12}", self.steps),
             format!("  headers among them  {:>12}", self.headers),
             format!("mutations             {:>12}", self.mutations),
             format!("restrictions met      {:>12}", self.restricted),
             format!("restarts              {:>12}", self.reopened),
-            format!("whole comparisons     {:>12}", self.whole),
+            format!("full comparisons      {:>12}", self.whole),
             format!(
                 "reorgs                {:>12}",
                 self.reorgs.values().sum::<u64>()
@@ -81,7 +81,7 @@ impl Tally {
             let label = format!("  {} to {} blocks deep", range.start(), range.end());
             lines.push(format!("{label:<22}{count:>12}"));
         }
-        lines.push("refused, by rule".into());
+        lines.push("rejected, by rule".into());
         for (rule, count) in &self.refused {
             lines.push(format!("  {rule:<26}{count:>6}"));
         }

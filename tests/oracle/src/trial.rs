@@ -1,4 +1,5 @@
-//! The comparison: every step goes to all judges, and whatever they can be asked about must be equal.
+//! Applies every step to Quarry, Bitcoin Core and the reference model, and checks that their
+//! observable results are equal.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,31 +15,31 @@ use crate::model::{self, Coin, Model, Params};
 use crate::record::Step;
 use crate::tally::Tally;
 
-/// Two judges disagree.
+/// A disagreement between two implementations.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct Divergence(pub String);
 
-/// What all judges made of a block.
+/// The agreed result of a submission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The bytes are not a block.
+    /// The bytes do not decode.
     Undecodable,
-    /// Taken, or known.
+    /// Accepted, or already known.
     Accepted,
-    /// Refused; the names are the engine's, the reason the kernel's.
+    /// Rejected.
     Refused {
-        /// The engine's name for the rule.
+        /// Quarry's name for the violated rule.
         rule: &'static str,
-        /// The reason as the engine's RPC gives it.
+        /// The reject reason that Quarry's RPC reports.
         reason: &'static str,
-        /// The kernel's, if it was there and said one.
+        /// Bitcoin Core's reject reason, if it took part and logged one.
         kernel: Option<String>,
     },
 }
 
 impl Verdict {
-    /// The rule, if it was refused.
+    /// Returns the violated rule, if the submission was rejected.
     pub const fn rule(&self) -> Option<&'static str> {
         match self {
             Self::Refused { rule, .. } => Some(rule),
@@ -47,36 +48,37 @@ impl Verdict {
     }
 }
 
-/// The judges and what was done to them.
+/// The three implementations and the steps applied to them.
 pub struct Trial {
     /// Quarry.
     pub engine: Engine,
-    /// Bitcoin Core; absent where the chain is not regtest.
+    /// Bitcoin Core; absent on chains other than regtest.
     pub kernel: Option<Kernel>,
-    /// The naive one.
+    /// The reference model.
     pub model: Model,
-    /// What was done.
+    /// The steps so far, for replay.
     pub steps: Vec<Step>,
-    /// What was counted.
+    /// Coverage statistics.
     pub tally: Tally,
     parents: HashMap<Hash, Hash>,
-    /// Blocks that only the kernel took.
+    /// Blocks that only Bitcoin Core accepted.
     astray: HashSet<Hash>,
-    /// The active blocks whose coins were compared, and by how much each changed the supply.
+    /// The active blocks compared so far, each with its change to the money supply.
     compared: Vec<(Hash, i128)>,
 }
 
-/// Who takes a block.
+/// The expected agreement between Quarry and Bitcoin Core on a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Takers {
     All,
     KernelOnly,
-    /// All, or the kernel alone.
+    /// Either they agree, or only Bitcoin Core accepts the block.
     KernelAtLeast,
 }
 
 impl Trial {
-    /// All three on regtest; `on_disk` keeps the kernel's databases on disk, so that it can be opened again.
+    /// Starts all three implementations on regtest. `on_disk` stores Bitcoin Core's databases on
+    /// disk, so that they can be reopened.
     pub fn regtest(on_disk: bool) -> Self {
         Self::new(
             ChainSpec::regtest(),
@@ -85,7 +87,7 @@ impl Trial {
         )
     }
 
-    /// Engine and model alone, on another chain.
+    /// Starts only Quarry and the reference model, on a custom chain.
     pub fn without_kernel(spec: ChainSpec) -> Self {
         let params = Params {
             subsidy: spec.subsidy.units(),
@@ -112,10 +114,10 @@ impl Trial {
         }
     }
 
-    /// Does a recorded step.
+    /// Applies a recorded step.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn step(&mut self, step: Step, signed: &HashSet<Txid>) -> Result<Verdict, Divergence> {
         match step {
             Step::Block(raw) => self.block(raw, signed),
@@ -125,19 +127,20 @@ impl Trial {
         }
     }
 
-    /// Feeds a block on which all must agree.
+    /// Submits a block on which all implementations must agree.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn block(&mut self, raw: Vec<u8>, signed: &HashSet<Txid>) -> Result<Verdict, Divergence> {
         self.steps.push(Step::Block(raw.clone()));
         self.judge(&raw, signed, Takers::All)
     }
 
-    /// Feeds a block that a deliberate restriction refuses and the kernel takes.
+    /// Submits a block that Bitcoin Core must accept and a deliberate restriction of Quarry must
+    /// reject.
     ///
     /// # Errors
-    /// A divergence from that.
+    /// If either behaves differently.
     pub fn restricted(
         &mut self,
         raw: Vec<u8>,
@@ -148,11 +151,12 @@ impl Trial {
         self.judge(&raw, signed, Takers::KernelOnly)
     }
 
-    /// Feeds a block that the kernel may take though the engine does not; never the other way round. The second answer says
-    /// whether the kernel took it: if so and the engine did not, two blocks must follow that lead the kernel back.
+    /// Submits a block that Quarry may reject even if Bitcoin Core accepts it, but not the reverse.
+    /// Also returns whether Core accepted it. If only Core did, the caller must add two blocks to
+    /// reorg Core back to the common chain.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge in any other way.
     pub fn probe(
         &mut self,
         raw: &[u8],
@@ -222,7 +226,7 @@ impl Trial {
             | (engine::Answer::Accepted, model::Verdict::Accepted)
             | (engine::Answer::Refused { .. }, model::Verdict::Refused(_)) => Ok(()),
             _ => Err(Divergence(format!(
-                "the engine says {ours:?}, the model says {model:?}"
+                "Quarry returned {ours:?}, the model returned {model:?}"
             ))),
         }
     }
@@ -243,15 +247,15 @@ impl Trial {
         let taken = kernel.stored && !self.descends_from(hash, &found_bad);
         let differ = |what: &str| {
             Err(Divergence(format!(
-                "{what}: the engine says {ours:?}, the kernel says {kernel:?}"
+                "{what}: Quarry returned {ours:?}, Bitcoin Core returned {kernel:?}"
             )))
         };
         if takers == Takers::KernelOnly {
             if !taken {
-                return differ("the kernel was to take a block that only a restriction refuses");
+                return differ("Bitcoin Core rejected a block that violates only a restriction");
             }
             if *ours == engine::Answer::Accepted {
-                return differ("a restriction was to refuse the block");
+                return differ("Quarry accepted a block that violates a restriction");
             }
             self.astray.insert(hash);
             return Ok(());
@@ -261,19 +265,19 @@ impl Trial {
             return Ok(());
         }
         if kernel.decoded == matches!(ours, engine::Answer::Undecodable(_)) {
-            return differ("they do not agree whether the bytes are a block");
+            return differ("decoding results differ");
         }
         if taken != (*ours == engine::Answer::Accepted) {
-            return differ("they do not agree on a block");
+            return differ("validation results differ");
         }
-        // A heavier branch can make the kernel look at blocks that it took unseen.
+        // A reorg can make Bitcoin Core validate blocks that it had stored without connecting.
         for bad in found_bad.iter().filter(|bad| **bad != hash) {
             let info = self
                 .engine
                 .reader()
                 .header_info(&quarry::primitives::BlockHash::from_bytes(*bad));
             if !info.is_some_and(|info| info.is_invalid) {
-                return differ("the kernel found an older block invalid and the engine did not");
+                return differ("only Bitcoin Core found an earlier block invalid");
             }
         }
         Ok(())
@@ -309,10 +313,10 @@ impl Trial {
         }
     }
 
-    /// Feeds a header before its block.
+    /// Submits a header ahead of its block.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn header(&mut self, raw: Vec<u8>) -> Result<Verdict, Divergence> {
         self.steps.push(Step::Header(raw.clone()));
         self.tally.steps += 1;
@@ -324,7 +328,7 @@ impl Trial {
             let answer = kernel.header(&raw);
             if answer.stored != (ours == engine::Answer::Accepted) {
                 return Err(Divergence(format!(
-                    "header: the engine says {ours:?}, the kernel says {answer:?}"
+                    "header: Quarry returned {ours:?}, Bitcoin Core returned {answer:?}"
                 )));
             }
         }
@@ -339,10 +343,10 @@ impl Trial {
         })
     }
 
-    /// Closes engine and kernel and opens them again: nothing may change.
+    /// Restarts Quarry and Bitcoin Core, which must not change their tips.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn reopen(&mut self) -> Result<(), Divergence> {
         self.steps.push(Step::Reopen);
         self.tally.reopened += 1;
@@ -353,10 +357,11 @@ impl Trial {
         self.compare_tips()
     }
 
-    /// Compares all that there is: the active chain, what each block spent, the coins, their sum and their digest.
+    /// Compares the full state: the active chain, each block's undo data, and the UTXO set's size,
+    /// total value and digest.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn compare_all(&mut self) -> Result<(), Divergence> {
         self.tally.whole += 1;
         let active = self.model.active().to_vec();
@@ -374,7 +379,7 @@ impl Trial {
         self.compare_coins()
     }
 
-    /// Compares one active block; returns by how much it changed the supply.
+    /// Compares one active block. Returns its change to the money supply.
     fn compare_block(&self, height: usize, hash: &Hash) -> Result<i128, Divergence> {
         let id = quarry::primitives::BlockHash::from_bytes(*hash);
         let differ = |what: &str| {
@@ -424,7 +429,7 @@ impl Trial {
         let audit = self.engine.audit();
         if !audit.is_sound() {
             return Err(Divergence(format!(
-                "the engine's own counts differ: {audit:?}"
+                "Quarry's UTXO set audit failed: {audit:?}"
             )));
         }
         let mut expected = CoinStats {
@@ -445,9 +450,9 @@ impl Trial {
                 audit.recorded
             )));
         }
-        // Folded from the kernel's own blocks and undo data where there is a kernel.
+        // The supply is summed from Bitcoin Core's blocks and undo data, if Core takes part.
         let supply: i128 = self.compared.iter().map(|(_, change)| change).sum();
-        // The first block of another chain pays a coin that can be spent.
+        // On a custom chain, the genesis output may be spendable.
         let genesis = if self.kernel.is_some() {
             0
         } else {
@@ -500,7 +505,7 @@ fn stored_coin(coin: &Coin) -> StoredCoin {
         value: Amount::from_units(coin.value).expect("the model checked it"),
         pubkey_hash: Script::from(coin.script.clone())
             .as_p2pkh()
-            .expect("the model keeps no other"),
+            .expect("the model stores only P2PKH outputs"),
         height: coin.height,
         is_coinbase: coin.coinbase,
     }

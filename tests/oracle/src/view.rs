@@ -1,45 +1,45 @@
-//! The coins of one branch, as whoever makes payments sees them.
+//! The spendable coins of one branch, from which the generator builds transactions.
 
 use quarry::primitives::{BlockHash, OutPoint, Transaction};
 
-/// Blocks after which a coinbase may be spent on regtest.
+/// Coinbase maturity on regtest, in blocks.
 pub const MATURITY: u32 = 100;
 
-/// A coin whose key the forge holds.
+/// An unspent output that pays to a test key.
 #[derive(Debug, Clone, Copy)]
 pub struct Owned {
-    /// Where it is.
+    /// The coin's outpoint.
     pub outpoint: OutPoint,
-    /// Its value in base units.
+    /// Value in satoshis.
     pub value: u64,
-    /// The number of its key.
+    /// Index of the test key.
     pub key: usize,
-    /// The height of the block that made it.
+    /// Height of the block that created the coin.
     pub height: u32,
-    /// Whether a coinbase made it.
+    /// Whether it is a coinbase output.
     pub coinbase: bool,
-    /// The median time before the block that made it.
+    /// Median time past of the creating block's parent, for BIP68.
     pub median_before: u32,
 }
 
-/// A payment and the coins it spends.
+/// A transaction and the coins that it spends.
 pub type Spend = (Transaction, Vec<Owned>);
 
-/// A branch up to a block.
+/// The state of a branch at one block.
 #[derive(Debug, Clone)]
 pub struct View {
-    /// The block.
+    /// Hash of the branch's tip.
     pub tip: BlockHash,
-    /// Its height.
+    /// Height of the tip.
     pub height: u32,
-    /// Its time and those of the ten blocks before, oldest first.
+    /// Timestamps of the tip and its ten ancestors, oldest first.
     pub times: Vec<u32>,
-    /// What can be spent.
+    /// The unspent coins.
     pub coins: Vec<Owned>,
 }
 
 impl View {
-    /// The median time of the branch's last eleven blocks.
+    /// Returns the median time past of the tip.
     pub fn median(&self) -> u32 {
         let mut times = self.times.clone();
         times.sort_unstable();

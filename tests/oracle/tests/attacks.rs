@@ -1,4 +1,5 @@
-//! Bad blocks that are on record elsewhere, row by row, judged by engine, kernel and model alike.
+//! Known invalid-block scenarios from `tests/faults.md`, run against Quarry, Bitcoin Core and the
+//! reference model.
 
 use quarry::consensus::height_push;
 use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint, Script};
@@ -22,7 +23,7 @@ fn refused(chain: &mut Generator, raw: &[u8], rule: &str) {
     assert_eq!(verdict.rule(), Some(rule), "{verdict:?}");
 }
 
-/// Tries every fault of these rules.
+/// Applies every mutation that violates one of these rules.
 fn faults(chain: &mut Generator, rules: &[&str]) {
     for fault in mutations::all()
         .into_iter()
@@ -55,7 +56,8 @@ fn b01_a_doubled_tail_says_nothing_against_the_honest_block() {
     accepted(&mut chain, &honest);
 }
 
-// CVE-2018-17144 had two cases: the coin is older, or of the same block.
+// CVE-2018-17144 had two cases: the duplicated coin is from an earlier block, or from the same
+// block.
 #[test]
 fn b02_one_coin_twice_in_a_transaction() {
     let mut chain = Generator::ready(102);
@@ -72,7 +74,7 @@ fn b02_one_coin_twice_in_a_transaction() {
     refused(&mut chain, &fresh, "DuplicateInput");
 }
 
-/// A payment of another coin, and the coin that it makes.
+/// Builds a transaction that spends an unused coin. Returns it with the coin that it creates.
 fn payment_and_coin(
     bench: &mut mutations::Bench<'_>,
     key: usize,
@@ -252,7 +254,7 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
     );
 }
 
-// All signatures are real: with one byte less the block is valid.
+// All signatures are valid, so the size is the only defect.
 #[test]
 fn b13_a_block_has_at_most_1000000_bytes() {
     let mut chain = Generator::ready(113);
@@ -266,7 +268,7 @@ fn b13_a_block_has_at_most_1000000_bytes() {
     chain.trial.compare_all().expect("the judges agree");
 }
 
-/// That many coins of key 0, made in one block.
+/// Mines a block that creates `count` coins for key 0.
 fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
     let mut coins = Vec::new();
     let raw = chain.block_with(|draft, bench| {
@@ -297,7 +299,8 @@ fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
     coins
 }
 
-/// Fills a block to the byte: payments of 100 inputs, outputs in the first, and a coinbase script that makes up the rest.
+/// Fills a block to exactly `size` bytes: with 100-input transactions, then coinbase outputs, then
+/// padding in the coinbase script.
 fn fill(
     draft: &mut mutations::Draft,
     bench: &mut mutations::Bench<'_>,
@@ -305,7 +308,7 @@ fn fill(
     size: usize,
 ) {
     for part in coins.chunks(100) {
-        // 34 bytes an output, about 148 an input; the outputs stay below the limit of signature operations.
+        // An output takes 34 bytes and an input about 148. This ratio stays below the sigop limit.
         let outputs = vec![(1, 1); 780];
         let inputs = part.iter().map(|coin| (*coin, FINAL)).collect();
         let payment = Payment {
@@ -345,7 +348,7 @@ fn b14_a_block_has_at_most_20000_signature_operations() {
     accepted(&mut chain, &full);
 }
 
-// BIP113: a lock between the median time and the block's own time has not passed.
+// BIP113: a lock time between the median time past and the block's timestamp is not yet satisfied.
 #[test]
 fn b15_lock_times_are_compared_with_the_median() {
     let mut chain = Generator::ready(115);
@@ -378,7 +381,8 @@ fn b16_relative_locks_bind_version_2_and_not_version_1() {
             });
         }
     };
-    // Read without a sign, -1 is the highest version: Bitcoin Core sees the lock, we refuse the version.
+    // As an unsigned number, -1 is the highest version. Bitcoin Core therefore enforces the lock,
+    // while Quarry rejects the version.
     let highest = chain.block_with(locked(-1));
     refused(&mut chain, &highest, "TransactionVersion");
     let one = chain.block_with(locked(1));
@@ -416,7 +420,7 @@ fn b19_a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
     }
 }
 
-/// The stats of the engine's coins.
+/// Returns Quarry's UTXO set statistics.
 fn digest(chain: &Generator) -> quarry::primitives::CoinStats {
     let reader = chain.trial.engine.reader();
     reader.coin_stats().expect("the disk works")
@@ -435,7 +439,8 @@ fn b20_an_invalid_block_and_its_children_stay_out() {
     refused(&mut chain, &child, "InvalidParent");
 }
 
-// Of two blocks with equal work the first wins whose body came first, also where both wait for their parent's.
+// Between blocks of equal work, the one whose body arrived first wins, even if both arrived before
+// their parent's body.
 #[test]
 fn b22_of_equal_branches_the_first_received_wins() {
     for headers_first in [false, true] {
@@ -483,7 +488,7 @@ fn b24_bytes_that_are_not_exactly_a_block() {
             .unwrap_or_else(|error| panic!("{length}: {error}"));
         assert_eq!(verdict, Verdict::Undecodable, "{length} bytes");
     }
-    // The count of transactions (2) in longer forms.
+    // Non-canonical CompactSize encodings of the transaction count (2).
     for count in [
         &[0xfd, 2, 0][..],
         &[0xfe, 2, 0, 0, 0],
@@ -495,7 +500,8 @@ fn b24_bytes_that_are_not_exactly_a_block() {
             Verdict::Undecodable
         );
     }
-    // The kernel's interface ignores what follows a block, so it is not asked; Core's peers and RPC refuse it as we do.
+    // `bitcoinkernel` ignores trailing bytes, so it is left out here. Bitcoin Core's P2P and RPC
+    // layers reject them, as Quarry does.
     let trailing = [&raw[..], &[0]].concat();
     assert!(matches!(
         chain.trial.engine.block(&trailing),
@@ -505,7 +511,6 @@ fn b24_bytes_that_are_not_exactly_a_block() {
     accepted(&mut chain, &raw);
 }
 
-// H1 is in the faults of `TargetInvalid`, `TargetAboveLimit`, `HighHash` and `WrongBits`.
 #[test]
 fn h01_work_and_target() {
     faults(
@@ -522,7 +527,7 @@ fn h02_a_block_is_later_than_the_median() {
     accepted(&mut chain, &next);
 }
 
-// The clock of both is the computer's: a margin of a minute keeps the test from racing it.
+// Both implementations use the system clock, so keep a one-minute margin around the limit.
 #[test]
 fn h03_a_block_is_at_most_two_hours_ahead() {
     let mut chain = Generator::ready(203);
@@ -537,7 +542,7 @@ fn h03_a_block_is_at_most_two_hours_ahead() {
         chain.block_with(at(now + 7_140)),
     );
     refused(&mut chain, &early, "TimeTooNew");
-    // Refused for now and not for ever: asked again, the answer is the same and no other.
+    // A future block is not marked invalid: resubmitting it gives `TimeTooNew` again.
     refused(&mut chain, &early, "TimeTooNew");
     accepted(&mut chain, &fine);
 }
@@ -551,7 +556,7 @@ fn b18_a_high_s_is_our_restriction() {
     fault
         .expect("the table has it")
         .try_on(&mut chain)
-        .expect("we refuse it, the kernel takes it");
+        .expect("Quarry rejects it and Bitcoin Core accepts it");
     chain.grow(2).expect("two blocks lead the kernel back");
     let next = chain.block_with(|_, _| {});
     accepted(&mut chain, &next);

@@ -1,4 +1,4 @@
-//! Fixed seeds of random chains: the judges agree on all of it.
+//! All implementations agree on random chains from fixed seeds.
 
 use quarry_oracle::generator::{Generator, Shape};
 use quarry_oracle::record::Step;
@@ -28,7 +28,7 @@ fn judges_agree_on_fixed_seeds() {
     run(1, 0..20);
 }
 
-// b21 within the oracle's bounds: every chain may go back 30 blocks, often.
+// Scenario B21 within the oracle's limits: forks up to 30 blocks deep.
 #[test]
 fn judges_agree_where_forks_are_long() {
     let shape = Shape {

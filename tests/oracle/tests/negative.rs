@@ -1,6 +1,7 @@
-//! The oracle can fail: with any one rule switched off, each fault that breaks it is noticed.
+//! Negative control: with any one consensus rule disabled, the oracle detects every mutation that
+//! violates it.
 //!
-//! The switch holds for the whole process, so this is the only test of its program.
+//! The rule switch is process-wide, so this must be the only test in its binary.
 
 use quarry::consensus::{RuleError, rule_switch};
 use quarry_oracle::generator::Generator;
@@ -22,6 +23,6 @@ fn every_rule_that_is_switched_off_is_missed() {
         }
     }
     assert!(unnoticed.is_empty(), "not noticed: {unnoticed:?}");
-    // And with all rules on again, nothing is noticed.
+    // With all rules enabled again, the implementations agree.
     Generator::ready(9).grow(1).expect("the judges agree");
 }

@@ -1,4 +1,5 @@
-//! Every rule is broken by a fault that breaks nothing else, and every judge says so.
+//! Every consensus rule has a mutation that violates only that rule, and all implementations agree
+//! on it.
 
 use std::collections::BTreeSet;
 
@@ -22,15 +23,15 @@ fn every_rule_is_reached_by_a_fault() {
     chain
         .trial
         .compare_all()
-        .expect("a refused block changes nothing");
+        .expect("a rejected block changes nothing");
     let all: BTreeSet<&str> = RuleError::NAMES.iter().copied().collect();
     assert_eq!(
         reached, all,
-        "rules that no fault reaches, or faults of no rule"
+        "some rule has no mutation, or some mutation names no rule"
     );
 }
 
-/// What Bitcoin Core takes and Quarry refuses is in the table of restrictions.
+/// Every rule that Quarry enforces and Bitcoin Core does not is a documented restriction.
 #[test]
 fn every_restriction_is_written_down() {
     let document = include_str!("../../../docs/consensus.md");
@@ -46,7 +47,8 @@ fn every_restriction_is_written_down() {
     }
 }
 
-// A fault that shows late is found on a side branch too, and the old chain comes back.
+// A block that fails only on connection is also detected on a side branch, and the old tip is
+// restored.
 #[test]
 fn late_faults_are_found_when_their_branch_wins() {
     for fault in mutations::all() {

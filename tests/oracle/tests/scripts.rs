@@ -1,4 +1,5 @@
-//! Input scripts in blocks, row by row: never do we take what the kernel refuses, and where we are stricter the rule is named.
+//! ScriptSig edge cases in blocks. Quarry never accepts what Bitcoin Core rejects, and names the
+//! rule wherever it is stricter.
 
 use quarry::primitives::{Script, Txid};
 use quarry_oracle::forge::{Payment, pushes};
@@ -8,7 +9,8 @@ use quarry_oracle::sighash;
 use quarry_oracle::trial::Verdict;
 use quarry_oracle::view::Owned;
 
-/// Feeds a block whose payment has an input script made by `script`; returns the engine's rule and whether the kernel took it.
+/// Submits a block whose last input has the scriptSig that `script` builds. Returns the rule by
+/// which Quarry rejected it, if any, and whether Bitcoin Core accepted it.
 fn probe(
     chain: &mut Generator,
     inputs: usize,
@@ -40,7 +42,7 @@ fn probe(
     (verdict.rule(), taken)
 }
 
-/// What a script is made with.
+/// The context for building a scriptSig.
 struct Making<'a> {
     forge: &'a quarry_oracle::forge::Forge,
     tx: &'a quarry::primitives::Transaction,
@@ -63,7 +65,7 @@ impl Making<'_> {
     }
 }
 
-// With the second of two inputs, SINGLE has no output of its own.
+// With two inputs and one output, the second input triggers the SIGHASH_SINGLE bug.
 #[test]
 fn t02_every_hash_type_is_judged_as_the_kernel_does_or_more_strictly() {
     let mut chain = Generator::ready(12);
@@ -80,7 +82,7 @@ fn t02_every_hash_type_is_judged_as_the_kernel_does_or_more_strictly() {
             assert_eq!(verdict, expected, "type {hash_type:#04x}, {inputs} inputs");
         }
     }
-    // A type that was not the one signed is refused by both.
+    // Both implementations reject a signature labelled with the wrong sighash type.
     let lie = probe(&mut chain, 1, |made| {
         made.with(&made.der(sighash::NONE), sighash::ALL)
     });
@@ -153,7 +155,7 @@ fn change(der: &[u8], at: usize, by: u8) -> Vec<u8> {
     der
 }
 
-/// The signature with its two numbers changed and the lengths made right again.
+/// Applies `change` to a signature's R and S, and re-encodes it with correct lengths.
 fn rebuild(der: &[u8], change: impl FnOnce(&mut Vec<u8>, &mut Vec<u8>)) -> Vec<u8> {
     let r_len = usize::from(der[3]);
     let (mut r, mut s) = (der[4..4 + r_len].to_vec(), der[6 + r_len..].to_vec());
@@ -166,7 +168,7 @@ fn rebuild(der: &[u8], change: impl FnOnce(&mut Vec<u8>, &mut Vec<u8>)) -> Vec<u
 #[test]
 fn t04_scripts_of_another_form_are_never_taken() {
     let mut chain = Generator::ready(14);
-    // The name, the bytes before, the bytes after, and whether the kernel takes it.
+    // Name, script prefix, script suffix, and whether Bitcoin Core accepts the script.
     let around: [(&str, &[u8], &[u8], bool); 5] = [
         ("a push before", &[0x51], &[], true),
         ("data before", &[3, 1, 2, 3], &[], true),
@@ -257,7 +259,8 @@ fn t05_keys_of_another_form_are_never_taken() {
         ("one byte short", compressed[..32].to_vec(), false),
     ];
     for (name, key, kernel) in variants {
-        // A coin that pays to the hash of such a key is an honest coin; then it is spent with it.
+        // Paying to the hash of such a key is valid. The test is whether the coin can be spent with
+        // it.
         let script = Script::p2pkh(&quarry::primitives::hash160(&key));
         let mut coin = None;
         let raw = chain.block_with(|draft, bench| {

@@ -1,4 +1,4 @@
-//! What a wallet signs, Bitcoin Core's kernel finds rightly signed (row W8).
+//! Scenario W8: Bitcoin Core's script verifier accepts the wallet's signatures.
 
 use bitcoinkernel::{
     PrecomputedTransactionData, ScriptPubkey, Transaction, TxOut, VERIFY_ALL_PRE_TAPROOT, verify,
@@ -9,10 +9,10 @@ use quarry::wallet::{FeeRate, Payment, Wallet, WalletCoin};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-/// Payments that are signed.
+/// Number of transactions to sign.
 const PAYMENTS: u64 = 200;
 
-/// The bytes of R and S in an input script: a push of the DER form and the type, and a push of the key.
+/// Extracts R and S from the DER signature of a P2PKH scriptSig.
 fn numbers(script: &Script) -> (Vec<u8>, Vec<u8>) {
     let bytes = script.as_bytes();
     let der = &bytes[1..usize::from(bytes[0])];
@@ -71,11 +71,11 @@ fn w08_every_signature_is_low_repeatable_and_right_for_the_kernel() {
         for (index, input) in signed.tx.inputs.iter().enumerate() {
             let mut spent = coins.iter();
             let coin = spent.find(|coin| coin.outpoint == input.previous_output);
-            let owner = coin.expect("it was offered").coin.pubkey_hash;
+            let owner = coin.expect("the input is one of the supplied coins").coin.pubkey_hash;
             let script = ScriptPubkey::try_from(Script::p2pkh(&owner).as_bytes());
             let script = script.expect("the kernel reads it");
             let flags = Some(VERIFY_ALL_PRE_TAPROOT);
-            verify(&script, None, &tx, index, flags, &data).expect("rightly signed");
+            verify(&script, None, &tx, index, flags, &data).expect("the signature verifies");
             let (r, s) = numbers(&input.script_sig);
             assert!(
                 r.len() <= 33 && s.len() <= 32,

@@ -1,6 +1,8 @@
-//! Imports a block file with Bitcoin Core's kernel, for `make bench-import`: `kernel_import FILE FOLDER`.
+//! Imports a block file with Bitcoin Core's `bitcoinkernel` library, as the baseline for `make
+//! bench-import`. Usage: `kernel_import FILE DATADIR`.
 //!
-//! What a node's import does: databases on the disk, every signature checked (regtest assumes nothing valid), on all cores.
+//! Like a node's import, it uses on-disk databases and verifies every signature on all cores
+//! (regtest has no `assumevalid`).
 
 use std::env;
 use std::fs::File;
@@ -21,7 +23,7 @@ const MAGIC: [u8; 4] = [0xfa, 0xbf, 0xb5, 0xda];
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [file, folder] = &arguments[..] else {
-        eprintln!("kernel_import FILE FOLDER");
+        eprintln!("usage: kernel_import FILE DATADIR");
         return ExitCode::from(2);
     };
     match import(file, folder) {
@@ -70,7 +72,7 @@ fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>
         let mut raw = vec![0; usize::try_from(u32::from_le_bytes(length))?];
         input.read_exact(&mut raw)?;
         if chain.process_block(&Block::new(&raw)?).is_rejected() {
-            return Err(format!("block {count} of the file was refused").into());
+            return Err(format!("block {count} of the file was rejected").into());
         }
         count += 1;
     }

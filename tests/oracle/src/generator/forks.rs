@@ -1,4 +1,4 @@
-//! Forks and faults: branches in every order, blocks that break one rule, blocks that come again.
+//! Generates forks in varying delivery orders, invalid blocks and duplicate submissions.
 
 use std::rc::Rc;
 
@@ -11,8 +11,8 @@ use crate::trial::{Divergence, Verdict};
 use crate::view::{Spend, View};
 
 impl Generator {
-    /// A branch from some blocks back, that wins, ties or loses, perhaps with a fault; its blocks come in order, out of order,
-    /// or after their headers.
+    /// Forks below the tip with a branch that wins, ties or loses, and may contain an invalid
+    /// block. Delivers it in order, shuffled, or headers first.
     pub(super) fn fork(&mut self) -> Result<(), Divergence> {
         let tip = self.current();
         let deepest = self.shape.depth.min(tip.height as usize - 1);
@@ -51,7 +51,7 @@ impl Generator {
             });
             branch.push(hash);
         }
-        // Sometimes the last block has a twin of the same height.
+        // Sometimes add a competing sibling of the last block.
         if self.rng.chance(15) && length > 1 {
             let mut beside = self.view_at(branch[length - 2]);
             branch.push(self.make(&mut beside, &[]));
@@ -59,7 +59,8 @@ impl Generator {
         self.deliver(&branch)
     }
 
-    /// A block with a fault that shows when it is connected, for a branch. The coins after it are as if it spent nothing.
+    /// Builds a branch block that fails only when it is connected. The view treats it as neither
+    /// spending nor creating coins.
     fn faulty(&mut self, view: &mut View) -> Option<BlockHash> {
         let late: Vec<Mutation> = self
             .faults
@@ -93,14 +94,14 @@ impl Generator {
     fn deliver(&mut self, branch: &[BlockHash]) -> Result<(), Divergence> {
         let mut shuffled = branch.to_vec();
         match self.rng.below(5) {
-            // Before their parents: refused, and fed again in order.
+            // Shuffled: blocks that precede their parent are rejected, and resubmitted below.
             0 => {
                 self.rng.shuffle(&mut shuffled);
                 for hash in &shuffled {
                     self.feed(hash)?;
                 }
             }
-            // After their headers, in any order.
+            // Headers first, then bodies in random order.
             1 => {
                 for hash in branch {
                     self.trial.header(self.made[hash].raw[..80].to_vec())?;
@@ -118,20 +119,21 @@ impl Generator {
         Ok(())
     }
 
-    /// A block with a single fault at the tip, then honest blocks.
+    /// Submits a block with one random mutation at the tip.
     pub(super) fn fault(&mut self) -> Result<(), Divergence> {
         let fault = self.faults[self.rng.below(self.faults.len())];
         if self.try_fault(&fault)? && fault.core == Core::Takes {
-            // The kernel went astray; two blocks lead it back.
+            // Only Bitcoin Core accepted the block. Two valid blocks reorg it back to the common
+            // chain.
             self.grow(2)?;
         }
         Ok(())
     }
 
-    /// Feeds a fault at the tip. False where it cannot be made here.
+    /// Submits a mutated block at the tip. Returns false if the mutation is not applicable there.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn try_fault(&mut self, fault: &Mutation) -> Result<bool, Divergence> {
         let (How::Block(_, make) | How::Heavy(make)) = fault.how else {
             return Ok(false);
@@ -148,18 +150,19 @@ impl Generator {
         Ok(true)
     }
 
-    /// A fault on a branch that starts two blocks back and wins with its third: taken unseen, found when the branch wins.
+    /// Puts an invalid block at the start of a side branch. It is stored without being connected,
+    /// and must be detected when the branch's third block triggers a reorg.
     ///
     /// ```text
-    ///  base ── a ── tip
-    ///     └── fault ── b ── c
+    /// base ── a ── tip
+    ///    └── invalid ── b ── c
     /// ```
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     ///
     /// # Panics
-    /// Where the fault cannot be made here.
+    /// If the mutation is not applicable at this point of the chain.
     pub fn late_fault_on_a_branch(&mut self, fault: &Mutation) -> Result<(), Divergence> {
         let How::Block(Stage::Connected, make) = fault.how else {
             return Ok(());
@@ -171,7 +174,7 @@ impl Generator {
             let (mut draft, mut bench) = mutations::draft(&mut self.forge, &base, &mut self.rng)?;
             make(&mut draft, &mut bench).then_some(draft)
         });
-        let faulty = self.adopt(&base, found.expect("the fault can be made here"));
+        let faulty = self.adopt(&base, found.expect("the mutation is applicable"));
         let mut branch = vec![faulty.hash()];
         for _ in 0..2 {
             let mut view = self.view_at(branch[branch.len() - 1]);
@@ -185,15 +188,15 @@ impl Generator {
             let raw = self.made[&last].raw.clone();
             self.trial.restricted(raw, &self.forge.signed)?;
         } else if self.feed(&last)? == Verdict::Accepted {
-            return Err(Divergence("the branch won".into()));
+            return Err(Divergence("the invalid branch became active".into()));
         }
         if self.trial.model.tip() != tip {
-            return Err(Divergence("the old tip did not come back".into()));
+            return Err(Divergence("the old tip was not restored".into()));
         }
         Ok(())
     }
 
-    /// A block that was fed before, valid or not, or a child of one.
+    /// Resubmits an earlier block, valid or not, and sometimes a new child of a recent block.
     pub(super) fn repeat(&mut self) -> Result<(), Divergence> {
         let old = self.order[self.rng.below(self.order.len())];
         self.feed(&old)?;

@@ -1,4 +1,5 @@
-//! Seeded random chains. Equal seeds make equal bytes: block times are counted from a fixed day, not from now.
+//! Generates random chains from a seed. Timestamps start at a fixed date, so the same seed always
+//! produces the same bytes.
 
 mod forks;
 mod payments;
@@ -15,19 +16,20 @@ use crate::tally::Tally;
 use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{MATURITY, Owned, Spend, View};
 
-/// What a run's chains are like.
+/// Parameters of a generated chain.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
-    /// Steps of a chain after its first spendable coin.
+    /// Number of random steps after the first coinbases have matured.
     pub steps: usize,
-    /// Payments in a block, on average.
+    /// Mean number of transactions per block.
     pub payments: usize,
-    /// How many blocks a fork may go back.
+    /// Maximum fork depth, in blocks.
     pub depth: usize,
 }
 
 impl Shape {
-    /// Chains of a few hundred blocks: regtest's kernel looks at all of them at every block.
+    /// Chains of a few hundred blocks. On regtest, Bitcoin Core checks its whole block index after
+    /// every block, so longer chains are slow.
     pub const DEFAULT: Self = Self {
         steps: 200,
         payments: 10,
@@ -35,7 +37,7 @@ impl Shape {
     };
 }
 
-/// A block that was made.
+/// A generated block.
 struct Made {
     raw: Vec<u8>,
     parent: BlockHash,
@@ -44,15 +46,15 @@ struct Made {
     created: Vec<Owned>,
     spent: Vec<OutPoint>,
     payments: Vec<Spend>,
-    /// All judges took it.
+    /// Set once all implementations have accepted the block and it has been counted.
     counted: bool,
 }
 
-/// One chain and whoever makes it.
+/// Generates one chain and feeds it to all implementations.
 pub struct Generator {
-    /// Keys and signatures.
+    /// The transaction and block builder.
     pub forge: Forge,
-    /// The judges.
+    /// The implementations being compared.
     pub trial: Trial,
     rng: Rng,
     shape: Shape,
@@ -64,7 +66,7 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Chain `number` of the run with this seed.
+    /// Creates the generator for chain `number` of the run with this seed.
     pub fn new(seed: u64, number: u64, shape: Shape) -> Self {
         let genesis = quarry::consensus::ChainSpec::regtest().genesis_block();
         let view = View {
@@ -79,7 +81,8 @@ impl Generator {
             .collect();
         Self {
             forge: Forge::new(),
-            // Every eighth chain keeps the kernel on disk too, so that both are closed and opened.
+            // Every eighth chain keeps Bitcoin Core's databases on disk, so that restarts cover
+            // both implementations.
             trial: Trial::regtest(number.is_multiple_of(8)),
             rng: Rng::new(seed, number),
             shape,
@@ -91,31 +94,31 @@ impl Generator {
         }
     }
 
-    /// A chain with a few coins that can be spent, for a test that goes on from there.
+    /// Creates a chain with a few mature coins, as a starting point for a test.
     ///
     /// # Panics
-    /// With a divergence.
+    /// If the implementations diverge.
     pub fn ready(seed: u64) -> Self {
         let mut chain = Self::new(seed, 1, Shape::DEFAULT);
         chain
             .grow(MATURITY as usize + 5)
-            .expect("an honest chain is agreed on");
+            .expect("all implementations accept a valid chain");
         chain
     }
 
-    /// A block after the active tip with one payment, changed and then finished.
+    /// Builds a block with one transaction on the active tip, applies `change`, and mines it.
     ///
     /// # Panics
-    /// Where too few coins can be spent.
+    /// If there are too few mature coins.
     pub fn block_with(&mut self, change: impl FnOnce(&mut Draft, &mut Bench<'_>)) -> Vec<u8> {
         let view = self.current();
         self.block_after(&view, change)
     }
 
-    /// The same after another block.
+    /// Like [`Self::block_with`], on the tip of `view`.
     ///
     /// # Panics
-    /// Where too few coins can be spent.
+    /// If there are too few mature coins.
     pub fn block_after(
         &mut self,
         view: &View,
@@ -128,7 +131,8 @@ impl Generator {
         block.to_bytes()
     }
 
-    /// Finishes a block and remembers it, so that others can follow it; its coins are left alone.
+    /// Mines a draft and records it, so that other blocks can build on it. Its outputs are not
+    /// tracked as spendable.
     fn adopt(&mut self, view: &View, draft: Draft) -> Block {
         let raw = draft.into_bytes();
         let block = Block::from_bytes(&raw).expect("a block that was just encoded");
@@ -151,18 +155,18 @@ impl Generator {
         block
     }
 
-    /// Feeds bytes to all judges.
+    /// Submits a serialized block to all implementations.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn submit(&mut self, raw: &[u8]) -> Result<Verdict, Divergence> {
         self.trial.block(raw.to_vec(), &self.forge.signed)
     }
 
-    /// Makes and judges the whole chain.
+    /// Generates the whole chain, comparing the implementations throughout.
     ///
     /// # Errors
-    /// The first divergence.
+    /// Returns the first divergence.
     pub fn run(&mut self) -> Result<Tally, Divergence> {
         self.grow(MATURITY as usize + 5)?;
         for step in 0..self.shape.steps {
@@ -178,10 +182,10 @@ impl Generator {
         Ok(self.trial.tally.clone())
     }
 
-    /// Appends blocks to the active chain.
+    /// Appends valid blocks to the active chain.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn grow(&mut self, count: usize) -> Result<(), Divergence> {
         for _ in 0..count {
             let mut view = self.current();
@@ -192,7 +196,7 @@ impl Generator {
         Ok(())
     }
 
-    /// The view of the active tip.
+    /// Returns the view at the active tip.
     pub fn current(&mut self) -> View {
         let tip = BlockHash::from_bytes(self.trial.model.tip());
         if self.view.tip != tip {
@@ -201,7 +205,7 @@ impl Generator {
         self.view.clone()
     }
 
-    /// The coins after a block, folded from the first one.
+    /// Returns the view at a block, by replaying its chain from genesis.
     pub fn view_at(&self, hash: BlockHash) -> View {
         let mut path = Vec::new();
         let mut at = hash;
@@ -232,7 +236,7 @@ impl Generator {
         }
     }
 
-    /// Feeds a block that was made.
+    /// Submits a generated block.
     fn feed(&mut self, hash: &BlockHash) -> Result<Verdict, Divergence> {
         let made = Rc::clone(&self.made[hash]);
         let verdict = self.trial.block(made.raw.clone(), &self.forge.signed)?;
@@ -243,7 +247,7 @@ impl Generator {
             self.trial.tally.inputs += inputs as u64;
             drop(made);
             let again = self.made.get_mut(hash).and_then(Rc::get_mut);
-            again.expect("nobody else holds it").counted = true;
+            again.expect("there is no other reference to the block").counted = true;
         }
         Ok(verdict)
     }

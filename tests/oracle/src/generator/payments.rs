@@ -1,4 +1,5 @@
-//! Making valid blocks: coinbases, payments with all kinds of locks, chains inside a block.
+//! Generates valid blocks: coinbases, transactions with every kind of time lock, and transaction
+//! chains within a block.
 
 use std::rc::Rc;
 
@@ -10,7 +11,8 @@ use crate::mutations::subsidy;
 use crate::view::{MATURITY, Owned, Spend, View};
 
 impl Generator {
-    /// A valid block after the view, which moves on to it. Some of the payments in `reuse` are made again, as after a reorg.
+    /// Builds a valid block on `view` and advances the view. Includes some transactions of `reuse`
+    /// again, as a miner would after a reorg.
     pub(super) fn make(&mut self, view: &mut View, reuse: &[Spend]) -> BlockHash {
         let before = view.clone();
         let height = view.height + 1;
@@ -21,7 +23,7 @@ impl Generator {
             1..=2 => last.saturating_sub(60).max(median + 1),
             _ => (last + 1 + self.rng.below(1200) as u32).max(median + 1),
         };
-        // The first block is of 2011; the chain goes on in 2023, long before any clock that judges it.
+        // Genesis is dated 2011. Continue in 2023, which is safely in the past for any real clock.
         let time = if height == 1 { 1_700_000_000 } else { time };
         let mut payments: Vec<Spend> = Vec::new();
         let mut fees = 0;
@@ -53,7 +55,7 @@ impl Generator {
         self.keep(&before, view, &block, payments)
     }
 
-    /// Remembers a block and moves the view on to it.
+    /// Records a block and advances the view to it.
     pub(super) fn keep(
         &mut self,
         before: &View,
@@ -116,7 +118,7 @@ impl Generator {
         self.forge.coinbase(height, &outputs)
     }
 
-    /// Takes a payment's coins out of the view and puts its outputs in. Returns its fee.
+    /// Applies a transaction to the view's coins and returns its fee.
     pub(super) fn apply(&self, view: &mut View, spend: &Spend, height: u32, median: u32) -> u64 {
         let (tx, coins) = spend;
         view.coins
@@ -154,7 +156,8 @@ impl Generator {
         }
     }
 
-    /// A random valid payment for the next block; mostly one input and two outputs, so that signatures stay affordable.
+    /// Generates a random valid transaction for the next block. Most have one input and two
+    /// outputs, which keeps signing cheap.
     pub(super) fn payment(&mut self, view: &View, median: u32) -> Option<Payment> {
         let height = view.height + 1;
         let many = view.coins.len() > 400;
@@ -167,7 +170,7 @@ impl Generator {
         let version = if self.rng.chance(50) { 2 } else { 1 };
         let mut chosen: Vec<(Owned, u32)> = Vec::new();
         for _ in 0..3 * inputs {
-            // A quarter comes from the newest coins, so that chains inside the block grow.
+            // A quarter of the inputs use the newest coins, to create chains within the block.
             let count = view.coins.len();
             let from = if self.rng.chance(25) {
                 count.saturating_sub(12)
@@ -200,7 +203,8 @@ impl Generator {
         })
     }
 
-    /// A relative lock that has passed, often by nothing, or one that version 1 ignores.
+    /// Picks a sequence number whose BIP68 lock is satisfied, often exactly, or is ignored because
+    /// the version is 1.
     fn sequence(&mut self, coin: &Owned, version: i32, height: u32, median: u32) -> u32 {
         if self.rng.chance(70) {
             return FINAL;
@@ -212,12 +216,13 @@ impl Generator {
             (1, _) => units | 1 << 22,
             (2, _) => self.rng.below(blocks as usize + 1) as u32,
             (3, 1) => (blocks + 10).min(0xffff),
-            // Bits that mean nothing, and the one that switches the lock off.
+            // Random bits with the BIP68 disable flag set.
             _ => self.rng.word() | 1 << 31,
         }
     }
 
-    /// A lock time that has passed, often by one, or one that final inputs switch off.
+    /// Picks a lock time that is satisfied, often at the boundary, or is disabled by final sequence
+    /// numbers.
     fn lock_time(&mut self, inputs: &mut [(Owned, u32)], height: u32, median: u32) -> u32 {
         match self.rng.below(10) {
             0 => height - 1,
@@ -260,7 +265,7 @@ impl Generator {
     }
 }
 
-/// Whether a payment that was valid elsewhere is valid in the next block of the view.
+/// Returns whether a transaction from another branch is valid in the view's next block.
 fn may_spend_again(view: &View, spend: &Spend, median: u32) -> bool {
     let (tx, coins) = spend;
     let height = view.height + 1;

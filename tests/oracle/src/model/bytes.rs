@@ -1,81 +1,81 @@
-//! The bytes of a block taken apart, as simply as that can be written. Shares nothing with the product's codec.
+//! A minimal block parser for the reference model. It shares no code with Quarry's codec.
 
 use quarry::primitives::sha256d;
 
-/// A hash in the order of its bytes.
+/// A hash in internal byte order.
 pub type Hash = [u8; 32];
 
-/// The 80 bytes of a header, read.
+/// A parsed block header.
 #[derive(Debug, Clone, Copy)]
 pub struct Header {
-    /// The hash of the bytes.
+    /// The block hash.
     pub hash: Hash,
-    /// Format version.
+    /// Block version.
     pub version: i32,
-    /// The block before.
+    /// Hash of the previous block.
     pub parent: Hash,
-    /// What commits to the transactions.
+    /// Merkle root of the transactions.
     pub merkle_root: Hash,
-    /// Seconds since 1970.
+    /// Unix timestamp.
     pub time: u32,
     /// The compact target.
     pub bits: u32,
 }
 
-/// An input.
+/// A transaction input.
 #[derive(Debug, Clone)]
 pub struct Input {
-    /// What is spent.
+    /// The spent outpoint, as `(txid, vout)`.
     pub coin: (Hash, u32),
-    /// How long its script is.
+    /// Length of the scriptSig.
     pub script_len: usize,
-    /// The first bytes of its script.
+    /// The first 110 bytes of the scriptSig.
     pub script: Vec<u8>,
-    /// Relative lock.
+    /// `nSequence`.
     pub sequence: u32,
 }
 
-/// An output.
+/// A transaction output.
 #[derive(Debug, Clone)]
 pub struct Output {
-    /// Its value, whatever it is.
+    /// Value in satoshis, not range-checked.
     pub value: u64,
-    /// Its script.
+    /// The scriptPubKey.
     pub script: Vec<u8>,
 }
 
 /// A transaction.
 #[derive(Debug, Clone)]
 pub struct Tx {
-    /// The hash of the bytes.
+    /// The txid.
     pub txid: Hash,
-    /// How many bytes.
+    /// Serialized size in bytes.
     pub size: usize,
-    /// Format version.
+    /// Transaction version.
     pub version: i32,
-    /// What it spends.
+    /// The inputs.
     pub inputs: Vec<Input>,
-    /// What it makes.
+    /// The outputs.
     pub outputs: Vec<Output>,
-    /// Height or time.
+    /// `nLockTime`.
     pub lock_time: u32,
 }
 
 /// A block.
 #[derive(Debug, Clone)]
 pub struct Body {
-    /// Its header.
+    /// The header.
     pub header: Header,
-    /// Its transactions.
+    /// The transactions.
     pub txs: Vec<Tx>,
-    /// How many bytes.
+    /// Serialized size in bytes.
     pub size: usize,
 }
 
-/// Takes a header apart.
+/// Parses a header.
 ///
 /// # Panics
-/// Where there are fewer than 80 bytes.
+/// If there are fewer than 80 bytes.
 pub fn header(bytes: &[u8]) -> Header {
     let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
     let hash = |at: usize| bytes[at..at + 32].try_into().expect("32 bytes");
@@ -89,7 +89,7 @@ pub fn header(bytes: &[u8]) -> Header {
     }
 }
 
-/// Takes a block apart; nothing where the bytes are not exactly one.
+/// Parses a block. Returns `None` if it is malformed or has trailing bytes.
 pub fn block(bytes: &[u8]) -> Option<Body> {
     let mut cursor = Cursor { bytes, at: 0 };
     cursor.take(80)?;
@@ -105,7 +105,7 @@ pub fn block(bytes: &[u8]) -> Option<Body> {
     })
 }
 
-/// Takes one transaction apart; nothing where the bytes are not exactly one.
+/// Parses a transaction. Returns `None` if it is malformed or has trailing bytes.
 pub fn transaction(bytes: &[u8]) -> Option<Tx> {
     let mut cursor = Cursor { bytes, at: 0 };
     let tx = cursor.tx()?;
@@ -138,7 +138,7 @@ impl<'a> Cursor<'a> {
         u32::try_from(self.number(4)?).ok()
     }
 
-    /// A CompactSize in its shortest form.
+    /// Reads a canonically encoded CompactSize.
     fn size(&mut self) -> Option<usize> {
         let (value, least) = match self.number(1)? {
             0xfd => (self.number(2)?, 0xfd),
@@ -152,7 +152,7 @@ impl<'a> Cursor<'a> {
     fn tx(&mut self) -> Option<Tx> {
         let start = self.at;
         let version = self.word()?.cast_signed();
-        // No inputs: the mark of a witness, which this chain does not have.
+        // An input count of zero is the segwit marker, which Quarry does not support.
         let count = self.size().filter(|count| *count > 0)?;
         let mut inputs = Vec::new();
         for _ in 0..count {

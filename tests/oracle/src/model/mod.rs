@@ -1,7 +1,9 @@
-//! The naive judge: a map of coins, made anew from the first block whenever the chain is not simply longer.
+//! A naive reference model of consensus. It keeps the UTXO set in a map, and rebuilds it from
+//! genesis on every reorg.
 //!
-//! It is written to be obviously right and nothing else. Of signatures it knows only which transactions were well signed,
-//! because the forge that made them says so; the curve is the other judges' business.
+//! The model favours obvious correctness over speed. It does not verify signatures: the test
+//! builder supplies the set of validly signed txids, and the other two implementations check the
+//! cryptography.
 
 pub mod bytes;
 mod rules;
@@ -12,14 +14,14 @@ use std::rc::Rc;
 use bytes::{Body, Hash, Header};
 use quarry::primitives::Txid;
 
-/// What the rules of a chain depend on.
+/// The chain parameters that the model's rules depend on.
 #[derive(Debug, Clone, Copy)]
 pub struct Params {
-    /// What the first blocks may create.
+    /// Initial block subsidy, in satoshis.
     pub subsidy: u64,
-    /// Blocks after which that halves.
+    /// Halving interval, in blocks.
     pub halving: u32,
-    /// Blocks after which a coinbase may be spent.
+    /// Coinbase maturity, in blocks.
     pub maturity: u32,
 }
 
@@ -35,61 +37,61 @@ impl Params {
 /// An unspent output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Coin {
-    /// Its value.
+    /// Value in satoshis.
     pub value: u64,
-    /// Its script.
+    /// The scriptPubKey.
     pub script: Vec<u8>,
-    /// The height it was made at.
+    /// Height of the block that created the output.
     pub height: u32,
-    /// Whether a coinbase made it.
+    /// Whether it is a coinbase output.
     pub coinbase: bool,
 }
 
-/// All unspent outputs.
+/// The UTXO set.
 pub type Coins = HashMap<(Hash, u32), Coin>;
 
-/// A known header.
+/// A block index entry.
 struct Node {
     header: Header,
     height: u32,
     body: Option<Rc<Body>>,
-    /// When its body came.
+    /// Logical time at which the block's body arrived.
     arrived: u64,
-    /// When all bodies up to its own were there.
+    /// Logical time at which the block and all its ancestors had bodies.
     linked: Option<u64>,
-    /// The rule that it, or `ancestor` if an ancestor, breaks.
+    /// The rule that the block violates, or `InvalidParent` if an ancestor is invalid.
     bad: Option<&'static str>,
-    /// What it spent when it was connected.
+    /// The coins that the block spent; set when it is first connected.
     spent: Option<Vec<Coin>>,
 }
 
-/// What became of a block.
+/// The model's result for a submitted block or header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The bytes are not a block.
+    /// The bytes do not decode.
     Undecodable,
-    /// It was taken, or known.
+    /// Accepted, or already known.
     Accepted,
-    /// It was refused, by the rule of this name.
+    /// Rejected by the named rule.
     Refused(&'static str),
 }
 
-/// The judge.
+/// The reference model.
 pub struct Model {
     params: Params,
     nodes: HashMap<Hash, Node>,
     active: Vec<Hash>,
     coins: Coins,
     clock: u64,
-    /// Blocks that the last step took out of the active chain.
+    /// Number of blocks that the last submission disconnected.
     pub disconnected: usize,
 }
 
 impl Model {
-    /// A chain of its first block.
+    /// Creates a chain that holds only the genesis block.
     ///
     /// # Panics
-    /// Where the bytes are not a block.
+    /// If `genesis` does not decode.
     pub fn new(genesis: &[u8], params: Params) -> Self {
         let body = bytes::block(genesis).expect("the first block is a block");
         let hash = body.header.hash;
@@ -114,22 +116,22 @@ impl Model {
         }
     }
 
-    /// The active chain from the first block.
+    /// Returns the active chain's hashes, starting with genesis.
     pub fn active(&self) -> &[Hash] {
         &self.active
     }
 
-    /// The end of the active chain.
+    /// Returns the hash of the active tip.
     pub fn tip(&self) -> Hash {
         self.active[self.active.len() - 1]
     }
 
-    /// The coins at the tip.
+    /// Returns the UTXO set at the tip.
     pub const fn coins(&self) -> &Coins {
         &self.coins
     }
 
-    /// What a connected block spent, in block order.
+    /// Returns the coins that a connected block spent, in block order.
     pub fn spent(&self, hash: &Hash) -> &[Coin] {
         self.nodes
             .get(hash)
@@ -137,7 +139,7 @@ impl Model {
             .unwrap_or_default()
     }
 
-    /// Takes a header.
+    /// Submits a serialized header.
     pub fn header(&mut self, raw: &[u8], now: u64) -> Verdict {
         let header = bytes::header(raw);
         match self.know(header, now) {
@@ -169,7 +171,7 @@ impl Model {
         Ok(())
     }
 
-    /// Takes a block.
+    /// Submits a serialized block.
     pub fn block(&mut self, raw: &[u8], signed: &HashSet<Txid>, now: u64) -> Verdict {
         self.disconnected = 0;
         let Some(body) = bytes::block(raw) else {
@@ -201,7 +203,7 @@ impl Model {
         self.nodes[&hash].bad.map_or(Ok(()), Err)
     }
 
-    /// The median time of a block and the ten before it.
+    /// Returns the median time past: the median timestamp of a block and its ten ancestors.
     fn median(&self, hash: &Hash) -> u32 {
         let mut times = Vec::new();
         let mut at = self.nodes.get(hash);
@@ -213,7 +215,7 @@ impl Model {
         times[times.len() / 2]
     }
 
-    /// A block and its descendants can never be in the chain.
+    /// Marks a block and its descendants as invalid.
     fn condemn(&mut self, hash: Hash, rule: &'static str) {
         let mut queue = vec![(hash, rule)];
         while let Some((hash, rule)) = queue.pop() {
@@ -226,8 +228,8 @@ impl Model {
         }
     }
 
-    /// Notes which blocks have all their bodies now; level by level, in the order in which the bodies came (Bitcoin Core,
-    /// `ReceivedBlockTransactions`).
+    /// Marks the blocks whose ancestors now all have bodies, breadth-first and in body arrival
+    /// order, like Bitcoin Core's `ReceivedBlockTransactions`.
     fn link(&mut self, hash: Hash) {
         let mut queue = VecDeque::from([hash]);
         while let Some(hash) = queue.pop_front() {
@@ -251,7 +253,8 @@ impl Model {
         }
     }
 
-    /// Goes over to the longest chain; of equals, to the one that was whole first. All targets are equal, so length is work.
+    /// Activates the longest valid chain; on a tie, the one that was complete first. All targets
+    /// are equal, so length is work.
     fn activate(&mut self, signed: &HashSet<Txid>) {
         let before = self.active.clone();
         loop {
@@ -279,7 +282,8 @@ impl Model {
         self.disconnected = before.len() - shared;
     }
 
-    /// Makes `tip` the end of the active chain: by one more block if that is all, else from the first block.
+    /// Makes `tip` the active tip: by connecting it if it extends the chain, otherwise by replaying
+    /// from genesis.
     fn go_to(&mut self, tip: Hash, signed: &HashSet<Txid>) -> Result<(), (Hash, &'static str)> {
         if self.nodes[&tip].header.parent == self.tip() {
             return self.connect(tip, signed);
@@ -304,13 +308,13 @@ impl Model {
             .try_for_each(|hash| self.connect(hash, signed))
     }
 
-    /// Appends one block. Where it breaks a rule, the coins are as if it had not been tried.
+    /// Connects one block. If it is invalid, the UTXO set is unchanged.
     fn connect(&mut self, hash: Hash, signed: &HashSet<Txid>) -> Result<(), (Hash, &'static str)> {
         let node = &self.nodes[&hash];
-        let body = node.body.clone().expect("a chain that is tried is whole");
+        let body = node.body.clone().expect("a candidate chain has all bodies");
         let height = node.height;
         if node.spent.is_some() {
-            // It was connected before, after the same blocks: it is valid.
+            // The block was connected before on the same ancestors, so it is valid.
             rules::fold(&mut self.coins, &body, height);
         } else {
             let medians: Vec<u32> = self.medians_of(&body);
@@ -330,7 +334,8 @@ impl Model {
         Ok(())
     }
 
-    /// The median time of each active block; computed only where a relative lock may ask for it.
+    /// Returns the median time past of each active block. Only the tip's is computed unless the
+    /// block has a time-based relative lock.
     fn medians_of(&self, body: &Body) -> Vec<u32> {
         let tip = self.active.len() - 1;
         let asks = body

@@ -1,4 +1,5 @@
-//! The rules, as a reader of `docs/consensus.md` would write them down at once. Each returns the name of the broken one.
+//! A direct transcription of `docs/reference/consensus.md`. Each check returns the name of the
+//! violated rule.
 
 use std::collections::HashSet;
 
@@ -12,7 +13,7 @@ const MAX_SIZE: usize = 1_000_000;
 const MAX_SIGOPS: usize = 20_000;
 const NO_COIN: (Hash, u32) = ([0; 32], u32::MAX);
 
-/// A header after its parent, whose median time is `median`.
+/// Checks a header, given its parent's median time past.
 pub fn header(header: &Header, median: u32, now: u64) -> Result<(), &'static str> {
     if header.bits != 0x207f_ffff {
         return Err("WrongBits");
@@ -31,7 +32,7 @@ fn check(holds: bool, rule: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(rule) }
 }
 
-/// The transactions are the ones that the header commits to.
+/// Checks that the header commits to the block's transactions, and that the block is not mutated.
 pub fn body_matches_header(body: &Body) -> Result<(), &'static str> {
     let mut level: Vec<Hash> = body.txs.iter().map(|tx| tx.txid).collect();
     let mut repeats = false;
@@ -57,13 +58,14 @@ pub fn body_matches_header(body: &Body) -> Result<(), &'static str> {
     )
 }
 
-/// A block in its place, before its coins are looked at.
+/// Checks the block rules that do not need the UTXO set.
 pub fn block(body: &Body, height: u32, median: u32) -> Result<(), &'static str> {
     check(body.size <= MAX_SIZE, "BlockTooLarge")?;
     check(body.txs.first().is_some_and(is_coinbase), "CoinbaseMissing")?;
     check(!body.txs[1..].iter().any(is_coinbase), "CoinbaseNotFirst")?;
     body.txs.iter().try_for_each(transaction)?;
-    // The forge writes no opcode that counts into a coinbase script, so outputs are all there is.
+    // Generated coinbase scripts contain no sigops, so each output's `OP_CHECKSIG` is the only
+    // source.
     let sigops: usize = body.txs.iter().map(|tx| tx.outputs.len()).sum();
     check(sigops <= MAX_SIGOPS, "TooManySigops")?;
     check(
@@ -119,7 +121,7 @@ fn is_final(tx: &Tx, height: u32, median: u32) -> bool {
         || tx.inputs.iter().all(|input| input.sequence == u32::MAX)
 }
 
-/// BIP34: the height as a script number, pushed in the shortest form.
+/// Checks BIP34: the coinbase script starts with the minimally pushed height.
 fn begins_with_height(script: &[u8], height: u32) -> bool {
     if (1..=16).contains(&height) {
         return script[0] == 0x50 + height as u8;
@@ -135,17 +137,18 @@ fn begins_with_height(script: &[u8], height: u32) -> bool {
         && script[1..].starts_with(&number)
 }
 
-/// Where a block is connected.
+/// The chain context in which a block is connected.
 pub struct Place<'a> {
-    /// Its height.
+    /// The block's height.
     pub height: u32,
-    /// The median time of each block before it, by height.
+    /// Median time past of each ancestor, by height.
     pub medians: &'a [u32],
     /// The chain's parameters.
     pub params: Params,
 }
 
-/// Connects a block to the coins; where it breaks a rule, they stay as they were. Returns what it spent.
+/// Connects a block and returns the coins that it spent. If the block is invalid, the UTXO set is
+/// unchanged.
 pub fn connect(
     coins: &mut Coins,
     body: &Body,
@@ -198,7 +201,7 @@ pub fn connect(
     Ok(spent)
 }
 
-/// The coins while a block is being connected.
+/// An overlay of uncommitted changes on the UTXO set.
 struct Change<'a> {
     below: &'a Coins,
     gone: HashSet<(Hash, u32)>,
@@ -215,7 +218,7 @@ impl Change<'_> {
     }
 }
 
-/// BIP68.
+/// Checks an input's BIP68 relative lock time.
 fn relative_lock_passed(version: i32, sequence: u32, coin: &Coin, place: &Place<'_>) -> bool {
     if version < 2 || sequence >> 31 == 1 {
         return true;
@@ -229,10 +232,10 @@ fn relative_lock_passed(version: i32, sequence: u32, coin: &Coin, place: &Place<
     u64::from(now) >= u64::from(start) + 512 * u64::from(lock)
 }
 
-/// Adds the outputs that can ever be spent.
+/// Adds a transaction's spendable outputs to the UTXO set.
 pub fn add_coins(coins: &mut Coins, tx: &Tx, height: u32, coinbase: bool) {
     for (index, output) in (0..).zip(&tx.outputs) {
-        // Only the first block of regtest has another output.
+        // Only the regtest genesis block has a non-P2PKH output.
         if is_p2pkh(&output.script) {
             let coin = Coin {
                 value: output.value,
@@ -245,7 +248,7 @@ pub fn add_coins(coins: &mut Coins, tx: &Tx, height: u32, coinbase: bool) {
     }
 }
 
-/// The same change of the coins without any check.
+/// Applies a block to the UTXO set without validating it.
 pub fn fold(coins: &mut Coins, body: &Body, height: u32) {
     for (index, tx) in body.txs.iter().enumerate() {
         for input in tx.inputs.iter().filter(|_| index > 0) {

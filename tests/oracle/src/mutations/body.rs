@@ -1,4 +1,4 @@
-//! Faults of the body as a whole: what it commits to, its size, its coinbase.
+//! Mutations of the block body: merkle root, size and coinbase.
 
 use quarry::consensus::height_push;
 use quarry::primitives::{OutPoint, Script, Transaction, TxIn, TxOut, UncheckedAmount};
@@ -6,10 +6,10 @@ use quarry::primitives::{OutPoint, Script, Transaction, TxIn, TxOut, UncheckedAm
 use super::{Bench, Core, Draft, Mutation, connected, heavy, received, subsidy};
 use crate::forge::{FINAL, Payment};
 
-/// All of them.
+/// The body mutations.
 pub const ALL: &[Mutation] = &[
     received(
-        "the merkle root is another",
+        "wrong merkle root",
         "MerkleRootMismatch",
         Core::Same,
         |draft, _| {
@@ -96,7 +96,7 @@ pub const ALL: &[Mutation] = &[
         },
     ),
     connected(
-        "the coinbase takes one unit too much",
+        "the coinbase claims one satoshi too much",
         "CoinbaseAmount",
         Core::Same,
         |draft, bench| {
@@ -117,7 +117,7 @@ fn coinbase_script(draft: &mut Draft, script: Vec<u8>) -> bool {
     true
 }
 
-/// CVE-2012-2459: three transactions commit to the same root as four, the last one doubled.
+/// CVE-2012-2459: duplicating the last of three transactions preserves the merkle root.
 fn doubled_tail(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
     let Some(coin) = bench.left.pop() else {
         return false;
@@ -128,7 +128,7 @@ fn doubled_tail(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
     true
 }
 
-/// A script of 4 bytes and an output that anybody may spend: 60 bytes are the frame.
+/// Makes the coinbase 64 bytes long: 60 fixed bytes, a 4-byte scriptSig and an empty scriptPubKey.
 fn sixty_four_bytes(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
     let mut script = height_push(bench.height());
     script.resize(4, 7);
@@ -146,8 +146,8 @@ fn too_many_sigops(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
     true
 }
 
-/// Inputs that spend nothing fill the block: its size is looked at first. (A block of that size in which all else is right is a
-/// test of its own.)
+/// Pads the block with bogus inputs, which works because size is checked first. A separate test
+/// covers an oversized block that is otherwise valid.
 fn one_byte_too_large(draft: &mut Draft, _: &mut Bench<'_>) -> bool {
     use quarry::primitives::{Encode, Txid};
     let input = |index: u32, script_len: usize| TxIn {
@@ -163,7 +163,7 @@ fn one_byte_too_large(draft: &mut Draft, _: &mut Bench<'_>) -> bool {
     draft.block.transactions.push(filler);
     let missing = 1_000_001 - draft.block.encoded_len();
     let last = draft.block.transactions.last_mut().expect("just pushed");
-    // All these lengths take a CompactSize of the same width.
+    // The script's CompactSize length prefix keeps its width.
     last.inputs[9].script_sig = Script::from(vec![0; 99_000 + missing]);
     draft.block.encoded_len() == 1_000_001
 }

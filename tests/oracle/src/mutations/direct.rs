@@ -1,25 +1,26 @@
-//! Rules that no block's bytes can reach: the decoder or a rule before them refuses those. Other callers reach them (a payment
-//! that is built or received alone), so engine and kernel are given the transaction by itself.
+//! Mutations for rules that no serialized block can reach, because the decoder or an earlier rule
+//! rejects it first. A standalone transaction can reach them, so Quarry and Bitcoin Core check the
+//! transaction directly.
 
 use quarry::primitives::{OutPoint, Script, Transaction, TxIn, Txid};
 
 use super::{Core, How, Mutation};
 use crate::forge::{FINAL, Forge};
 
-/// Both.
+/// The standalone transaction mutations.
 pub const ALL: &[Mutation] = &[
     Mutation {
         name: "no inputs",
         rule: "NoInputs",
         core: Core::Same,
-        // The bytes of such a transaction are the mark of a witness.
+        // In a block, an empty input list would decode as the segwit marker.
         how: How::Direct(|| transaction(Vec::new())),
     },
     Mutation {
         name: "a transaction larger than a block",
         rule: "TransactionTooLarge",
         core: Core::Same,
-        // A block that holds it is too large itself.
+        // A block containing this transaction would fail the block size rule first.
         how: How::Direct(|| transaction(vec![input(1_000_000)])),
     },
 ];

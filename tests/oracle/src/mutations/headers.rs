@@ -1,10 +1,10 @@
-//! Faults of the header.
+//! Mutations of the block header.
 
 use quarry::primitives::CompactTarget;
 
 use super::{Core, Mutation, received};
 
-/// All of them.
+/// The header mutations.
 pub const ALL: &[Mutation] = &[
     received("bits are zero", "TargetInvalid", Core::Same, |draft, _| {
         bits(draft, 0)

@@ -1,4 +1,5 @@
-//! The faults: each a valid block with one thing wrong, the rule that it breaks, and what Bitcoin Core says of it.
+//! Mutations: each makes a valid block violate one consensus rule, and records how Bitcoin Core is
+//! expected to treat it.
 
 mod body;
 mod direct;
@@ -19,47 +20,47 @@ use crate::rng::Rng;
 use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{Owned, View};
 
-/// What Bitcoin Core says of a fault.
+/// Bitcoin Core's expected result for a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Core {
-    /// It refuses the block for the reason that our RPC names.
+    /// Core rejects the block with the same reject reason as Quarry's RPC.
     Same,
-    /// It refuses the block, and its reason begins so.
+    /// Core rejects the block with a reason that starts with this prefix.
     Refuses(&'static str),
-    /// It takes the block: the rule is a deliberate restriction.
+    /// Core accepts the block: the rule is one of Quarry's deliberate restrictions.
     Takes,
 }
 
-/// When a fault shows.
+/// The validation stage that detects a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// As soon as the block is there.
+    /// When the block is received.
     Received,
-    /// When the block is connected; until then it may lie on a side branch.
+    /// When the block is connected. Until then it may be stored on a side branch.
     Connected,
 }
 
-/// A valid block in the making.
+/// A valid block that has not been mined yet.
 pub struct Draft {
-    /// The block. Transaction 1 is a payment.
+    /// The block. Transaction 1 is an ordinary spend.
     pub block: Block,
-    /// Whether the merkle root is computed anew.
+    /// Whether to recompute the merkle root before mining.
     pub commit: bool,
-    /// Whether the nonce is to meet the target.
+    /// Whether the proof of work must be valid.
     pub meet: bool,
 }
 
-/// What a fault is made with.
+/// The context available to a mutation.
 pub struct Bench<'a> {
-    /// Keys and signatures.
+    /// The transaction and block builder.
     pub forge: &'a mut Forge,
-    /// Where the block goes.
+    /// The branch that the block extends.
     pub view: &'a View,
-    /// The choices.
+    /// The random number generator.
     pub rng: &'a mut Rng,
     /// The coins that transaction 1 spends.
     pub spent: Vec<Owned>,
-    /// Mature coins that the block leaves.
+    /// Mature coins that the block does not spend.
     pub left: Vec<Owned>,
 }
 
@@ -69,14 +70,14 @@ impl Bench<'_> {
         self.view.height + 1
     }
 
-    /// A payment of transaction 1's coins, changed before it is signed.
+    /// Rebuilds transaction 1 from its coins, applying `change` before signing.
     pub fn repay(&mut self, draft: &mut Draft, change: impl FnOnce(&mut Payment)) {
         let mut payment = Payment::plain(&self.spent, 0, 0);
         change(&mut payment);
         draft.block.transactions[1] = self.forge.pay(&payment).0;
     }
 
-    /// A payment whose lock rules can matter: version 2, its input not final.
+    /// Rebuilds transaction 1 as version 2 with the given lock time and sequence number.
     pub fn repay_locked(&mut self, draft: &mut Draft, lock_time: u32, sequence: u32) {
         self.repay(draft, |payment| {
             payment.lock_time = lock_time;
@@ -87,32 +88,32 @@ impl Bench<'_> {
     }
 }
 
-/// Makes the fault; false where it cannot be made here.
+/// Applies a mutation. Returns false if it is not applicable to this draft.
 pub type Make = fn(&mut Draft, &mut Bench<'_>) -> bool;
 
-/// How a rule is broken.
+/// The way in which a mutation is tested.
 #[derive(Clone, Copy)]
 pub enum How {
-    /// By a block on regtest.
+    /// With a regtest block.
     Block(Stage, Make),
-    /// By a block that takes long to judge, on regtest.
+    /// With a regtest block that is slow to validate.
     Heavy(Make),
-    /// On a chain with so much money that sums can overflow; without the kernel.
+    /// On a chain with enough money for sums to exceed `MAX_MONEY`; without Bitcoin Core.
     Rich(fn() -> Result<Vec<Verdict>, Divergence>),
-    /// By a transaction alone, because no block can reach the rule.
+    /// With a standalone transaction, because no block can reach the rule.
     Direct(fn() -> Transaction),
 }
 
-/// One fault.
+/// One way to violate a consensus rule.
 #[derive(Clone, Copy)]
 pub struct Mutation {
-    /// What is wrong.
+    /// Description of the defect.
     pub name: &'static str,
-    /// The variant of `RuleError`.
+    /// Name of the expected `RuleError` variant.
     pub rule: &'static str,
-    /// What Bitcoin Core says.
+    /// Bitcoin Core's expected result.
     pub core: Core,
-    /// How it is made.
+    /// How the mutation is applied.
     pub how: How,
 }
 
@@ -143,7 +144,7 @@ const fn heavy(name: &'static str, rule: &'static str, make: Make) -> Mutation {
     }
 }
 
-/// All faults.
+/// Returns all mutations.
 pub fn all() -> Vec<Mutation> {
     [
         headers::ALL,
@@ -156,7 +157,8 @@ pub fn all() -> Vec<Mutation> {
     .concat()
 }
 
-/// A block after the view's tip with one payment, or nothing where no coin is mature.
+/// Drafts a block with one transaction on the view's tip. Returns `None` if too few coins are
+/// mature.
 pub fn draft<'a>(
     forge: &'a mut Forge,
     view: &'a View,
@@ -194,13 +196,13 @@ pub fn draft<'a>(
     ))
 }
 
-/// What a block may create on regtest.
+/// Returns the regtest block subsidy at a height, in satoshis.
 pub const fn subsidy(height: u32) -> u64 {
     5_000_000_000 >> (height / 150)
 }
 
 impl Draft {
-    /// Commits, mines and encodes.
+    /// Sets the merkle root, mines the block and serializes it.
     pub fn into_bytes(mut self) -> Vec<u8> {
         match (self.commit, self.meet) {
             (true, true) => finish(&mut self.block),
@@ -215,23 +217,24 @@ impl Draft {
 }
 
 impl Mutation {
-    /// Makes the fault on a chain that is ready for it and compares all judges, the engine's rule and the kernel's reason.
+    /// Applies the mutation on a chain with mature coins. Checks that the implementations agree,
+    /// and checks Quarry's rule and Bitcoin Core's reject reason.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     ///
     /// # Panics
-    /// Where the fault cannot be made there.
+    /// If the mutation is not applicable on this chain.
     pub fn try_on(&self, chain: &mut Generator) -> Result<(), Divergence> {
         match self.how {
             How::Block(..) | How::Heavy(_) => {
-                // A fault that needs a coin of some age may meet one of another.
+                // Retry, because some mutations need a coin of a particular age.
                 for _ in 0..50 {
                     if chain.try_fault(self)? {
                         return Ok(());
                     }
                 }
-                panic!("{}: cannot be made here", self.name)
+                panic!("{}: the mutation is not applicable", self.name)
             }
             How::Rich(run) => run()?.last().map_or(Ok(()), |verdict| self.judge(verdict)),
             How::Direct(make) => {
@@ -241,7 +244,7 @@ impl Mutation {
                 match ours {
                     Err(rule) if rule.name() == self.rule && !is_taken => Ok(()),
                     _ => Err(Divergence(format!(
-                        "{}: the engine says {ours:?}, the kernel takes it: {is_taken}",
+                        "{}: Quarry returned {ours:?}, accepted by Bitcoin Core: {is_taken}",
                         self.name
                     ))),
                 }
@@ -249,10 +252,11 @@ impl Mutation {
         }
     }
 
-    /// Feeds the faulty bytes at the tip and compares all judges, the engine's rule and the kernel's reason.
+    /// Submits the mutated block. Checks that the implementations agree, and checks Quarry's rule
+    /// and Bitcoin Core's reject reason.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn run(&self, trial: &mut Trial, raw: Vec<u8>, forge: &Forge) -> Result<(), Divergence> {
         trial.tally.mutations += 1;
         let verdict = if self.core == Core::Takes {
@@ -263,10 +267,10 @@ impl Mutation {
         self.judge(&verdict)
     }
 
-    /// Compares a verdict with what the fault should lead to.
+    /// Checks a validation result against this mutation's expectations.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the rule or the reject reason differs.
     pub fn judge(&self, verdict: &Verdict) -> Result<(), Divergence> {
         let Verdict::Refused {
             rule,
@@ -278,7 +282,7 @@ impl Mutation {
         };
         if *rule != self.rule {
             return Err(Divergence(format!(
-                "{}: refused by {rule}, not by {}",
+                "{}: rejected by {rule}, expected {}",
                 self.name, self.rule
             )));
         }
@@ -289,7 +293,7 @@ impl Mutation {
         };
         match kernel {
             Some(kernel) if !kernel.starts_with(expected) => Err(Divergence(format!(
-                "{}: the kernel's reason is '{kernel}', not '{expected}'",
+                "{}: Bitcoin Core's reject reason is '{kernel}', expected '{expected}'",
                 self.name
             ))),
             _ => Ok(()),

@@ -1,4 +1,4 @@
-//! Faults of a payment: its form, its money, its locks, the coins that it spends.
+//! Mutations of a transaction: structure, amounts, time locks and spent coins.
 
 use quarry::primitives::{OutPoint, Script, Txid};
 
@@ -6,10 +6,10 @@ use super::{Bench, Core, Draft, Mutation, connected, received};
 use crate::forge::{FINAL, Payment};
 use crate::view::MATURITY;
 
-/// All the money there can be.
+/// The maximum money supply, in satoshis.
 const MAX_MONEY: u64 = 2_100_000_000_000_000;
 
-/// All of them.
+/// The transaction mutations.
 pub const ALL: &[Mutation] = &[
     received(
         "version 3",
@@ -87,7 +87,7 @@ pub const ALL: &[Mutation] = &[
         |draft, bench| output_script(draft, bench, vec![0x6a, 3, 1, 2, 3]),
     ),
     received(
-        "one coin twice",
+        "a duplicate input",
         "DuplicateInput",
         Core::Same,
         |draft, bench| {
@@ -97,7 +97,7 @@ pub const ALL: &[Mutation] = &[
         },
     ),
     received(
-        "a null reference among the inputs",
+        "a null prevout among the inputs",
         "NullInput",
         Core::Same,
         |draft, bench| {
@@ -161,7 +161,7 @@ pub const ALL: &[Mutation] = &[
         },
     ),
     connected(
-        "a coin that never was",
+        "a nonexistent coin",
         "MissingCoin",
         Core::Same,
         |draft, bench| {
@@ -227,7 +227,7 @@ pub const ALL: &[Mutation] = &[
         },
     ),
     connected(
-        "more out than in",
+        "outputs exceed inputs",
         "InputsBelowOutputs",
         Core::Same,
         |draft, bench| {

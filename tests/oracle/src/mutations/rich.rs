@@ -1,5 +1,5 @@
-//! Sums of inputs and fees above the supply. No regtest chain has so much money, so these chains make all of it in every block;
-//! the kernel, which has no such chain, stays out.
+//! Mutations whose input or fee sums exceed `MAX_MONEY`. Regtest never has that much money, so they
+//! use a chain whose subsidy is `MAX_MONEY`. Bitcoin Core has no such chain and is left out.
 
 use quarry::consensus::ChainSpec;
 use quarry::primitives::{Amount, BlockHash, Encode, MAX_MONEY, OutPoint, Transaction};
@@ -9,7 +9,7 @@ use crate::forge::{FINAL, Forge, Payment, finish};
 use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{Owned, View};
 
-/// Both.
+/// The sum overflow mutations.
 pub const ALL: &[Mutation] = &[
     Mutation {
         name: "inputs that add up to more than the supply",
@@ -43,7 +43,7 @@ pub const ALL: &[Mutation] = &[
     },
 ];
 
-/// Two blocks that make all the money there can be, and a third with the transactions that spend both.
+/// Mines two blocks that each pay `MAX_MONEY`, and a third whose transactions spend both coinbases.
 fn run(spend: fn(&mut Forge, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Verdict>, Divergence> {
     let spec = ChainSpec {
         name: "rich".into(),

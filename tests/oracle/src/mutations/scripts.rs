@@ -1,4 +1,5 @@
-//! Faults of an input script. Its transaction is not among those that the model knows as signed, because its id is another.
+//! Mutations of a scriptSig. Each changes the txid, so the reference model no longer finds the
+//! transaction in its set of validly signed ones.
 
 use quarry::primitives::Script;
 
@@ -6,7 +7,7 @@ use super::{Bench, Core, Draft, Mutation, connected};
 use crate::forge::pushes;
 use crate::sighash;
 
-/// All of them.
+/// The scriptSig mutations.
 pub const ALL: &[Mutation] = &[
     connected("a high S", "InputScript", Core::Takes, |draft, bench| {
         let high = high_s(&signature(draft, bench));
@@ -81,7 +82,7 @@ pub const ALL: &[Mutation] = &[
     ),
 ];
 
-/// Bitcoin Core's reason for every failed script since version 30.
+/// Bitcoin Core's reject reason for any script failure, since version 30.
 const SCRIPT: Core = Core::Refuses("block-script-verify-flag-failed");
 
 fn signature(draft: &Draft, bench: &Bench<'_>) -> Vec<u8> {
@@ -104,10 +105,10 @@ fn write(draft: &mut Draft, bench: &Bench<'_>, der: &[u8], hash_type: u8) -> boo
     script(draft, pushes(&[&signature, &key]))
 }
 
-/// The same signature with the other S: the order of the curve minus it.
+/// Returns the high-S form of a signature, with S replaced by the curve order minus S.
 ///
 /// # Panics
-/// Where the bytes are not a low-S signature.
+/// If `der` is not a valid low-S signature.
 pub fn high_s(der: &[u8]) -> Vec<u8> {
     let signature = secp256k1::ecdsa::Signature::from_der(der).expect("a signature");
     let mut compact = signature.serialize_compact();
