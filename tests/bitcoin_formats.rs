@@ -71,7 +71,7 @@ fn theirs(tx: &Transaction) -> bitcoin::Transaction {
 
 proptest! {
     #[test]
-    fn transactions_and_ids(tx in transaction()) {
+    fn transaction_encoding_and_txid_match(tx in transaction()) {
         let bytes = tx.to_bytes();
         prop_assert_eq!(bytes.len(), tx.encoded_len());
         let other = theirs(&tx);
@@ -82,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn blocks_hashes_and_merkle_roots(block in block()) {
+    fn block_encoding_hash_and_merkle_root_match(block in block()) {
         let bytes = block.to_bytes();
         let other: bitcoin::Block = deserialize(&bytes).unwrap();
         prop_assert_eq!(serialize(&other), bytes.clone());
@@ -93,7 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn merkle_roots_of_long_lists(ids in prop::collection::vec(any::<[u8; 32]>(), 1..70)) {
+    fn merkle_roots_of_long_lists_match(ids in prop::collection::vec(any::<[u8; 32]>(), 1..70)) {
         let ours = merkle_root(&ids.iter().copied().map(Txid::from_bytes).collect::<Vec<_>>()).0;
         let hashes = ids.iter().map(|id| bitcoin::Txid::from_byte_array(*id));
         let theirs = bitcoin::merkle_tree::calculate_root(hashes).unwrap();
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_one_refuses_the_other_refuses(mut tx in transaction().prop_map(|tx| tx.to_bytes()), at: usize, byte: u8) {
+    fn both_decoders_reject_the_same_bytes(mut tx in transaction().prop_map(|tx| tx.to_bytes()), at: usize, byte: u8) {
         let at = at % tx.len();
         tx[at] = byte;
         let ours = Transaction::from_bytes(&tx);
@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn signature_hashes(tx in transaction(), hash: [u8; 20], pick: usize) {
+    fn sighashes_match(tx in transaction(), hash: [u8; 20], pick: usize) {
         let input = pick % tx.inputs.len();
         let code = Script::p2pkh(&PubkeyHash::from_bytes(hash));
         let other = theirs(&tx);
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn targets(bits: u32, hash: [u8; 32]) {
+    fn targets_and_work_match(bits: u32, hash: [u8; 32]) {
         let other = bitcoin::Target::from_compact(bitcoin::CompactTarget::from_consensus(bits));
         if let Ok(target) = CompactTarget(bits).to_target() {
             prop_assert_eq!(target.to_be_bytes(), other.to_be_bytes());
@@ -148,7 +148,7 @@ proptest! {
     }
 
     #[test]
-    fn addresses(hash: [u8; 20]) {
+    fn addresses_match(hash: [u8; 20]) {
         use bitcoin::{Network, NetworkKind};
         for (version, network) in [(0x00, NetworkKind::Main), (0x6f, NetworkKind::Test)] {
             let ours = Address::new(PubkeyHash::from_bytes(hash), version).to_string();
@@ -163,7 +163,7 @@ proptest! {
     }
 
     #[test]
-    fn heights_in_coinbases(height in 0..u32::MAX / 2) {
+    fn bip34_height_pushes_match(height in 0..u32::MAX / 2) {
         let theirs = bitcoin::script::Builder::new().push_int(i64::from(height)).into_script();
         prop_assert_eq!(height_push(height), theirs.as_bytes());
     }
@@ -195,7 +195,7 @@ proptest! {
 }
 
 #[test]
-fn regtest_genesis_is_the_same_block() {
+fn regtest_genesis_matches() {
     let theirs = bitcoin::constants::genesis_block(bitcoin::Network::Regtest);
     assert_eq!(
         serialize(&theirs),

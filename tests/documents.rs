@@ -127,8 +127,8 @@ fn every_rule_has_a_name() {
 }
 
 #[test]
-fn the_table_of_rules_is_the_code() {
-    let document = read("docs/consensus.md");
+fn rule_table_matches_the_code() {
+    let document = read("docs/reference/consensus.md");
     let rows = table(&document, "Rules\n");
     let reasons: BTreeMap<&str, &str> = one_of_each()
         .iter()
@@ -136,7 +136,7 @@ fn the_table_of_rules_is_the_code() {
         .collect();
     let mut listed = BTreeSet::new();
     for row in &rows {
-        let [rule, variant, reason, source, place] = &row[..] else {
+        let [rule, variant, reason, source, location] = &row[..] else {
             panic!("five columns expected: {row:?}")
         };
         assert!(!rule.is_empty() && !source.is_empty(), "{row:?}");
@@ -146,7 +146,7 @@ fn the_table_of_rules_is_the_code() {
         let expected = reasons.get(variant);
         let expected = expected.unwrap_or_else(|| panic!("there is no rule '{variant}'"));
         assert_eq!(quoted(reason), [*expected], "{variant}");
-        let [file, function] = quoted(place)[..] else {
+        let [file, function] = quoted(location)[..] else {
             panic!("expected a file and a function: {row:?}")
         };
         let code = read(&format!("src/consensus/{file}"));
@@ -162,8 +162,8 @@ fn the_table_of_rules_is_the_code() {
 }
 
 #[test]
-fn restrictions_are_rules() {
-    let document = read("docs/consensus.md");
+fn documented_restrictions_are_rules() {
+    let document = read("docs/reference/consensus.md");
     let rows = table(&document, "Deliberate restrictions\n");
     assert!(rows.len() >= 8);
     for row in rows {
@@ -174,8 +174,8 @@ fn restrictions_are_rules() {
 
 /// Collects the scenario IDs that prefix test names (`b01_…`), in their documented form (`B1`).
 fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
-    for entry in fs::read_dir(dir).expect("a source folder can be listed") {
-        let path = entry.expect("a source folder can be listed").path();
+    for entry in fs::read_dir(dir).expect("a source directory is readable") {
+        let path = entry.expect("a source directory is readable").path();
         if path.is_dir() {
             tested_ids(&path, ids);
         } else if path.extension().is_some_and(|ending| ending == "rs") {
@@ -195,12 +195,12 @@ fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn every_fault_of_the_list_is_tested_and_every_tested_one_listed() {
+fn scenario_index_matches_test_names() {
     let mut tested = BTreeSet::new();
     for dir in ["src", "tests"] {
         tested_ids(&root().join(dir), &mut tested);
     }
-    let document = read("docs/faults.md");
+    let document = read("tests/faults.md");
     let rows = document
         .lines()
         .filter(|line| line.starts_with("| "))
@@ -218,7 +218,7 @@ fn every_fault_of_the_list_is_tested_and_every_tested_one_listed() {
 
 /// Set `QUARRY_WRITE_RPC=1` to regenerate `docs/rpc.md`.
 #[test]
-fn the_reference_of_the_rpc_is_its_table() {
+fn rpc_reference_is_up_to_date() {
     let made = quarry::rpc::reference();
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
@@ -232,7 +232,7 @@ fn the_reference_of_the_rpc_is_its_table() {
 
 /// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
 #[test]
-fn the_rpc_describes_every_result() {
+fn every_rpc_method_has_a_result_schema() {
     let document = quarry::rpc::openrpc();
     let methods = document["methods"].as_array().expect("a list of methods");
     assert!(methods.len() > 30);

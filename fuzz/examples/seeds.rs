@@ -9,13 +9,13 @@ use quarry_fuzz::TARGETS;
 
 fn main() -> io::Result<()> {
     for target in TARGETS {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("seeds")
             .join(target.name);
-        fs::create_dir_all(&folder)?;
+        fs::create_dir_all(&dir)?;
         let mut written = 0;
         for (name, bytes) in (target.seeds)() {
-            let path = folder.join(name);
+            let path = dir.join(name);
             if !path.exists() {
                 fs::write(path, bytes)?;
                 written += 1;

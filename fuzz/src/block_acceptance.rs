@@ -8,7 +8,7 @@
 use quarry::chain::PreparedBlock;
 use quarry::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
 
-use crate::model::{Bench, Verdict};
+use crate::model::{Harness, Outcome};
 use crate::node;
 
 /// The `KEEP_*` flags leave the named header field as the fuzzer supplied it.
@@ -36,7 +36,7 @@ pub fn run(data: &[u8]) {
     let Ok(mut block) = Block::from_bytes(bytes) else {
         return;
     };
-    Bench::run(|node, model| {
+    Harness::run(|node, model| {
         let spec = node::spec();
         let keeps = |switch: u8| switches & switch != 0;
         if !keeps(KEEP_PARENT) {
@@ -62,16 +62,16 @@ pub fn run(data: &[u8]) {
         }
         let handle = node.handle();
         if keeps(HEADER_FIRST) {
-            let checked = Verdict::of(handle.check_header(&block.header));
-            let ours = Verdict::of(handle.submit_headers_blocking(vec![block.header]));
+            let checked = Outcome::of(handle.check_header(&block.header));
+            let ours = Outcome::of(handle.submit_headers_blocking(vec![block.header]));
             let expected = model.submit_header(&block.header).err();
-            assert_eq!(ours, expected.unwrap_or(Verdict::Done), "the header");
+            assert_eq!(ours, expected.unwrap_or(Outcome::Done), "the header");
             assert_eq!(checked, ours, "check_header and submit_headers disagree");
         }
         for turn in ["first", "second"] {
             let answer = if keeps(PREPARED) {
                 let prepared = PreparedBlock::decode(&spec, block.to_bytes());
-                let prepared = prepared.expect("what we encode decodes");
+                let prepared = prepared.expect("an encoded value decodes");
                 let sent = handle
                     .send_block_blocking(prepared)
                     .expect("the engine runs");
@@ -79,7 +79,7 @@ pub fn run(data: &[u8]) {
             } else {
                 handle.submit_block_blocking(block.clone())
             };
-            let ours = Verdict::of_block(answer);
+            let ours = Outcome::of_block(answer);
             let expected = model.submit(&block);
             assert_eq!(ours, expected, "{turn} submission: {block:?}");
         }
@@ -145,7 +145,7 @@ fn reference(kind: [u8; 31], number: u8, vout: u32) -> OutPoint {
 
 /// Returns valid blocks, and blocks that each violate one consensus rule.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    use node::{coinbase, output, payment};
+    use node::{coinbase, output, transaction};
     let spec = node::spec();
     let height = node::BASE + 1;
     let subsidy = spec.subsidy_at(height).units();
@@ -155,7 +155,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let base = |number| reference(IN_BASE, number, 0);
     let start = || coinbase(height, 1, subsidy, 0);
     let pay = |inputs: &[OutPoint], units: &[u64]| {
-        payment(
+        transaction(
             inputs,
             units.iter().map(|units| output(2, *units)).collect(),
         )

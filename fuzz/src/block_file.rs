@@ -10,7 +10,7 @@ use quarry::primitives::{Block, Encode};
 use crate::memory::bounded;
 
 /// Maximum block size passed to the reader, in bytes.
-const LONGEST: u32 = 100_000;
+const MAX_BLOCK_SIZE: u32 = 100_000;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
@@ -20,24 +20,28 @@ pub fn run(data: &[u8]) {
     let magic = ChainSpec::regtest().magic();
     // The reader allocates a record's declared length, up to the maximum block size, however short
     // the file is.
-    let (blocks, error) = bounded("file", file.len(), 32, u64::from(LONGEST) + 4096, || {
-        read(BlockFileReader::new(file, magic, LONGEST))
-    });
+    let (blocks, error) = bounded(
+        "file",
+        file.len(),
+        32,
+        u64::from(MAX_BLOCK_SIZE) + 4096,
+        || read(BlockFileReader::new(file, magic, MAX_BLOCK_SIZE)),
+    );
     let mut again = Vec::new();
     for block in &blocks {
-        write_record(&mut again, magic, &block.to_bytes()).expect("memory takes every byte");
+        write_record(&mut again, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
     }
-    assert!(
-        file.starts_with(&again),
-        "records do not round-trip"
-    );
+    assert!(file.starts_with(&again), "records do not round-trip");
     let rest = &file[again.len()..];
     match &error {
-        None => assert!(rest.iter().all(|byte| *byte == 0), "non-zero trailing bytes were skipped"),
+        None => assert!(
+            rest.iter().all(|byte| *byte == 0),
+            "non-zero trailing bytes were skipped"
+        ),
         Some(_) => assert!(!rest.is_empty()),
     }
     let small = BufReader::with_capacity(usize::from(*cut) + 1, file);
-    let (same, same_error) = read(BlockFileReader::new(small, magic, LONGEST));
+    let (same, same_error) = read(BlockFileReader::new(small, magic, MAX_BLOCK_SIZE));
     assert_eq!(same, blocks);
     assert_eq!(
         same_error.map(|error| error.to_string()),
@@ -64,7 +68,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let magic = ChainSpec::regtest().magic();
     let record = |block: &Block| {
         let mut bytes = Vec::new();
-        write_record(&mut bytes, magic, &block.to_bytes()).expect("memory takes every byte");
+        write_record(&mut bytes, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
         bytes
     };
     let first = record(&ChainSpec::regtest().genesis_block());

@@ -6,17 +6,17 @@ use quarry::chain::PreparedBlock;
 use quarry::keys::sign_input;
 use quarry::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid};
 
-use crate::model::{Bench, Model, Verdict};
+use crate::model::{Harness, Model, Outcome};
 use crate::node::{self, Node};
 
 /// Maximum number of operations per input.
-const MOST_OPERATIONS: usize = 24;
+const MAX_OPERATIONS: usize = 24;
 /// Maximum number of restarts per input. A restart costs as much time as many blocks.
-const MOST_RESTARTS: usize = 1;
+const MAX_RESTARTS: usize = 1;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
-    Bench::run(|node, model| {
+    Harness::run(|node, model| {
         let mut sequence = Sequence {
             node,
             model,
@@ -24,7 +24,7 @@ pub fn run(data: &[u8]) {
             restarts: 0,
         };
         let mut input = Unstructured::new(data);
-        for _ in 0..MOST_OPERATIONS {
+        for _ in 0..MAX_OPERATIONS {
             if input.is_empty() {
                 break;
             }
@@ -36,7 +36,7 @@ pub fn run(data: &[u8]) {
             .node
             .reader()
             .audit(&mut |_| ())
-            .expect("the disk answers");
+            .expect("the database is readable");
         assert!(audit.is_sound(), "{audit:?}");
     });
 }
@@ -76,21 +76,21 @@ impl Sequence<'_> {
                 }
             }
             11 | 12 => {
-                if let Some(at) = self.choose_marked(input)? {
+                if let Some(at) = self.choose_non_base(input)? {
                     let hash = self.model.hash(at);
                     let answer = self.node.handle().invalidate_block_blocking(hash);
-                    assert_eq!(Verdict::of(answer), self.model.invalidate(at));
+                    assert_eq!(Outcome::of(answer), self.model.invalidate(at));
                 }
             }
             13 | 14 => {
-                if let Some(at) = self.choose_marked(input)? {
+                if let Some(at) = self.choose_non_base(input)? {
                     let hash = self.model.hash(at);
                     let answer = self.node.handle().reconsider_block_blocking(hash);
-                    assert_eq!(Verdict::of(answer), self.model.reconsider(at));
+                    assert_eq!(Outcome::of(answer), self.model.reconsider(at));
                 }
             }
             _ => {
-                if self.restarts < MOST_RESTARTS {
+                if self.restarts < MAX_RESTARTS {
                     self.restarts += 1;
                     self.node.restart();
                     self.model.restart();
@@ -104,7 +104,7 @@ impl Sequence<'_> {
     fn submit(&mut self, block: &Block) {
         let answer = self.node.handle().submit_block_blocking(block.clone());
         assert_eq!(
-            Verdict::of_block(answer),
+            Outcome::of_block(answer),
             self.model.submit(block),
             "{block:?}"
         );
@@ -125,7 +125,7 @@ impl Sequence<'_> {
             .iter()
             .map(|(_, block)| {
                 let prepared = PreparedBlock::decode(&node::spec(), block.to_bytes());
-                let prepared = prepared.expect("what we encode decodes");
+                let prepared = prepared.expect("an encoded value decodes");
                 handle
                     .send_block_blocking(prepared)
                     .expect("the engine runs")
@@ -133,7 +133,7 @@ impl Sequence<'_> {
             .collect();
         for (answer, (expected, block)) in answers.into_iter().zip(expected) {
             assert_eq!(
-                Verdict::of_block(answer.wait_blocking()),
+                Outcome::of_block(answer.wait_blocking()),
                 expected,
                 "{block:?}"
             );
@@ -147,7 +147,7 @@ impl Sequence<'_> {
             .handle()
             .submit_headers_blocking(vec![block.header]);
         let expected = self.model.submit_header(&block.header).err();
-        assert_eq!(Verdict::of(answer), expected.unwrap_or(Verdict::Done));
+        assert_eq!(Outcome::of(answer), expected.unwrap_or(Outcome::Done));
         self.blocks.push(block.clone());
     }
 
@@ -158,7 +158,7 @@ impl Sequence<'_> {
     }
 
     /// Picks a block to invalidate or reconsider. Base-chain blocks are never picked.
-    fn choose_marked(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Option<usize>> {
+    fn choose_non_base(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Option<usize>> {
         let back = usize::from(input.arbitrary::<u8>()?);
         let count = self.model.len() - self.model.base();
         Ok((count > 0).then(|| self.model.len() - 1 - back % count))
@@ -171,25 +171,25 @@ impl Sequence<'_> {
             0 => self.model.tip(),
             back => self.model.len() - 1 - (back - 1) % self.model.len(),
         };
-        let mut payments = Vec::new();
+        let mut spends = Vec::new();
         for _ in 0..input.arbitrary::<u8>()? % 4 {
-            payments.extend(self.pay(input, &payments)?);
+            spends.extend(self.pay(input, &spends)?);
         }
-        let mut block = self.child_of(parent, payments);
-        spoil(&mut block, input.arbitrary::<u8>()?);
+        let mut block = self.child_of(parent, spends);
+        corrupt(&mut block, input.arbitrary::<u8>()?);
         Ok(block)
     }
 
-    fn child_of(&self, parent: usize, payments: Vec<Transaction>) -> Block {
+    fn child_of(&self, parent: usize, spends: Vec<Transaction>) -> Block {
         let spec = node::spec();
         let height = self.model.height(parent) + 1;
-        let salt = u32::try_from(self.blocks.len()).expect("few");
+        let salt = u32::try_from(self.blocks.len()).expect("the value is small");
         let units = spec.subsidy_at(height).units();
-        let to = u8::try_from(salt % u32::from(node::KEYS)).expect("small") + 1;
+        let to = u8::try_from(salt % u32::from(node::KEYS)).expect("the value is small") + 1;
         let coinbase = node::coinbase(height, to, units, salt);
         // Offset from the median time past, so the timestamp is valid and rises along the chain.
         let time = self.model.median_time(parent) + 300;
-        let all = [vec![coinbase], payments].concat();
+        let all = [vec![coinbase], spends].concat();
         let mut block = node::block(&spec, self.model.hash(parent), time, all);
         node::finish(&mut block);
         block
@@ -243,7 +243,7 @@ impl Sequence<'_> {
             vec![node::output(to, kept)]
         };
         let outpoints: Vec<OutPoint> = chosen.iter().map(|(outpoint, ..)| *outpoint).collect();
-        let mut tx = node::payment(&outpoints, outputs);
+        let mut tx = node::transaction(&outpoints, outputs);
         if how & 4 != 0 {
             tx.inputs[0].sequence = u32::from(how >> 4);
         }
@@ -258,7 +258,7 @@ impl Sequence<'_> {
 }
 
 /// Introduces the defect that `how` selects. Most values leave the block unchanged.
-fn spoil(block: &mut Block, how: u8) {
+fn corrupt(block: &mut Block, how: u8) {
     let header = &mut block.header;
     match how {
         1 => block.transactions[0].outputs[0].value.0 += 1 + (1 << 40),
@@ -308,7 +308,8 @@ fn spoil(block: &mut Block, how: u8) {
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     // Block encoding: opcode 0, parent, transaction count, four bytes per transaction, defect.
     let plain = |parent: u8| vec![0, parent, 0, 0];
-    let paying = |parent: u8, payment: [u8; 4]| [&[0, parent, 1][..], &payment, &[0]].concat();
+    let paying =
+        |parent: u8, transaction: [u8; 4]| [&[0, parent, 1][..], &transaction, &[0]].concat();
     let mut seeds = vec![
         ("grow".to_owned(), [6, 3].to_vec()),
         ("fork".to_owned(), [plain(0), plain(2), plain(1)].concat()),
@@ -370,12 +371,12 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ),
     ];
     for fault in 1..=16 {
-        let mut story = paying(0, [0, 1, 5, 0]);
-        story.pop();
-        story.push(fault);
+        let mut scenario = paying(0, [0, 1, 5, 0]);
+        scenario.pop();
+        scenario.push(fault);
         seeds.push((
             format!("fault-{fault:02}"),
-            [story, plain(1), plain(0)].concat(),
+            [scenario, plain(1), plain(0)].concat(),
         ));
     }
     seeds

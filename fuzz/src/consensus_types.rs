@@ -243,16 +243,24 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         let last = txids.last().copied();
         let proof = MerkleProof::new(block.header, &txids, |txid| Some(*txid) == last);
         add(&format!("proof-{index}"), 16, proof.to_bytes());
-        if let Some(payment) = block.transactions.get(1) {
-            add(&format!("payment-{index}"), 0, payment.to_bytes());
-            add(&format!("input-{index}"), 3, payment.inputs[0].to_bytes());
-            add(&format!("output-{index}"), 4, payment.outputs[0].to_bytes());
-            let outpoint = payment.inputs[0].previous_output;
+        if let Some(transaction) = block.transactions.get(1) {
+            add(&format!("payment-{index}"), 0, transaction.to_bytes());
+            add(
+                &format!("input-{index}"),
+                3,
+                transaction.inputs[0].to_bytes(),
+            );
+            add(
+                &format!("output-{index}"),
+                4,
+                transaction.outputs[0].to_bytes(),
+            );
+            let outpoint = transaction.inputs[0].previous_output;
             add(&format!("outpoint-{index}"), 5, outpoint.to_bytes());
             add(
                 &format!("script-{index}"),
                 6,
-                payment.inputs[0].script_sig.to_bytes(),
+                transaction.inputs[0].script_sig.to_bytes(),
             );
         }
     }

@@ -6,13 +6,13 @@ use bitcoin::consensus::serialize;
 use quarry::consensus::{BLOCK_VERSION, ChainSpec, ParentContext, Retarget, required_bits};
 use quarry::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot};
 
-use crate::model::Verdict;
+use crate::model::Outcome;
 use crate::node::{self, NOW, Node};
 
 /// Maximum number of headers per input.
-const MOST_HEADERS: usize = 32;
+const MAX_TEST_HEADERS: usize = 32;
 /// Block index size at which the reused engine is replaced by a fresh one.
-const MOST_KNOWN: usize = 4_000;
+const MAX_INDEX_SIZE: usize = 4_000;
 const SPACING: u32 = 10;
 const HALF_LIFE: u32 = 60;
 const STALL_AFTER: u32 = 130;
@@ -56,7 +56,7 @@ pub fn run(data: &[u8]) {
     }
     NODE.with_borrow_mut(|slot| {
         let node = match slot.take() {
-            Some(node) if node.reader().header_count() < MOST_KNOWN => node,
+            Some(node) if node.reader().header_count() < MAX_INDEX_SIZE => node,
             Some(_) | None => Node::new(spec()),
         };
         let mut tree = Tree::new();
@@ -89,7 +89,7 @@ impl Tree {
     /// Submits headers singly or in batches. A batch stops at its first invalid header.
     fn grow(&mut self, node: &Node, input: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         let mut batch = Vec::new();
-        for _ in 0..MOST_HEADERS {
+        for _ in 0..MAX_TEST_HEADERS {
             if input.is_empty() {
                 break;
             }
@@ -97,8 +97,11 @@ impl Tree {
             let parent = self.known.len() - 1 - usize::from(back) % self.known.len();
             let header = self.header(parent, steps, fault);
             if batch.is_empty() {
-                let relayed = Verdict::of(node.handle().check_header(&header));
-                assert_eq!(relayed, self.judge(&header).err().unwrap_or(Verdict::Done));
+                let relayed = Outcome::of(node.handle().check_header(&header));
+                assert_eq!(
+                    relayed,
+                    self.validate(&header).err().unwrap_or(Outcome::Done)
+                );
             }
             batch.push(header);
             if more % 2 == 0 {
@@ -111,17 +114,17 @@ impl Tree {
     }
 
     fn submit(&mut self, node: &Node, batch: Vec<BlockHeader>) {
-        let mut expected = Verdict::Done;
+        let mut expected = Outcome::Done;
         let mut new = 0;
         for header in &batch {
-            match self.judge(header) {
+            match self.validate(header) {
                 Ok(Some(known)) => {
                     self.known.push(known);
                     new += 1;
                 }
                 Ok(None) => {}
-                Err(verdict) => {
-                    expected = verdict;
+                Err(outcome) => {
+                    expected = outcome;
                     break;
                 }
             }
@@ -130,7 +133,7 @@ impl Tree {
         if let Ok(accepted) = &answer {
             assert_eq!(accepted.new, new);
         }
-        assert_eq!(Verdict::of(answer), expected);
+        assert_eq!(Outcome::of(answer), expected);
     }
 
     /// Checks the block index entry of each accepted header, and that no header has more work than
@@ -197,8 +200,8 @@ impl Tree {
         let base = base.min(limit);
         let overdue = f64::from(time) - f64::from(parent.latest) - f64::from(STALL_AFTER);
         let doublings = (overdue.max(0.0) / f64::from(STALL_DOUBLING)).floor();
-        let eased = (base * doublings.exp2()).min(limit);
-        for (found, expected) in [(required.base, base), (required.bits, eased)] {
+        let emergency = (base * doublings.exp2()).min(limit);
+        for (found, expected) in [(required.base, base), (required.bits, emergency)] {
             let ratio = as_f64(found) / expected;
             assert!((0.999..1.001).contains(&ratio), "{found} for {expected:e}");
         }
@@ -206,7 +209,7 @@ impl Tree {
     }
 
     /// Validates a header. Returns its index entry if it is new, or `None` if it is already known.
-    fn judge(&self, header: &BlockHeader) -> Result<Option<Known>, Verdict> {
+    fn validate(&self, header: &BlockHeader) -> Result<Option<Known>, Outcome> {
         let hash = header.hash();
         if self.known.iter().any(|known| known.hash == hash) {
             return Ok(None);
@@ -217,20 +220,20 @@ impl Tree {
         let own = target(header.bits);
         let is_target = header.bits.0 & 0x0080_0000 == 0 && own != bitcoin::Target::ZERO;
         if !is_target || own > target(self.spec.pow_limit) || theirs.validate_pow(own).is_err() {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         let parent = self
             .known
             .iter()
             .position(|known| known.hash == header.prev_block);
-        let parent = parent.ok_or(Verdict::UnknownParent)?;
+        let parent = parent.ok_or(Outcome::UnknownParent)?;
         let (bits, base) = self.required(parent, header.time);
         let is_late_enough = header.time > self.median_time(parent);
         if !is_late_enough || header.bits != bits || header.version < 4 {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if header.time > NOW + DRIFT {
-            return Err(Verdict::Future);
+            return Err(Outcome::Future);
         }
         let above = &self.known[parent];
         Ok(Some(Known {
@@ -250,7 +253,7 @@ impl Tree {
         let mut header = BlockHeader {
             version: BLOCK_VERSION,
             prev_block: self.known[parent].hash,
-            merkle_root: root(node::turn()),
+            merkle_root: root(node::next_salt()),
             time: match steps {
                 255 => NOW + DRIFT,
                 254 => NOW + DRIFT + 1,
@@ -291,9 +294,9 @@ fn hash_of(header: &BlockHeader) -> bitcoin::Target {
     bitcoin::Target::from_le_bytes(header.hash().to_bytes())
 }
 
-fn root(turn: u32) -> MerkleRoot {
+fn root(next_salt: u32) -> MerkleRoot {
     let mut bytes = [0; 32];
-    bytes[..4].copy_from_slice(&turn.to_le_bytes());
+    bytes[..4].copy_from_slice(&next_salt.to_le_bytes());
     MerkleRoot::from_bytes(bytes)
 }
 

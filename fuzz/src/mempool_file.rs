@@ -22,26 +22,23 @@ pub fn run(data: &[u8]) {
     };
     let mut file = file.to_vec();
     if choice % 2 == 1 {
-        put_checksums_right(&mut file);
+        fix_checksums(&mut file);
     }
     let read = |mut file: &[u8]| read_saved(&mut file).expect("reading from a slice cannot fail");
     let (saved, damage) = bounded("file", file.len(), FACTOR, FIXED, || read(&file));
     let mut again = Vec::new();
-    write_saved(&mut again, saved.iter()).expect("memory takes every byte");
+    write_saved(&mut again, saved.iter()).expect("writing to a Vec cannot fail");
     if saved.is_empty() && damage.is_some() {
         return;
     }
-    assert!(
-        file.starts_with(&again),
-        "records do not round-trip"
-    );
+    assert!(file.starts_with(&again), "records do not round-trip");
     // Corruption is reported exactly when bytes remain after the intact records.
     assert_eq!(damage.is_none(), file.len() == again.len());
     assert_eq!(read(&again), (saved, None));
 }
 
 /// Recomputes the checksum of each record that the length fields lead to.
-fn put_checksums_right(file: &mut [u8]) {
+fn fix_checksums(file: &mut [u8]) {
     let mut at = HEAD;
     while let Some(length) = file.get(at..).and_then(<[u8]>::first_chunk) {
         let length = u64::from(u32::from_le_bytes(*length));
@@ -76,7 +73,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         .collect();
     let file = |saved: &[Saved]| {
         let mut bytes = Vec::new();
-        write_saved(&mut bytes, saved.iter()).expect("memory takes every byte");
+        write_saved(&mut bytes, saved.iter()).expect("writing to a Vec cannot fail");
         bytes
     };
     let whole = file(&saved);

@@ -11,11 +11,11 @@ use quarry::consensus::ChainSpec;
 use quarry::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
 
 use crate::node::{KEYS, NOW, Node, base_blocks, key_hash};
-use crate::rules::{self, Coins, Refusal};
+use crate::rules::{self, Coins, Rejection};
 
 /// Result of submitting a block or header, or of invalidating or reconsidering a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Outcome {
     NewTip,
     SideBranch,
     AlreadyKnown,
@@ -29,7 +29,7 @@ pub enum Verdict {
     UnknownBlock,
 }
 
-impl Verdict {
+impl Outcome {
     /// Converts the engine's result of a block submission.
     pub fn of_block(answer: Result<BlockAccepted, SubmitError>) -> Self {
         match answer {
@@ -86,7 +86,7 @@ struct Entry {
 pub struct Model {
     spec: ChainSpec,
     entries: Vec<Entry>,
-    places: HashMap<BlockHash, usize>,
+    index_of: HashMap<BlockHash, usize>,
     tip: usize,
     next_received: u32,
     next_arrival: u32,
@@ -113,14 +113,14 @@ impl Model {
                 // Bitcoin's genesis output is not P2PKH, so it does not enter the UTXO set.
                 after: Some(Ok(Rc::default())),
             }],
-            places: HashMap::from([(hash, 0)]),
+            index_of: HashMap::from([(hash, 0)]),
             tip: 0,
             next_received: 1,
             next_arrival: 0,
             base: 0,
         };
         for block in base_blocks(spec) {
-            assert_eq!(model.submit(&block), Verdict::NewTip);
+            assert_eq!(model.submit(&block), Outcome::NewTip);
         }
         model.base = model.entries.len();
         model
@@ -186,11 +186,11 @@ impl Model {
         self.chain(at).iter().any(|at| self.entries[*at].is_invalid)
     }
 
-    fn known(&self, at: usize) -> Option<Verdict> {
+    fn known(&self, at: usize) -> Option<Outcome> {
         if self.entries[at].is_invalid {
-            Some(Verdict::KnownInvalid)
+            Some(Outcome::KnownInvalid)
         } else {
-            self.is_bad(at).then_some(Verdict::InvalidParent)
+            self.is_bad(at).then_some(Outcome::InvalidParent)
         }
     }
 
@@ -202,7 +202,10 @@ impl Model {
         let before = self.coins(self.entries[at].parent)?;
         let chain = self.chain(at);
         let entry = &self.entries[at];
-        let block = entry.body.clone().expect("only chains with all bodies are connected");
+        let block = entry
+            .body
+            .clone()
+            .expect("only chains with all bodies are connected");
         let median = |height: u32| {
             let height = usize::try_from(height).expect("32 bits fit");
             self.median_time(chain[height])
@@ -213,9 +216,9 @@ impl Model {
     }
 
     /// Validates and stores a header. Returns its entry index.
-    pub fn submit_header(&mut self, header: &BlockHeader) -> Result<usize, Verdict> {
+    pub fn submit_header(&mut self, header: &BlockHeader) -> Result<usize, Outcome> {
         let hash = header.hash();
-        if let Some(at) = self.places.get(&hash) {
+        if let Some(at) = self.index_of.get(&hash) {
             return self.known(*at).map_or(Ok(*at), Err);
         }
         let target =
@@ -227,25 +230,25 @@ impl Model {
             deserialize(&header.to_array()).expect("any 80 bytes are a header");
         let negative = header.bits.0 & 0x0080_0000 != 0;
         if negative || target == bitcoin::Target::ZERO || target > limit {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if theirs.validate_pow(target).is_err() {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
-        let Some(parent) = self.places.get(&header.prev_block).copied() else {
-            return Err(Verdict::UnknownParent);
+        let Some(parent) = self.index_of.get(&header.prev_block).copied() else {
+            return Err(Outcome::UnknownParent);
         };
         if self.is_bad(parent) {
-            return Err(Verdict::InvalidParent);
+            return Err(Outcome::InvalidParent);
         }
         if header.time <= self.median_time(parent)
             || header.bits != self.spec.pow_limit
             || header.version < 4
         {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if header.time > NOW + self.spec.max_future_drift {
-            return Err(Verdict::Future);
+            return Err(Outcome::Future);
         }
         let at = self.entries.len();
         self.entries[parent].children.push(at);
@@ -261,29 +264,29 @@ impl Model {
             arrival: 0,
             after: None,
         });
-        self.places.insert(hash, at);
+        self.index_of.insert(hash, at);
         Ok(at)
     }
 
     /// Validates and stores a block, then activates the best chain.
-    pub fn submit(&mut self, block: &Block) -> Verdict {
-        let known = self.places.get(&block.hash()).copied();
+    pub fn submit(&mut self, block: &Block) -> Outcome {
+        let known = self.index_of.get(&block.hash()).copied();
         if let Some(at) = known.filter(|at| self.entries[*at].body.is_some()) {
-            return self.known(at).unwrap_or(Verdict::AlreadyKnown);
+            return self.known(at).unwrap_or(Outcome::AlreadyKnown);
         }
         let at = match self.submit_header(&block.header) {
             Ok(at) => at,
-            Err(verdict) => return verdict,
+            Err(outcome) => return outcome,
         };
         let theirs = convert(block);
         let (height, median) = (self.height(at), self.median_time(self.entries[at].parent));
         match rules::check_body(&self.spec, &theirs, height, median) {
             Ok(()) => {}
-            Err(Refusal::Mutated(_)) => return Verdict::Mutated,
-            Err(Refusal::Invalid(_)) => {
+            Err(Rejection::Mutated(_)) => return Outcome::Mutated,
+            Err(Rejection::Invalid(_)) => {
                 self.entries[at].is_invalid = true;
                 self.activate();
-                return Verdict::Invalid;
+                return Outcome::Invalid;
             }
         }
         self.entries[at].body = Some(Rc::new(theirs));
@@ -291,15 +294,15 @@ impl Model {
         self.next_arrival += 1;
         self.link(at);
         if self.activate().contains(&at) {
-            return Verdict::Invalid;
+            return Outcome::Invalid;
         }
-        if let Some(verdict) = self.known(at) {
-            return verdict;
+        if let Some(outcome) = self.known(at) {
+            return outcome;
         }
         if self.chain(self.tip).contains(&at) {
-            Verdict::NewTip
+            Outcome::NewTip
         } else {
-            Verdict::SideBranch
+            Outcome::SideBranch
         }
     }
 
@@ -352,17 +355,17 @@ impl Model {
     }
 
     /// Models `invalidateblock`.
-    pub fn invalidate(&mut self, at: usize) -> Verdict {
+    pub fn invalidate(&mut self, at: usize) -> Outcome {
         if at == 0 {
-            return Verdict::UnknownBlock;
+            return Outcome::UnknownBlock;
         }
         self.entries[at].is_invalid = true;
         self.activate();
-        Verdict::Done
+        Outcome::Done
     }
 
     /// Models `reconsiderblock`: clears the invalid flag of a block, its ancestors and descendants.
-    pub fn reconsider(&mut self, at: usize) -> Verdict {
+    pub fn reconsider(&mut self, at: usize) -> Outcome {
         let mut family = self.descendants(at);
         family.extend(self.chain(at).into_iter().rev());
         let changed: Vec<usize> = family
@@ -379,7 +382,7 @@ impl Model {
             self.link(at);
         }
         self.activate();
-        Verdict::Done
+        Outcome::Done
     }
 
     fn descendants(&self, at: usize) -> Vec<usize> {
@@ -425,7 +428,7 @@ impl Model {
             );
         }
         let coins = self.coins(self.tip).expect("the active chain is valid");
-        let stats = reader.coin_stats().expect("the disk answers");
+        let stats = reader.coin_stats().expect("the database is readable");
         let total: u64 = coins.values().map(|coin| coin.value).sum();
         let count = u64::try_from(coins.len()).expect("a length fits");
         assert_eq!(
@@ -436,9 +439,12 @@ impl Model {
         let created: u128 = (1..=tip.height)
             .map(|h| u128::from(self.spec.subsidy_at(h).units()))
             .sum();
-        assert!(u128::from(total) <= created, "the UTXO set holds more than the total subsidy");
+        assert!(
+            u128::from(total) <= created,
+            "the UTXO set holds more than the total subsidy"
+        );
         let outpoints: Vec<OutPoint> = coins.keys().map(ours).collect();
-        let found = reader.coins(&outpoints).expect("the disk answers");
+        let found = reader.coins(&outpoints).expect("the database is readable");
         for ((outpoint, expected), found) in coins.iter().zip(found) {
             let found = found.unwrap_or_else(|| panic!("{outpoint} is missing"));
             let script = quarry::primitives::Script::p2pkh(&found.pubkey_hash);
@@ -468,7 +474,7 @@ impl Model {
                 .collect();
             let mut found: Vec<OutPoint> = reader
                 .address_coins(&hash)
-                .expect("the disk answers")
+                .expect("the database is readable")
                 .into_iter()
                 .map(|(outpoint, _)| outpoint)
                 .collect();
@@ -494,22 +500,22 @@ fn ours(outpoint: &bitcoin::OutPoint) -> OutPoint {
 
 /// A chain engine and a model of its base chain. Reused across inputs, because opening a database
 /// takes longer than running most inputs.
-pub struct Bench {
+pub struct Harness {
     node: Node,
     base: Model,
 }
 
 /// Block index size at which the engine is replaced. Invalid blocks stay in the index.
-const MOST_HEADERS: usize = 300;
+const MAX_TEST_HEADERS: usize = 300;
 
-impl Bench {
+impl Harness {
     /// Starts a fresh engine and submits the base chain.
     pub fn new() -> Self {
         let spec = crate::node::spec();
         let node = Node::new(spec.clone());
         for block in base_blocks(&spec) {
             let answer = node.handle().submit_block_blocking(block);
-            assert_eq!(Verdict::of_block(answer), Verdict::NewTip);
+            assert_eq!(Outcome::of_block(answer), Outcome::NewTip);
         }
         let base = Model::new(&spec);
         Self { node, base }
@@ -519,22 +525,22 @@ impl Bench {
     /// it.
     pub fn run(input: impl FnOnce(&mut Node, &mut Model)) {
         thread_local! {
-            static BENCH: std::cell::RefCell<Option<Bench>> = const { std::cell::RefCell::new(None) };
+            static HARNESS: std::cell::RefCell<Option<Harness>> = const { std::cell::RefCell::new(None) };
         }
-        BENCH.with_borrow_mut(|slot| {
+        HARNESS.with_borrow_mut(|slot| {
             // Moved out of the slot during the run, so that no state survives a panic.
-            let mut bench = match slot.take() {
-                Some(bench) if bench.node.reader().header_count() < MOST_HEADERS => bench,
+            let mut harness = match slot.take() {
+                Some(harness) if harness.node.reader().header_count() < MAX_TEST_HEADERS => harness,
                 Some(_) | None => Self::new(),
             };
-            let mut model = bench.base.clone();
-            input(&mut bench.node, &mut model);
+            let mut model = harness.base.clone();
+            input(&mut harness.node, &mut model);
             for hash in model.on_base() {
-                let answer = bench.node.handle().invalidate_block_blocking(hash);
-                assert_eq!(Verdict::of(answer), Verdict::Done);
+                let answer = harness.node.handle().invalidate_block_blocking(hash);
+                assert_eq!(Outcome::of(answer), Outcome::Done);
             }
-            bench.base.compare(&bench.node);
-            *slot = Some(bench);
+            harness.base.compare(&harness.node);
+            *slot = Some(harness);
         });
     }
 }

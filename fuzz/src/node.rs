@@ -37,17 +37,17 @@ pub fn spec() -> ChainSpec {
 /// A running chain engine in a temporary directory.
 pub struct Node {
     running: Option<(ChainHandle, ChainWriter)>,
-    folder: TempDir,
+    dir: TempDir,
     spec: ChainSpec,
 }
 
 impl Node {
     /// Starts an engine with an empty database.
     pub fn new(spec: ChainSpec) -> Self {
-        let folder = TempDir::new().expect("a temporary folder can be made");
+        let dir = TempDir::new().expect("a temporary directory can be created");
         let mut node = Self {
             running: None,
-            folder,
+            dir,
             spec,
         };
         node.start();
@@ -59,7 +59,7 @@ impl Node {
             sync_writes: false,
             clock: Arc::new(|| u64::from(NOW)),
         };
-        let running = open(self.folder.path(), self.spec.clone(), options);
+        let running = open(self.dir.path(), self.spec.clone(), options);
         self.running = Some(running.expect("the chain opens"));
     }
 
@@ -155,7 +155,7 @@ pub fn output(to: u8, units: u64) -> TxOut {
 }
 
 /// Builds an unsigned transaction that spends `coins`.
-pub fn payment(coins: &[OutPoint], outputs: Vec<TxOut>) -> Transaction {
+pub fn transaction(coins: &[OutPoint], outputs: Vec<TxOut>) -> Transaction {
     let inputs = coins.iter().map(|coin| TxIn {
         previous_output: *coin,
         script_sig: Script::default(),
@@ -200,14 +200,14 @@ pub fn block(
 
 /// Returns a different number on each call. It is mixed into headers so that the same input yields
 /// new block hashes, which a reused engine has not seen before.
-pub fn turn() -> u32 {
+pub fn next_salt() -> u32 {
     static TURN: AtomicU32 = AtomicU32::new(0);
     TURN.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Finds a valid nonce (about two hashes). The start nonce differs per call; see [`next_salt`].
 pub fn solve(header: &mut BlockHeader) {
-    header.nonce = turn().wrapping_mul(1 << 8);
+    header.nonce = next_salt().wrapping_mul(1 << 8);
     solve_from(header);
 }
 
@@ -235,7 +235,7 @@ pub fn base_blocks(spec: &ChainSpec) -> Vec<Block> {
     let mut parent = genesis.hash();
     (1..=BASE)
         .map(|height| {
-            let to = u8::try_from((height - 1) % u32::from(KEYS)).expect("small") + 1;
+            let to = u8::try_from((height - 1) % u32::from(KEYS)).expect("the value is small") + 1;
             let units = spec.subsidy_at(height).units();
             let time = genesis.header.time + 600 * height;
             let mut block = block(spec, parent, time, vec![coinbase(height, to, units, 0)]);
@@ -265,13 +265,13 @@ pub fn sample_blocks() -> Vec<Block> {
     let half = Amount::from_units(25 * 100_000_000)
         .expect("below the supply")
         .units();
-    let mut first = payment(&[coin], vec![output(2, half), output(3, half - 500)]);
+    let mut first = transaction(&[coin], vec![output(2, half), output(3, half - 500)]);
     sign(&mut first, &[owner]);
     let next = OutPoint {
         txid: first.txid(),
         vout: 0,
     };
-    let mut second = payment(&[next], vec![output(1, half - 1_000)]);
+    let mut second = transaction(&[next], vec![output(1, half - 1_000)]);
     second.inputs[0].sequence = 0;
     sign(&mut second, &[key_hash(2)]);
     let height = BASE + 1;
@@ -280,8 +280,8 @@ pub fn sample_blocks() -> Vec<Block> {
     let transactions = [vec![], vec![first.clone()], vec![first, second]];
     transactions
         .into_iter()
-        .map(|payments| {
-            let all = [vec![coinbase(height, 3, units, 7)], payments].concat();
+        .map(|spends| {
+            let all = [vec![coinbase(height, 3, units, 7)], spends].concat();
             let mut block = block(&spec, parent, time_at(height), all);
             block.header.merkle_root = block.compute_merkle_root().0;
             solve_from(&mut block.header);

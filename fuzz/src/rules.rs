@@ -23,7 +23,7 @@ pub type Coins = BTreeMap<OutPoint, Coin>;
 
 /// Reason for rejecting a block body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum Rejection {
     /// The body is not the one that the header commits to.
     Mutated(&'static str),
     /// The block violates a consensus rule.
@@ -36,8 +36,8 @@ pub fn check_body(
     block: &Block,
     height: u32,
     median_time: u32,
-) -> Result<(), Refusal> {
-    use Refusal::{Invalid, Mutated};
+) -> Result<(), Rejection> {
+    use Rejection::{Invalid, Mutated};
     let txids: Vec<[u8; 32]> = block
         .txdata
         .iter()

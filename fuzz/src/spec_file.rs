@@ -70,7 +70,10 @@ fn check(spec: &ChainSpec) {
             u128::from(spec.subsidy_at(height).units()) * u128::from(spec.halving_interval)
         })
         .sum();
-    assert!(supply <= u128::from(MAX_MONEY), "total supply is {supply} satoshis");
+    assert!(
+        supply <= u128::from(MAX_MONEY),
+        "total supply is {supply} satoshis"
+    );
     if let Retarget::Exponential {
         half_life,
         stall_after,
@@ -112,7 +115,10 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("rule", "\"exponential\"", "\"fixed\""),
         ("bits", "1e07ffff", "1e80ffff"),
     ] {
-        assert!(dev.contains(from), "the chain spec format no longer contains {from}");
+        assert!(
+            dev.contains(from),
+            "the chain spec format no longer contains {from}"
+        );
         seeds.push((name, dev.replacen(from, to, 1)));
     }
     seeds

@@ -12,10 +12,10 @@ const FIXED: u64 = 64 << 10;
 /// Runs one input.
 pub fn run(line: &[u8]) {
     let is_request = |line: &[u8]| bounded("line", line.len(), FACTOR, FIXED, || check_line(line));
-    let verdict = is_request(line);
+    let outcome = is_request(line);
     // Some miners end lines with CRLF. Surrounding whitespace must not change the result.
-    assert_eq!(verdict, is_request(&[b" ", line, b"\r"].concat()));
-    if !verdict {
+    assert_eq!(outcome, is_request(&[b" ", line, b"\r"].concat()));
+    if !outcome {
         return;
     }
     let value: Value = serde_json::from_slice(line).expect("a request is JSON");

@@ -16,22 +16,22 @@ use serde_json::{Value, json};
 use crate::memory::bounded;
 
 /// Maximum number of commands per input.
-const MOST_COMMANDS: usize = 96;
+const MAX_COMMANDS: usize = 96;
 /// Maximum number of jobs that the miner keeps, all on the latest tip. Lower than the number for
 /// which the server accepts shares.
-const MOST_JOBS: usize = 8;
+const MAX_JOBS: usize = 8;
 /// Allowed heap bytes per request byte, plus a fixed allowance for the response and a job's
 /// coinbase.
 const FACTOR: u64 = 400;
 const FIXED: u64 = 256 << 10;
 /// Maximum number of nonces tried per share.
-const MOST_TRIES: u8 = 32;
+const MAX_TRIES: u8 = 32;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
     let mut miner = Miner::new(input.next());
-    for _ in 0..MOST_COMMANDS {
+    for _ in 0..MAX_COMMANDS {
         if input.0.is_empty() || miner.closed {
             break;
         }
@@ -135,10 +135,12 @@ impl Miner {
                 self.send_raw(input.take(count));
             }
             1 => {
-                let answer = self.ask("mining.subscribe", json!(["fuzz/1"]));
-                let nonce = answer["result"][1].as_str().expect("mining.subscribe always succeeds");
+                let response = self.request("mining.subscribe", json!(["fuzz/1"]));
+                let nonce = response["result"][1]
+                    .as_str()
+                    .expect("mining.subscribe always succeeds");
                 self.extra_nonce1 = hex::decode(nonce).expect("hex");
-                assert_eq!(answer["result"][2], 4);
+                assert_eq!(response["result"][2], 4);
             }
             2 | 3 => {
                 let address =
@@ -156,20 +158,22 @@ impl Miner {
                     1 => "x,d=nonsense".to_owned(),
                     _ => "x".to_owned(),
                 };
-                self.ask("mining.authorize", json!([name, password]));
+                self.request("mining.authorize", json!([name, password]));
             }
             4 => {
                 let mask = u32::from_be_bytes([input.next(), input.next(), input.next(), 0xff]);
                 let options = json!({ "version-rolling.mask": format!("{mask:08x}") });
-                let answer = self.ask("mining.configure", json!([["version-rolling"], options]));
-                let agreed = answer["result"]["version-rolling.mask"].as_str();
-                let agreed = u32::from_str_radix(agreed.expect("it is given"), 16).expect("the response has a mask");
+                let response =
+                    self.request("mining.configure", json!([["version-rolling"], options]));
+                let agreed = response["result"]["version-rolling.mask"].as_str();
+                let agreed =
+                    u32::from_str_radix(agreed.expect("the response has a mask"), 16).expect("hex");
                 assert_eq!(agreed, mask & 0x1fff_e000);
             }
             5 => {
                 let floor = input.difficulty();
                 let options = json!({ "minimum-difficulty.value": floor });
-                self.ask("mining.configure", json!([["minimum-difficulty"], options]));
+                self.request("mining.configure", json!([["minimum-difficulty"], options]));
                 if let Some(difficulty) = self.difficulty
                     && !self.paused
                     && floor < 1e18
@@ -179,25 +183,25 @@ impl Miner {
             }
             6 => {
                 let difficulty = input.difficulty();
-                self.ask("mining.suggest_difficulty", json!([difficulty]));
+                self.request("mining.suggest_difficulty", json!([difficulty]));
             }
             7..=11 => self.submit(input),
             12 => {
                 let seconds = u32::from(input.next()) * [1, 60][usize::from(input.next() % 2)];
                 let reply = self.session.pass(seconds);
-                self.learn(reply, None);
+                self.process_reply(reply, None);
             }
             13 | 14 => {
                 let (tip, urgent) = (input.next() % 4, input.next().is_multiple_of(2));
                 self.paused = false;
                 let reply = self.session.work(tip, urgent);
-                self.learn(reply, None);
+                self.process_reply(reply, None);
             }
             _ => {
                 self.paused = true;
                 let reply = self.session.pause();
                 assert!(reply.lines.is_empty());
-                self.learn(reply, None);
+                self.process_reply(reply, None);
             }
         }
     }
@@ -212,15 +216,15 @@ impl Miner {
             return;
         }
         // Any line gets at most one response.
-        let answers = self.learn(reply, None);
-        assert!(answers.len() <= 1, "{answers:?}");
+        let responses = self.process_reply(reply, None);
+        assert!(responses.len() <= 1, "{responses:?}");
         // A successful raw request may have changed how shares are validated, so end the session.
-        if answers.iter().any(|answer| answer["error"].is_null()) {
+        if responses.iter().any(|response| response["error"].is_null()) {
             self.closed = true;
         }
     }
 
-    fn ask(&mut self, method: &str, params: Value) -> Value {
+    fn request(&mut self, method: &str, params: Value) -> Value {
         self.ids += 1;
         let line = json!({ "id": self.ids, "method": method, "params": params }).to_string();
         let session = &mut self.session;
@@ -228,11 +232,11 @@ impl Miner {
             session.line(line.as_bytes())
         });
         assert!(!reply.took_share);
-        self.answer(reply, None)
+        self.response(reply, None)
     }
 
     /// Returns the single response to the latest request.
-    fn answer(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Value {
+    fn response(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Value {
         assert!(
             !reply
                 .lines
@@ -241,11 +245,11 @@ impl Miner {
                 .contains("\"method\""),
             "the response must precede notifications"
         );
-        let mut answers = self.learn(reply, share);
-        assert_eq!(answers.len(), 1, "{answers:?}");
-        let answer = answers.remove(0);
-        assert_eq!(answer["id"], self.ids);
-        answer
+        let mut responses = self.process_reply(reply, share);
+        assert_eq!(responses.len(), 1, "{responses:?}");
+        let response = responses.remove(0);
+        assert_eq!(response["id"], self.ids);
+        response
     }
 
     fn submit(&mut self, input: &mut Input<'_>) {
@@ -263,7 +267,7 @@ impl Miner {
             version_bits: rolled,
         };
         // Scan a few nonces for one that meets the share target.
-        for _ in 0..input.next() % MOST_TRIES {
+        for _ in 0..input.next() % MAX_TRIES {
             if self.is_share(&job, share) {
                 break;
             }
@@ -287,12 +291,15 @@ impl Miner {
         let took = reply.took_share;
         let hash = self.hash(&job, share);
         let is_new = !self.taken.contains(&hash);
-        let answer = self.answer(reply, Some((&job, share)));
-        assert_eq!(answer["result"] == true, took);
-        match answer["error"][0].as_u64() {
+        let response = self.response(reply, Some((&job, share)));
+        assert_eq!(response["result"] == true, took);
+        match response["error"][0].as_u64() {
             None => assert!(took && is_new && self.is_share(&job, share)),
             Some(22) => assert!(!is_new),
-            Some(23) => assert!(!self.is_share_for_sure(&job, share), "a valid share was rejected as low difficulty"),
+            Some(23) => assert!(
+                !self.is_certainly_share(&job, share),
+                "a valid share was rejected as low difficulty"
+            ),
             // 20: out of range or rate limited; 24: unauthorized worker; 25: not subscribed.
             Some(20 | 24 | 25) => {}
             other => panic!("unexpected error {other:?} for a current job"),
@@ -301,7 +308,7 @@ impl Miner {
 
     /// Processes the server's output and returns the responses in it. Checks that an accepted share
     /// yields a block exactly when its hash meets the block target.
-    fn learn(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Vec<Value> {
+    fn process_reply(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Vec<Value> {
         if let Some((job, share)) = share.filter(|_| reply.took_share) {
             let hash = self.hash(job, share);
             self.taken.insert(hash);
@@ -313,13 +320,13 @@ impl Miner {
             assert!(reply.block.is_none() && !reply.took_share);
         }
         self.closed |= reply.closed.is_some();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for line in &reply.lines {
             assert!(!line.contains('\n'));
             let message: Value = serde_json::from_str(line).expect("every line is JSON");
             let params = &message["params"];
             match message["method"].as_str() {
-                None => answers.push(message),
+                None => responses.push(message),
                 Some("mining.set_difficulty") => {
                     let difficulty = params[0].as_f64().expect("a number");
                     assert!(difficulty > 0.0 && (difficulty < 1.0 || params[0].is_u64()));
@@ -329,7 +336,7 @@ impl Miner {
                 Some(other) => panic!("{other}"),
             }
         }
-        answers
+        responses
     }
 
     fn on_job(&mut self, params: &Value) {
@@ -344,7 +351,9 @@ impl Miner {
             version: number(5),
             bits: number(6),
             time: number(7),
-            difficulty: self.difficulty.expect("mining.set_difficulty precedes the first job"),
+            difficulty: self
+                .difficulty
+                .expect("mining.set_difficulty precedes the first job"),
         };
         assert!(self.jobs.iter().all(|other| other.id != job.id));
         if self.jobs.iter().any(|other| other.previous != job.previous) {
@@ -354,7 +363,7 @@ impl Miner {
             self.taken.clear();
             assert_eq!(params[8], true, "clean_jobs must be set on a new tip");
         }
-        if self.jobs.len() == MOST_JOBS {
+        if self.jobs.len() == MAX_JOBS {
             self.jobs.remove(0);
         }
         self.jobs.push(job);
@@ -381,7 +390,7 @@ impl Miner {
         self.suffices(job, share, 1.0 + 1e-6)
     }
 
-    fn is_share_for_sure(&self, job: &Job, share: Share) -> bool {
+    fn is_certainly_share(&self, job: &Job, share: Share) -> bool {
         self.suffices(job, share, 1.0 - 1e-6)
     }
 

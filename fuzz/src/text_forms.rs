@@ -149,18 +149,18 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         seeds.push((name.to_owned(), [&[choice][..], bytes].concat()));
     };
     let blocks = crate::node::sample_blocks();
-    for (index, payment) in blocks
+    for (index, transaction) in blocks
         .iter()
         .filter_map(|b| b.transactions.get(1))
         .enumerate()
     {
-        let script = payment.inputs[0].script_sig.as_bytes();
+        let script = transaction.inputs[0].script_sig.as_bytes();
         add(&format!("script-{index}"), 0, script);
         add(&format!("key-{index}"), 1, &script[script.len() - 33..]);
         add(
             &format!("hash-{index}"),
             5,
-            payment.txid().to_string().as_bytes(),
+            transaction.txid().to_string().as_bytes(),
         );
     }
     add("secret", 2, &[7; 32]);

@@ -19,7 +19,7 @@ const FACTOR: u64 = 64;
 /// Fixed heap allowance for deriving keys from the recovery phrase.
 const FIXED: u64 = 64 << 10;
 /// Highest KDF cost (KiB times passes) that this target will run. Quarry's own limit is 2^22.
-const MOST_WORK: u64 = 256;
+const MAX_KDF_COST: u64 = 256;
 /// Quarry's limit on KDF memory, in KiB.
 const LIMIT_KIB: u64 = 1 << 20;
 const PASSPHRASE: &str = "fuzz";
@@ -30,14 +30,14 @@ const PHRASE: &str =
 /// Runs one input.
 pub fn run(data: &[u8]) {
     thread_local! {
-        static FOLDER: TempDir = TempDir::new().expect("a temporary folder can be made");
+        static DIR: TempDir = TempDir::new().expect("a temporary directory can be created");
     }
     let Some((choice, bytes)) = data.split_first() else {
         return;
     };
     let fixed = (choice % 2 == 1).then(|| with_checksum(bytes)).flatten();
     let bytes = fixed.as_deref().unwrap_or(bytes);
-    FOLDER.with(|folder| open(&folder.path().join("wallet.json"), bytes));
+    DIR.with(|dir| open(&dir.path().join("wallet.json"), bytes));
 }
 
 fn open(path: &Path, bytes: &[u8]) {
@@ -64,8 +64,11 @@ fn open(path: &Path, bytes: &[u8]) {
     assert_eq!(wallet.is_encrypted(), wallet.is_locked());
     if wallet.is_encrypted() {
         let cost = cost.expect("an encrypted wallet has KDF parameters");
-        assert!(cost.memory_kib <= LIMIT_KIB, "excessive KDF cost {cost:?} was accepted");
-        if cost.memory_kib.saturating_mul(cost.passes) > MOST_WORK {
+        assert!(
+            cost.memory_kib <= LIMIT_KIB,
+            "excessive KDF cost {cost:?} was accepted"
+        );
+        if cost.memory_kib.saturating_mul(cost.passes) > MAX_KDF_COST {
             return;
         }
         let fixed = FIXED + cost.memory_kib * 1024;
@@ -82,7 +85,8 @@ fn open(path: &Path, bytes: &[u8]) {
     let other = path.with_extension("again");
     let _ = fs::remove_file(&other);
     let _ = fs::remove_file(path.with_extension("again.sent"));
-    let mut again = Wallet::restore(&other, &phrase, None).expect("a stored recovery phrase is valid");
+    let mut again =
+        Wallet::restore(&other, &phrase, None).expect("a stored recovery phrase is valid");
     for address in &addresses {
         let made = if address.is_change() {
             again.new_change_address(address.coin_type)
@@ -117,7 +121,9 @@ fn open(path: &Path, bytes: &[u8]) {
 /// Returns the wallet's addresses for every account in the file.
 fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry::wallet::OwnedAddress> {
     let file: Value = serde_json::from_slice(bytes).expect("a wallet file is JSON");
-    let accounts = file["accounts"].as_array().expect("a wallet file lists accounts");
+    let accounts = file["accounts"]
+        .as_array()
+        .expect("a wallet file lists accounts");
     let coin_types = accounts.iter().map(|account| {
         let number = account["coin_type"].as_u64();
         number
@@ -180,7 +186,7 @@ fn with_checksum(bytes: &[u8]) -> Option<Vec<u8>> {
 /// Returns plain and encrypted wallets with and without addresses, and invalid files that must be
 /// rejected before the KDF runs.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    let folder = TempDir::new().expect("a temporary folder can be made");
+    let dir = TempDir::new().expect("a temporary directory can be created");
     let cheap = KdfParams::new(8, 1, 1).expect("the minimum KDF cost is valid");
     let mut files = Vec::new();
     for (name, passphrase, coin_types) in [
@@ -190,7 +196,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("sealed", Some(PASSPHRASE), &[1]),
         ("sealed-otherwise", Some("another passphrase"), &[1]),
     ] {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         let mut wallet = Wallet::restore_with(&path, PHRASE, passphrase, cheap)
             .expect("the phrase is a test vector");
         for coin_type in coin_types {
@@ -203,7 +209,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
                 .new_change_address(*coin_type)
                 .expect("the wallet is unlocked");
         }
-        let text = fs::read_to_string(&path).expect("it was written");
+        let text = fs::read_to_string(&path).expect("the wallet file exists");
         files.push((name.to_owned(), text));
     }
     let sealed = files[3].1.clone();

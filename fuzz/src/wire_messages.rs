@@ -68,8 +68,11 @@ fn request(protocol: Protocol, bytes: &[u8]) {
         Request::Mempool(_) | Request::Addresses(_) => {}
     }
     let ours = request.encode();
-    assert!(ours.len() <= protocol.max_request(), "the re-encoded request exceeds the size limit");
-    let again = Request::decode(protocol, &ours).expect("what we encode decodes");
+    assert!(
+        ours.len() <= protocol.max_request(),
+        "the re-encoded request exceeds the size limit"
+    );
+    let again = Request::decode(protocol, &ours).expect("an encoded value decodes");
     assert_eq!(again, request);
 }
 
@@ -84,12 +87,12 @@ fn response(protocol: Protocol, bytes: &[u8]) {
         Response::Blocks(blocks) => assert!(blocks.len() <= MAX_BLOCKS),
         Response::RawBlocks(_) => panic!("raw blocks are only sent"),
         Response::BlockTransactions(list) => assert!(list.len() <= MAX_BLOCK_TRANSACTIONS),
-        Response::Mempool(told) => assert!(told.transactions.len() <= MAX_WAITING),
+        Response::Mempool(page) => assert!(page.transactions.len() <= MAX_WAITING),
         Response::Addresses(list) => assert!(list.len() <= MAX_ADDRESSES),
         Response::RateLimited => {}
     }
     let ours = response.encode(protocol);
-    let again = Response::decode(protocol, &ours).expect("what we encode decodes");
+    let again = Response::decode(protocol, &ours).expect("an encoded value decodes");
     assert_eq!(format!("{again:?}"), format!("{response:?}"));
     assert_eq!(again.encode(protocol), ours);
     if let Response::Blocks(blocks) = &response {
@@ -119,7 +122,11 @@ fn block_gossip(bytes: &[u8]) {
         BlockGossip::Whole(block) => assert!(block.encoded_len() <= MAX_GOSSIP_BLOCK),
         BlockGossip::Compact(_) => assert!(bytes.len() <= MAX_COMPACT_BLOCK + FRAME),
         BlockGossip::Header(header) => {
-            assert_eq!(bytes[2..], header.to_array(), "the protobuf framing is two bytes");
+            assert_eq!(
+                bytes[2..],
+                header.to_array(),
+                "the protobuf framing is two bytes"
+            );
         }
     }
 }
@@ -158,13 +165,13 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut large = blocks[0].clone();
     let script = vec![0; MAX_GOSSIP_BLOCK];
     large.transactions[0].inputs[0].script_sig = script.into();
-    let payments: Vec<_> = blocks
+    let spends: Vec<_> = blocks
         .iter()
         .flat_map(|block| block.transactions.clone())
         .collect();
     let compact = CompactBlock {
         header: blocks[1].header,
-        coinbase: payments[0].clone(),
+        coinbase: spends[0].clone(),
         nonce: 5,
         short_ids: (0..9).map(|n| ShortId::from_bytes([n; 6])).collect(),
     };
@@ -209,7 +216,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         (
             "answer-block-transactions",
             9,
-            Response::BlockTransactions(payments[..2].to_vec()).encode(Protocol::BlockTransactions),
+            Response::BlockTransactions(spends[..2].to_vec()).encode(Protocol::BlockTransactions),
         ),
         ("request-addresses", 10, Request::Addresses(64).encode()),
         (
@@ -231,16 +238,16 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             "answer-mempool",
             13,
             Response::Mempool(WaitingTransactions {
-                transactions: payments.iter().take(2).cloned().map(Arc::new).collect(),
+                transactions: spends.iter().take(2).cloned().map(Arc::new).collect(),
                 next: Some([3; 32]),
             })
             .encode(Protocol::Mempool),
         ),
-        ("gossip-batch", 7, encode_transaction_batch(&payments, 0)),
+        ("gossip-batch", 7, encode_transaction_batch(&spends, 0)),
         (
             "gossip-batch-again",
             7,
-            encode_transaction_batch(&payments[..1], 300),
+            encode_transaction_batch(&spends[..1], 300),
         ),
         ("lying-length", 5, vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         ("empty-entries", 5, [0x0a, 0].repeat(20)),

@@ -5,18 +5,17 @@ use std::path::{Path, PathBuf};
 
 use quarry_fuzz::TARGETS;
 
-fn folder(target: &str) -> PathBuf {
+fn dir(target: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("seeds")
         .join(target)
 }
 
 #[test]
-fn every_seed_passes() {
+fn every_seed_replays_without_panic() {
     for target in TARGETS {
         let mut count = 0;
-        for entry in fs::read_dir(folder(target.name)).expect("every target has a seed directory")
-        {
+        for entry in fs::read_dir(dir(target.name)).expect("every target has a seed directory") {
             let path = entry.expect("the seed directory is readable").path();
             println!("{}", path.display());
             (target.run)(&fs::read(&path).expect("a seed is a readable file"));
@@ -29,11 +28,11 @@ fn every_seed_passes() {
 
 /// Every generated seed is committed. `cargo run --release --example seeds` writes missing ones.
 #[test]
-fn the_generators_seeds_are_in_the_tree() {
+fn generated_seeds_are_committed() {
     for target in TARGETS {
         for (name, _) in (target.seeds)() {
             assert!(
-                folder(target.name).join(&name).is_file(),
+                dir(target.name).join(&name).is_file(),
                 "{}/{name} is missing",
                 target.name
             );

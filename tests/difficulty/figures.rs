@@ -3,7 +3,7 @@
 
 use crate::plot::{BLUE, GREEN, Mark, ORANGE, Panel, Series, draw, reference};
 use crate::scenarios::*;
-use crate::simulation::{Dating, Found, Simulation};
+use crate::simulation::{Found, Simulation, TimestampStrategy};
 
 /// RNG seed of the plotted runs.
 const SEED: u64 = 1;
@@ -12,14 +12,14 @@ const MEAN_OVER: usize = 20;
 
 /// Returns every plot as `(file stem, SVG)`.
 pub fn all() -> Vec<(&'static str, String)> {
-    let today = Constants::today();
-    let start = |rate| alone(today, SEED, rate, HOUR);
+    let dev = Constants::dev();
+    let start = |rate| bootstrap(dev, SEED, rate, HOUR);
     vec![
         (
             "steady",
             network_plot(
                 "Steady hash rate",
-                &step(today, SEED, 1.0, HOUR),
+                &step(dev, SEED, 1.0, HOUR),
                 EVENT,
                 (0.0, 60.0),
             ),
@@ -28,7 +28,7 @@ pub fn all() -> Vec<(&'static str, String)> {
             "up",
             network_plot(
                 "Hash rate ×100",
-                &step(today, SEED, 100.0, HOUR),
+                &step(dev, SEED, 100.0, HOUR),
                 EVENT,
                 (-5.0, 25.0),
             ),
@@ -37,16 +37,16 @@ pub fn all() -> Vec<(&'static str, String)> {
             "down",
             network_plot(
                 "Hash rate ÷100",
-                &step(today, SEED, 0.01, HOUR),
+                &step(dev, SEED, 0.01, HOUR),
                 EVENT,
                 (-5.0, 55.0),
             ),
         ),
         (
-            "down-without-stall-rule",
+            "down-without-emergency-adjustment",
             network_plot(
                 "Hash rate ÷100, without the emergency adjustment",
-                &step(today.without_stall_rule(), SEED, 0.01, 4.0 * HOUR),
+                &step(dev.without_emergency_adjustment(), SEED, 0.01, 4.0 * HOUR),
                 EVENT,
                 (-5.0, 115.0),
             ),
@@ -55,7 +55,7 @@ pub fn all() -> Vec<(&'static str, String)> {
             "leave",
             network_plot(
                 "90 % of the hash rate leaves",
-                &step(today, SEED, 0.1, HOUR),
+                &step(dev, SEED, 0.1, HOUR),
                 EVENT,
                 (-5.0, 55.0),
             ),
@@ -64,16 +64,16 @@ pub fn all() -> Vec<(&'static str, String)> {
             "week",
             network_plot(
                 "No mining for a week",
-                &pause(today, SEED, (0.0, Dating::True), WEEK, HOUR),
+                &pause(dev, SEED, (0.0, TimestampStrategy::Honest), WEEK, HOUR),
                 EVENT + WEEK,
                 (-2.0, 28.0),
             ),
         ),
         (
-            "visitors",
+            "coin-hopping",
             network_plot(
                 "Coin hoppers with ten times the resident hash rate",
-                &visitors(today, SEED, 10.0, (1.0, 1.5), Dating::True, HOUR),
+                &coin_hoppers(dev, SEED, 10.0, (1.0, 1.5), TimestampStrategy::Honest, HOUR),
                 EVENT,
                 (-5.0, 55.0),
             ),
@@ -88,12 +88,18 @@ pub fn all() -> Vec<(&'static str, String)> {
             ),
         ),
         (
-            "liars-late",
-            liars_plot("30 % of miners use the latest valid timestamp", Dating::Late),
+            "timestamps-late",
+            timestamp_attack_plot(
+                "30 % of miners use the latest valid timestamp",
+                TimestampStrategy::Late,
+            ),
         ),
         (
-            "liars-early",
-            liars_plot("30 % of miners use the earliest valid timestamp", Dating::Early),
+            "timestamps-early",
+            timestamp_attack_plot(
+                "30 % of miners use the earliest valid timestamp",
+                TimestampStrategy::Early,
+            ),
         ),
     ]
 }
@@ -112,11 +118,11 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
         .iter()
         .map(|(at, rate)| (minutes(*at), rate.max(1e4) * 10.0))
         .collect();
-    let eased = simulation
+    let emergency = simulation
         .blocks
         .iter()
         .filter(|block| block.cost < block.base_cost);
-    let eased: Vec<Found> = eased.copied().collect();
+    let emergency: Vec<Found> = emergency.copied().collect();
     let panels = [
         Panel {
             label: "hash rate, H/s",
@@ -133,13 +139,13 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
                     ..reference("hash rate × 10 s", fair)
                 },
                 line(
-                    "base target",
+                    "base target (on-time block)",
                     ORANGE,
                     &simulation.blocks,
                     &minutes,
                     |block| block.base_cost,
                 ),
-                dots("emergency target", BLUE, &eased, &minutes, |block| {
+                dots("emergency target", BLUE, &emergency, &minutes, |block| {
                     block.cost
                 }),
             ],
@@ -151,13 +157,13 @@ fn network_plot(title: &str, simulation: &Simulation, event: f64, x: (f64, f64))
 
 /// Plots timestamp error, expected hashes per block and block intervals over one hour in which 30 %
 /// of the hash rate manipulates timestamps.
-fn liars_plot(title: &str, lie: Dating) -> String {
-    let mut simulation = settled(Constants::today(), SEED, network(0.3, lie, 1.0));
+fn timestamp_attack_plot(title: &str, attack: TimestampStrategy) -> String {
+    let mut simulation = settled(Constants::dev(), SEED, network(0.3, attack, 1.0));
     simulation.run_until(EVENT + HOUR);
     let minutes = |at: f64| (at - EVENT) / MINUTE;
     let x = (0.0, 60.0);
     let blocks = between(&simulation.blocks, EVENT, f64::INFINITY);
-    let genesis = f64::from(Constants::today().spec().genesis.time);
+    let genesis = f64::from(Constants::dev().spec().genesis.time);
     let off = |by: usize| {
         let of_group = blocks.iter().filter(|block| block.by == by);
         of_group
@@ -175,7 +181,7 @@ fn liars_plot(title: &str, lie: Dating) -> String {
             decades: None,
             series: vec![
                 series("honest", Mark::Dots, BLUE, off(0)),
-                series("attackers", Mark::Dots, ORANGE, off(1)),
+                series("attacker", Mark::Dots, ORANGE, off(1)),
             ],
         },
         Panel {
@@ -186,7 +192,9 @@ fn liars_plot(title: &str, lie: Dating) -> String {
                     "hash rate × 10 s",
                     vec![(x.0, RATE * 10.0), (x.1, RATE * 10.0)],
                 ),
-                line("base target", ORANGE, blocks, &minutes, |block| block.base_cost),
+                line("base target", ORANGE, blocks, &minutes, |block| {
+                    block.base_cost
+                }),
             ],
         },
         intervals(blocks, &minutes, x),

@@ -4,8 +4,8 @@
 //! tables and plots in the documentation match the simulation; `make difficulty` regenerates them.
 
 mod figures;
-mod laws;
 mod plot;
+mod properties;
 mod scenarios;
 mod simulation;
 mod tables;
@@ -17,10 +17,10 @@ use std::path::PathBuf;
 const WRITE: &str = "QUARRY_WRITE_DIFFICULTY";
 
 fn docs() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs/reference")
 }
 
-/// Asserts that a file under `docs/` has the expected content, or writes it if [`WRITE`] is set.
+/// Asserts that a file in `docs/reference` has the expected content, or writes it if [`WRITE`] is set.
 fn check(path: &str, expected: &str) {
     let path = docs().join(path);
     if std::env::var_os(WRITE).is_some() {
@@ -36,7 +36,7 @@ fn check(path: &str, expected: &str) {
 }
 
 #[test]
-fn the_documents_tables_are_what_the_simulation_gives() {
+fn documented_tables_match_the_simulation() {
     let mut text = fs::read_to_string(docs().join("difficulty.md")).unwrap();
     for (name, table) in tables::all() {
         let (start, end) = (format!("<!-- table {name} -->\n"), "<!-- end -->");
@@ -51,7 +51,7 @@ fn the_documents_tables_are_what_the_simulation_gives() {
 }
 
 #[test]
-fn the_documents_plots_are_what_the_simulation_gives() {
+fn documented_plots_match_the_simulation() {
     for (name, svg) in figures::all() {
         assert!(svg.len() < 150_000, "{name}.svg has {} bytes", svg.len());
         check(&format!("difficulty/{name}.svg"), &svg);

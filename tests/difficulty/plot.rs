@@ -62,10 +62,10 @@ pub fn draw(title: &str, x_label: &str, x: (f64, f64), panels: &[Panel]) -> Stri
     let height = TITLE_HEIGHT + PANEL_HEIGHT * panels.len() as u32;
     {
         let root = SVGBackend::with_string(&mut svg, (WIDTH, height)).into_drawing_area();
-        root.fill(&WHITE).expect("a string takes all");
+        root.fill(&WHITE).expect("drawing to a String cannot fail");
         let root = root
             .titled(title, ("sans-serif", 20).into_font().color(&BLACK))
-            .expect("a string takes all");
+            .expect("drawing to a String cannot fail");
         for (index, (area, panel)) in root
             .split_evenly((panels.len(), 1))
             .iter()
@@ -75,7 +75,7 @@ pub fn draw(title: &str, x_label: &str, x: (f64, f64), panels: &[Panel]) -> Stri
             let label = (index + 1 == panels.len()).then_some(x_label);
             draw_panel(area, x, label, panel);
         }
-        root.present().expect("a string takes all");
+        root.present().expect("drawing to a String cannot fail");
     }
     // Strip default-valued attributes and trailing whitespace.
     svg.lines()
@@ -167,7 +167,7 @@ fn draw_panel(
             }
         })
         .draw()
-        .expect("a string takes all");
+        .expect("drawing to a String cannot fail");
     for series in &panel.series {
         let points = visible(series, x, (low, high), height);
         let color = series.color;
@@ -184,7 +184,7 @@ fn draw_panel(
                 chart.draw_series(DashedLineSeries::new(points, 6, 4, color.stroke_width(1)))
             }
         };
-        let legend = drawn.expect("a string takes all");
+        let legend = drawn.expect("drawing to a String cannot fail");
         if !series.label.is_empty() {
             let dots = series.mark == Mark::Dots;
             legend.label(series.label).legend(move |(x, y)| {
@@ -204,7 +204,7 @@ fn draw_panel(
         .label_font(("sans-serif", 13).into_font().color(&BLACK))
         .background_style(WHITE.mix(0.85))
         .draw()
-        .expect("a string takes all");
+        .expect("drawing to a String cannot fail");
 }
 
 /// Clips a series to the axes, and keeps one point per pixel so that the file stays small.

@@ -2,7 +2,7 @@
 
 use quarry::consensus::{ChainSpec, Retarget};
 
-use crate::simulation::{Dating, Found, Miners, Simulation};
+use crate::simulation::{Found, Miners, Simulation, TimestampStrategy};
 
 /// Baseline network hash rate in H/s: ten machines of 10 MH/s.
 pub const RATE: f64 = 1e8;
@@ -24,7 +24,7 @@ pub struct Constants {
 
 impl Constants {
     /// Returns the constants of the `dev` chain.
-    pub fn today() -> Self {
+    pub fn dev() -> Self {
         let spec = ChainSpec::dev();
         match spec.retarget {
             Retarget::Exponential {
@@ -55,7 +55,7 @@ impl Constants {
     }
 
     /// Disables the emergency adjustment by delaying it for a year.
-    pub fn without_stall_rule(self) -> Self {
+    pub fn without_emergency_adjustment(self) -> Self {
         Self {
             stall_after: 31_536_000,
             ..self
@@ -65,15 +65,15 @@ impl Constants {
 
 /// Returns honest miners, plus attackers with `share` of the hash rate. At the event, the total
 /// hash rate is multiplied by `factor`.
-pub fn network(share: f64, lie: Dating, factor: f64) -> Vec<Miners> {
+pub fn network(share: f64, attack: TimestampStrategy, factor: f64) -> Vec<Miners> {
     let part = move |share: f64| {
         move |view: &crate::simulation::View| {
             share * RATE * if view.elapsed < EVENT { 1.0 } else { factor }
         }
     };
-    let mut miners = vec![Miners::new(Dating::True, part(1.0 - share))];
+    let mut miners = vec![Miners::new(TimestampStrategy::Honest, part(1.0 - share))];
     if share > 0.0 {
-        miners.push(Miners::new(lie, part(share)));
+        miners.push(Miners::new(attack, part(share)));
     }
     miners
 }
@@ -84,13 +84,17 @@ pub fn settled(constants: Constants, seed: u64, miners: Vec<Miners>) -> Simulati
     let spacing = f64::from(spec.target_spacing);
     let mut simulation = Simulation::new(spec, seed, miners).at_cost(RATE * spacing);
     simulation.run_until(EVENT);
-    simulation.count_anew();
+    simulation.reset_counters();
     simulation
 }
 
 /// Multiplies the hash rate by `factor` at the event, then runs for `length` seconds.
 pub fn step(constants: Constants, seed: u64, factor: f64, length: f64) -> Simulation {
-    let mut simulation = settled(constants, seed, network(0.0, Dating::True, factor));
+    let mut simulation = settled(
+        constants,
+        seed,
+        network(0.0, TimestampStrategy::Honest, factor),
+    );
     simulation.run_until(EVENT + length);
     simulation
 }
@@ -99,7 +103,7 @@ pub fn step(constants: Constants, seed: u64, factor: f64, length: f64) -> Simula
 pub fn pause(
     constants: Constants,
     seed: u64,
-    (share, lie): (f64, Dating),
+    (share, attack): (f64, TimestampStrategy),
     pause: f64,
     length: f64,
 ) -> Simulation {
@@ -110,8 +114,8 @@ pub fn pause(
         }
     };
     let miners = vec![
-        Miners::new(Dating::True, part(1.0 - share)),
-        Miners::new(lie, part(share)),
+        Miners::new(TimestampStrategy::Honest, part(1.0 - share)),
+        Miners::new(attack, part(share)),
     ];
     let mut simulation = settled(constants, seed, miners);
     simulation.run_until(EVENT + pause + length);
@@ -120,12 +124,12 @@ pub fn pause(
 
 /// Simulates coin hoppers with `times` the resident hash rate. They join when difficulty falls
 /// below `come` times the residents' equilibrium, and leave when it exceeds `leave` times that.
-pub fn visitors(
+pub fn coin_hoppers(
     constants: Constants,
     seed: u64,
     times: f64,
     (come, leave): (f64, f64),
-    dating: Dating,
+    strategy: TimestampStrategy,
     length: f64,
 ) -> Simulation {
     let usual = RATE * f64::from(constants.spec().target_spacing);
@@ -138,8 +142,8 @@ pub fn visitors(
         if here { times * RATE } else { 0.0 }
     };
     let miners = vec![
-        Miners::steady(Dating::True, RATE),
-        Miners::new(dating, visit),
+        Miners::steady(TimestampStrategy::Honest, RATE),
+        Miners::new(strategy, visit),
     ];
     let mut simulation = settled(constants, seed, miners);
     simulation.run_until(EVENT + length);
@@ -147,8 +151,8 @@ pub fn visitors(
 }
 
 /// Simulates one miner who starts a chain at the proof-of-work limit.
-pub fn alone(constants: Constants, seed: u64, rate: f64, length: f64) -> Simulation {
-    let miners = vec![Miners::steady(Dating::True, rate)];
+pub fn bootstrap(constants: Constants, seed: u64, rate: f64, length: f64) -> Simulation {
+    let miners = vec![Miners::steady(TimestampStrategy::Honest, rate)];
     let mut simulation = Simulation::new(constants.spec(), seed, miners);
     simulation.run_until(length);
     simulation
@@ -192,22 +196,22 @@ pub fn gain(simulation: &Simulation, group: usize) -> f64 {
 
 /// Returns the coin hoppers' expected blocks per hash relative to the residents: 0.05 is 5 % more.
 pub fn advantage(simulation: &Simulation) -> f64 {
-    let [residents, visitors] = &simulation.miners[..] else {
+    let [residents, coin_hoppers] = &simulation.miners[..] else {
         panic!("expected two groups: residents and coin hoppers");
     };
-    (visitors.expected / visitors.hashes) / (residents.expected / residents.hashes) - 1.0
+    (coin_hoppers.expected / coin_hoppers.hashes) / (residents.expected / residents.hashes) - 1.0
 }
 
 /// Like [`step`], with `share` of the hash rate manipulating timestamps.
-pub fn lying(
+pub fn with_attackers(
     constants: Constants,
     seed: u64,
     share: f64,
-    lie: Dating,
+    attack: TimestampStrategy,
     factor: f64,
     length: f64,
 ) -> Simulation {
-    let mut simulation = settled(constants, seed, network(share, lie, factor));
+    let mut simulation = settled(constants, seed, network(share, attack, factor));
     simulation.run_until(EVENT + length);
     simulation
 }

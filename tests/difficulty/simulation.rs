@@ -16,9 +16,9 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 /// A miner's strategy for choosing block timestamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dating {
+pub enum TimestampStrategy {
     /// Honest, like Quarry's miner: the current time, or median time past + 1 if that is later.
-    True,
+    Honest,
     /// The latest valid timestamp: the current time plus the maximum future drift.
     Late,
     /// The earliest valid timestamp: median time past + 1.
@@ -26,7 +26,7 @@ pub enum Dating {
     /// The earliest timestamp that yields the easiest reachable target. This uses an emergency
     /// target as soon as a future timestamp reaches one. Otherwise it holds the chain's clock back,
     /// so that the next block reaches one sooner.
-    Sly,
+    Optimal,
 }
 
 /// The information from which a miner chooses its hash rate.
@@ -42,30 +42,30 @@ pub type Rate = Box<dyn FnMut(&View) -> f64>;
 
 /// A group of miners with the same strategy.
 pub struct Miners {
-    pub dating: Dating,
+    pub strategy: TimestampStrategy,
     pub rate: Rate,
     /// Total hashes computed.
     pub hashes: f64,
     /// Expected number of blocks found, which is free of sampling noise.
     pub expected: f64,
     /// Blocks rejected because their timestamp was too far in the future.
-    pub refused: u64,
+    pub rejected: u64,
 }
 
 impl Miners {
-    pub fn new(dating: Dating, rate: impl FnMut(&View) -> f64 + 'static) -> Self {
+    pub fn new(strategy: TimestampStrategy, rate: impl FnMut(&View) -> f64 + 'static) -> Self {
         Self {
-            dating,
+            strategy,
             rate: Box::new(rate),
             hashes: 0.0,
             expected: 0.0,
-            refused: 0,
+            rejected: 0,
         }
     }
 
     /// Creates a group with a constant hash rate.
-    pub fn steady(dating: Dating, rate: f64) -> Self {
-        Self::new(dating, move |_| rate)
+    pub fn steady(strategy: TimestampStrategy, rate: f64) -> Self {
+        Self::new(strategy, move |_| rate)
     }
 }
 
@@ -167,9 +167,9 @@ impl Simulation {
     }
 
     /// Resets the counters of hashes, expected blocks and rejected blocks.
-    pub fn count_anew(&mut self) {
+    pub fn reset_counters(&mut self) {
         for miners in &mut self.miners {
-            (miners.hashes, miners.expected, miners.refused) = (0.0, 0.0, 0);
+            (miners.hashes, miners.expected, miners.rejected) = (0.0, 0.0, 0);
         }
     }
 
@@ -203,9 +203,9 @@ impl Simulation {
         while self.elapsed < end {
             let next = (self.elapsed.floor() + 1.0).min(end);
             let span = next - self.elapsed;
-            let offers = self.offers();
-            let hazard: f64 = offers.iter().map(|offer| offer.hazard).sum();
-            let total: f64 = offers.iter().map(|offer| offer.rate).sum();
+            let attempts = self.attempts();
+            let hazard: f64 = attempts.iter().map(|attempt| attempt.hazard).sum();
+            let total: f64 = attempts.iter().map(|attempt| attempt.rate).sum();
             if self.rates.last().is_none_or(|(_, last)| *last != total) {
                 self.rates.push((self.elapsed, total));
             }
@@ -214,9 +214,9 @@ impl Simulation {
             } else {
                 span
             };
-            for (miners, offer) in self.miners.iter_mut().zip(&offers) {
-                miners.hashes += offer.rate * waited;
-                miners.expected += offer.hazard * waited;
+            for (miners, attempt) in self.miners.iter_mut().zip(&attempts) {
+                miners.hashes += attempt.rate * waited;
+                miners.expected += attempt.hazard * waited;
             }
             if hazard * span < left {
                 left -= hazard * span;
@@ -225,21 +225,21 @@ impl Simulation {
             }
             self.elapsed += waited;
             let mut choice = self.uniform() * hazard;
-            let by = offers
+            let by = attempts
                 .iter()
-                .position(|offer| {
-                    choice -= offer.hazard;
+                .position(|attempt| {
+                    choice -= attempt.hazard;
                     choice <= 0.0
                 })
                 // Floating-point rounding can leave `choice` slightly above zero.
-                .unwrap_or(offers.len() - 1);
-            self.found(by, offers[by].time, total);
+                .unwrap_or(attempts.len() - 1);
+            self.found(by, attempts[by].time, total);
             return;
         }
     }
 
     /// Returns each group's current hash rate, timestamp and block rate.
-    fn offers(&mut self) -> Vec<Offer> {
+    fn attempts(&mut self) -> Vec<Attempt> {
         let base = required_bits(&self.spec, &self.parent, self.parent.latest_time).base;
         let view = View {
             elapsed: self.elapsed,
@@ -249,25 +249,25 @@ impl Simulation {
             .map(|index| {
                 let rate = (self.miners[index].rate)(&view);
                 if rate == 0.0 {
-                    return Offer::default();
+                    return Attempt::default();
                 }
-                let time = self.date(self.miners[index].dating);
+                let time = self.timestamp(self.miners[index].strategy);
                 let bits = required_bits(&self.spec, &self.parent, time).bits;
                 let hazard = rate / self.cost_of(bits);
-                Offer { rate, time, hazard }
+                Attempt { rate, time, hazard }
             })
             .collect()
     }
 
-    fn date(&self, dating: Dating) -> u32 {
+    fn timestamp(&self, strategy: TimestampStrategy) -> u32 {
         let earliest = self.parent.median_time_past + 1;
         let now = u32::try_from(self.now()).expect("no simulation lasts until 2106");
         let latest = (now + self.spec.max_future_drift).max(earliest);
-        match dating {
-            Dating::True => now.max(earliest),
-            Dating::Late => latest,
-            Dating::Early => earliest,
-            Dating::Sly => {
+        match strategy {
+            TimestampStrategy::Honest => now.max(earliest),
+            TimestampStrategy::Late => latest,
+            TimestampStrategy::Early => earliest,
+            TimestampStrategy::Optimal => {
                 let bits = |time| required_bits(&self.spec, &self.parent, time).bits;
                 let (easiest, mut first, mut last) = (bits(latest), earliest, latest);
                 // Targets only get easier with time, so binary search finds the earliest timestamp
@@ -300,12 +300,15 @@ impl Simulation {
         match check_header_in_parent_context(&self.spec, &header, &self.parent, self.now()) {
             Ok(()) => {}
             Err(RuleError::TimeTooNew { .. }) => {
-                self.miners[by].refused += 1;
+                self.miners[by].rejected += 1;
                 return;
             }
             Err(error) => panic!("the simulation violated a consensus rule: {error}"),
         }
-        let target = header.bits.to_target().expect("required_bits returns a valid target");
+        let target = header
+            .bits
+            .to_target()
+            .expect("required_bits returns a valid target");
         while self.solve && !target.is_met_by(&header.hash()) {
             header.nonce += 1;
         }
@@ -354,7 +357,7 @@ impl Simulation {
 }
 
 #[derive(Default)]
-struct Offer {
+struct Attempt {
     rate: f64,
     time: u32,
     hazard: f64,

@@ -1,7 +1,7 @@
 //! Generates the Markdown tables of the difficulty documentation: mean and worst case over seeds.
 
 use crate::scenarios::*;
-use crate::simulation::{Dating, Miners, Simulation};
+use crate::simulation::{Miners, Simulation, TimestampStrategy};
 
 /// A table's name and generator.
 type Table = (&'static str, fn() -> String);
@@ -10,11 +10,11 @@ type Table = (&'static str, fn() -> String);
 pub fn all() -> Vec<(&'static str, String)> {
     let tables: [Table; 7] = [
         ("events", events),
-        ("liars", liars),
+        ("timestamps", timestamp_attacks),
         ("private", private),
-        ("visitors", hoppers),
+        ("coin-hopping", coin_hopping),
         ("half-life", half_lives),
-        ("stall", stall_rules),
+        ("stall", emergency_adjustments),
         ("drift", drifts),
     ];
     std::thread::scope(|scope| {
@@ -28,36 +28,42 @@ pub fn all() -> Vec<(&'static str, String)> {
 
 /// Tabulates an honest `dev` network's response to hash rate changes.
 fn events() -> String {
-    let today = Constants::today();
-    let step = |factor| move |seed| (step(today, seed, factor, 2.0 * HOUR), EVENT);
+    let dev = Constants::dev();
+    let step = |factor| move |seed| (step(dev, seed, factor, 2.0 * HOUR), EVENT);
     let week = |seed| {
         (
-            pause(today, seed, (0.0, Dating::True), WEEK, 2.0 * HOUR),
+            pause(
+                dev,
+                seed,
+                (0.0, TimestampStrategy::Honest),
+                WEEK,
+                2.0 * HOUR,
+            ),
             EVENT + WEEK,
         )
     };
-    let start = |rate| move |seed| (alone(today, seed, rate, 2.0 * HOUR), 0.0);
+    let start = |rate| move |seed| (bootstrap(dev, seed, rate, 2.0 * HOUR), 0.0);
     let rows: [(&str, Event<'_>); 9] = [
-        ("nothing", &step(1.0)),
+        ("none", &step(1.0)),
         ("hash rate × 10", &step(10.0)),
         ("hash rate × 100", &step(100.0)),
         ("hash rate ÷ 2", &step(0.5)),
-        ("90 % leave", &step(0.1)),
+        ("hash rate ÷ 10", &step(0.1)),
         ("hash rate ÷ 100", &step(0.01)),
-        ("off for a week", &week),
-        ("one miner of 10 MH/s begins", &start(1e7)),
-        ("one miner of 1 MH/s begins", &start(1e6)),
+        ("no mining for a week", &week),
+        ("new chain, 10 MH/s", &start(1e7)),
+        ("new chain, 1 MH/s", &start(1e6)),
     ];
     let mut table = heading(&[
-        "what happens",
-        "next block after, s",
-        "spacing back within 20 % after, min",
-        "at most ahead of schedule, blocks",
-        "fastest 30 blocks in a row, s each",
+        "event",
+        "next block, s",
+        "recovery, min",
+        "peak lead, blocks",
+        "fastest 30 blocks, mean s",
     ]);
     for (name, event) in rows {
         let runs: Vec<Outcome> = (0..20).map(|seed| Outcome::of(event(seed))).collect();
-        let of = |value: fn(&Outcome) -> f64| Figures::of(runs.iter().map(value));
+        let of = |value: fn(&Outcome) -> f64| Summary::of(runs.iter().map(value));
         row(
             &mut table,
             &[
@@ -76,40 +82,45 @@ fn events() -> String {
 type Event<'a> = &'a dyn Fn(u64) -> (Simulation, f64);
 
 /// Tabulates the gain from timestamp manipulation, at a steady hash rate and after a 100× drop.
-fn liars() -> String {
-    let today = Constants::today();
+fn timestamp_attacks() -> String {
+    let dev = Constants::dev();
     let mut table = heading(&[
-        "liars",
-        "their dates",
-        "blocks for their hashes",
+        "attacker share",
+        "timestamps",
+        "gain per hash",
         "mean spacing, s",
-        "longest wait in a day, s",
-        "÷ 100: next block after, s",
+        "longest interval in a day, s",
+        "÷ 100: next block, s",
         "÷ 100: share of the first 5 blocks",
         "÷ 100: share of the first hour",
     ]);
     for share in [0.3, 0.49] {
-        for lie in [Dating::True, Dating::Late, Dating::Early, Dating::Sly] {
+        for attack in [
+            TimestampStrategy::Honest,
+            TimestampStrategy::Late,
+            TimestampStrategy::Early,
+            TimestampStrategy::Optimal,
+        ] {
             let days: Vec<Simulation> = (0..6)
-                .map(|seed| lying(today, seed, share, lie, 1.0, DAY))
+                .map(|seed| with_attackers(dev, seed, share, attack, 1.0, DAY))
                 .collect();
             let drops: Vec<Simulation> = (0..100)
-                .map(|seed| lying(today, seed, share, lie, 0.01, HOUR))
+                .map(|seed| with_attackers(dev, seed, share, attack, 0.01, HOUR))
                 .collect();
-            let gains = Figures::of(days.iter().map(|day| gain(day, 1)));
-            let spacings = Figures::of(days.iter().map(|day| DAY / after(day).len() as f64));
-            let waits = Figures::of(days.iter().map(|day| {
+            let gains = Summary::of(days.iter().map(|day| gain(day, 1)));
+            let spacings = Summary::of(days.iter().map(|day| DAY / after(day).len() as f64));
+            let waits = Summary::of(days.iter().map(|day| {
                 after(day)
                     .iter()
                     .map(|block| block.interval)
                     .fold(0.0, f64::max)
             }));
-            let next = Figures::of(drops.iter().map(|drop| after(drop)[0].at - EVENT));
+            let next = Summary::of(drops.iter().map(|drop| after(drop)[0].at - EVENT));
             row(
                 &mut table,
                 &[
                     percent(share, 0),
-                    dates(lie).into(),
+                    strategy_name(attack).into(),
                     signed_percent(gains.mean),
                     format!("{:.2}", spacings.mean),
                     format!("{:.0}", waits.most),
@@ -127,43 +138,47 @@ fn liars() -> String {
 /// hours.
 fn private() -> String {
     const TRIALS: u64 = 60;
-    let today = Constants::today();
+    let dev = Constants::dev();
     let leads = [1.0, 6.0, 30.0];
     let mut table = heading(&[
-        "secret miners",
-        "their dates",
+        "attacker share",
+        "timestamps",
         "half-life, s",
-        "ahead by more than 1 block's work",
-        "by 6",
-        "by 30",
-        "secret chain, blocks",
+        "lead > 1 block",
+        "lead > 6",
+        "lead > 30",
+        "private chain, blocks",
     ]);
     let longer = Constants {
         half_life: 480,
-        ..today
+        ..dev
     };
     let rows = [0.3, 0.4, 0.49].into_iter().flat_map(|share| {
         [
-            (today, share, Dating::True),
-            (today, share, Dating::Late),
-            (today, share, Dating::Early),
-            (longer, share, Dating::True),
-            (longer, share, Dating::Early),
+            (dev, share, TimestampStrategy::Honest),
+            (dev, share, TimestampStrategy::Late),
+            (dev, share, TimestampStrategy::Early),
+            (longer, share, TimestampStrategy::Honest),
+            (longer, share, TimestampStrategy::Early),
         ]
     });
-    for (constants, share, lie) in rows {
+    for (constants, share, attack) in rows {
         let mut wins = [0_u32; 3];
         let mut length = 0;
         for seed in 0..TRIALS {
-            let common = settled(constants, seed, network(0.0, Dating::True, 1.0));
-            let race = |seed, share, dating| {
-                let miners = vec![Miners::steady(dating, share * RATE)];
+            let common = settled(
+                constants,
+                seed,
+                network(0.0, TimestampStrategy::Honest, 1.0),
+            );
+            let race = |seed, share, strategy| {
+                let miners = vec![Miners::steady(strategy, share * RATE)];
                 let mut side = common.fork(seed, miners);
                 side.run_until(EVENT + 4.0 * HOUR);
                 side.blocks
             };
-            let public = race(seed + TRIALS, 1.0 - share, Dating::True);
-            let secret = race(seed + 2 * TRIALS, share, lie);
+            let public = race(seed + TRIALS, 1.0 - share, TimestampStrategy::Honest);
+            let secret = race(seed + 2 * TRIALS, share, attack);
             length += secret.len();
             let (mut rivals, mut lead, mut best) = (public.iter().peekable(), 0.0, 0.0);
             for block in &secret {
@@ -183,7 +198,7 @@ fn private() -> String {
             &mut table,
             &[
                 percent(share, 0),
-                dates(lie).into(),
+                strategy_name(attack).into(),
                 constants.half_life.to_string(),
                 one,
                 six,
@@ -196,16 +211,16 @@ fn private() -> String {
 }
 
 /// Tabulates the gain of coin hoppers and their effect on block spacing.
-fn hoppers() -> String {
-    let today = Constants::today();
+fn coin_hopping() -> String {
+    let dev = Constants::dev();
     let mut table = heading(&[
-        "visitors",
-        "come below, leave above",
-        "their dates",
-        "blocks for a hash, against residents",
+        "coin hoppers",
+        "join below, leave above",
+        "timestamps",
+        "gain per hash over residents",
         "share of the blocks",
         "mean spacing, s",
-        "longest wait in a day, s",
+        "longest interval in a day, s",
     ]);
     for (times, name) in [
         (0.43, "30 % of all"),
@@ -213,12 +228,16 @@ fn hoppers() -> String {
         (100.0, "100 × the residents"),
     ] {
         for (come, leave) in [(0.7, 1.0), (1.0, 1.5)] {
-            for lie in [Dating::True, Dating::Late, Dating::Sly] {
+            for attack in [
+                TimestampStrategy::Honest,
+                TimestampStrategy::Late,
+                TimestampStrategy::Optimal,
+            ] {
                 let days: Vec<Simulation> = (0..3)
-                    .map(|seed| visitors(today, seed, times, (come, leave), lie, DAY))
+                    .map(|seed| coin_hoppers(dev, seed, times, (come, leave), attack, DAY))
                     .collect();
-                let spacings = Figures::of(days.iter().map(|day| DAY / after(day).len() as f64));
-                let waits = Figures::of(days.iter().map(|day| {
+                let spacings = Summary::of(days.iter().map(|day| DAY / after(day).len() as f64));
+                let waits = Summary::of(days.iter().map(|day| {
                     after(day)
                         .iter()
                         .map(|block| block.interval)
@@ -229,8 +248,8 @@ fn hoppers() -> String {
                     &[
                         name.into(),
                         format!("{come:.1} ×, {leave:.1} ×"),
-                        dates(lie).into(),
-                        signed_percent(Figures::of(days.iter().map(advantage)).mean),
+                        strategy_name(attack).into(),
+                        signed_percent(Summary::of(days.iter().map(advantage)).mean),
                         percent(share_of_blocks(&days, usize::MAX), 0),
                         format!("{:.2}", spacings.mean),
                         format!("{:.0}", waits.most),
@@ -245,28 +264,28 @@ fn hoppers() -> String {
 /// Sweeps the half-life, with `dev`'s other constants. The last row is aserti3-2d, scaled from 600
 /// s to 10 s blocks.
 fn half_lives() -> String {
-    let today = Constants::today();
+    let dev = Constants::dev();
     let scaled = Constants {
         half_life: 2_880,
-        ..today
+        ..dev
     }
-    .without_stall_rule();
+    .without_emergency_adjustment();
     let mut table = heading(&[
         "half-life, s",
-        "steady: cost varies by",
-        "steady: longest wait in a day, s",
-        "× 100: at most ahead, blocks",
-        "× 100: back after, min",
+        "steady: difficulty variation",
+        "steady: longest interval in a day, s",
+        "× 100: peak lead, blocks",
+        "× 100: recovery, min",
         "÷ 100: next block, s",
-        "÷ 100: back after, min",
+        "÷ 100: recovery, min",
         "÷ 100: 30 % late, share of the first hour",
-        "visitors (10 ×): gain",
-        "same, dating late",
+        "coin hoppers (10 ×): gain",
+        "same, late timestamps",
     ]);
-    let rows = [60, 120, 240, 480, 960].map(|half_life| Constants { half_life, ..today });
+    let rows = [60, 120, 240, 480, 960].map(|half_life| Constants { half_life, ..dev });
     for constants in rows.into_iter().chain([scaled]) {
         let days: Vec<Simulation> = (0..3).map(|seed| step(constants, seed, 1.0, DAY)).collect();
-        let waits = Figures::of(days.iter().map(|day| {
+        let waits = Summary::of(days.iter().map(|day| {
             after(day)
                 .iter()
                 .map(|block| block.interval)
@@ -278,30 +297,31 @@ fn half_lives() -> String {
             (step(constants, seed, 0.01, hours * HOUR), EVENT)
         });
         let drops: Vec<Simulation> = (0..50)
-            .map(|seed| lying(constants, seed, 0.3, Dating::Late, 0.01, HOUR))
+            .map(|seed| with_attackers(constants, seed, 0.3, TimestampStrategy::Late, 0.01, HOUR))
             .collect();
-        let visit = |lie| {
-            let days = (0..3).map(|seed| visitors(constants, seed, 10.0, (1.0, 1.5), lie, DAY));
-            signed_percent(Figures::of(days.map(|day| advantage(&day))).mean)
+        let visit = |attack| {
+            let days =
+                (0..3).map(|seed| coin_hoppers(constants, seed, 10.0, (1.0, 1.5), attack, DAY));
+            signed_percent(Summary::of(days.map(|day| advantage(&day))).mean)
         };
         let name = match constants {
-            _ if constants == scaled => "2,880, no stall rule".into(),
-            _ if constants == today => format!("**{}**", constants.half_life),
+            _ if constants == scaled => "2,880, no emergency adjustment".into(),
+            _ if constants == dev => format!("**{}**", constants.half_life),
             _ => constants.half_life.to_string(),
         };
         row(
             &mut table,
             &[
                 name,
-                percent(Figures::of(days.iter().map(variation)).mean, 0),
+                percent(Summary::of(days.iter().map(variation)).mean, 0),
                 format!("{:.0}", waits.most),
-                Figures::of(up.iter().map(|run| run.ahead)).mean_and_most(0),
-                Figures::of(up.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
-                Figures::of(down.iter().map(|run| run.next)).mean_and_most(0),
-                Figures::of(down.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
+                Summary::of(up.iter().map(|run| run.ahead)).mean_and_most(0),
+                Summary::of(up.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
+                Summary::of(down.iter().map(|run| run.next)).mean_and_most(0),
+                Summary::of(down.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
                 percent(share_of_blocks(&drops, usize::MAX), 0),
-                visit(Dating::True),
-                visit(Dating::Late),
+                visit(TimestampStrategy::Honest),
+                visit(TimestampStrategy::Late),
             ],
         );
     }
@@ -309,8 +329,8 @@ fn half_lives() -> String {
 }
 
 /// Sweeps the emergency adjustment's delay and doubling interval, with `dev`'s other constants.
-fn stall_rules() -> String {
-    let today = Constants::today();
+fn emergency_adjustments() -> String {
+    let dev = Constants::dev();
     let rows = [
         (90, 10),
         (120, 5),
@@ -324,74 +344,95 @@ fn stall_rules() -> String {
     let rows = rows.map(|(stall_after, stall_doubling)| Constants {
         stall_after,
         stall_doubling,
-        ..today
+        ..dev
     });
-    easing(&rows, &["eased after, s", "doubled every, s"], |row| {
+    emergency_sweep(&rows, &["`stall_after`, s", "`stall_doubling`, s"], |row| {
         vec![
-            mark(row == today, row.stall_after),
-            mark(row == today, row.stall_doubling),
+            mark(row == dev, row.stall_after),
+            mark(row == dev, row.stall_doubling),
         ]
     })
 }
 
 /// Sweeps the maximum future drift, with `dev`'s other constants.
 fn drifts() -> String {
-    let today = Constants::today();
-    let rows = [5, 15, 30, 60, 119].map(|drift| Constants { drift, ..today });
-    easing(&rows, &["drift, s"], |row| {
-        vec![mark(row == today, row.drift)]
+    let dev = Constants::dev();
+    let rows = [5, 15, 30, 60, 119].map(|drift| Constants { drift, ..dev });
+    emergency_sweep(&rows, &["drift, s"], |row| {
+        vec![mark(row == dev, row.drift)]
     })
 }
 
-fn mark(is_today: bool, value: u32) -> String {
-    if is_today {
+fn mark(is_dev: bool, value: u32) -> String {
+    if is_dev {
         format!("**{value}**")
     } else {
         value.to_string()
     }
 }
 
-fn easing(rows: &[Constants], names: &[&str], name: impl Fn(Constants) -> Vec<String>) -> String {
+fn emergency_sweep(
+    rows: &[Constants],
+    names: &[&str],
+    name: impl Fn(Constants) -> Vec<String>,
+) -> String {
     let columns = [
         "÷ 100: next block, s",
-        "÷ 100: back after, min",
-        "off for a week: at most ahead, blocks",
-        "steady: eased blocks a day",
-        "30 % sly: blocks for their hashes",
-        "÷ 100, 30 % sly: share of the first 5",
-        "÷ 100, 30 % sly: share of the first hour",
-        "visitors (10 ×), dating late: gain",
+        "÷ 100: recovery, min",
+        "week without mining: peak lead, blocks",
+        "steady: emergency blocks per day",
+        "30 % optimal: gain per hash",
+        "÷ 100, 30 % optimal: share of the first 5",
+        "÷ 100, 30 % optimal: share of the first hour",
+        "coin hoppers (10 ×), late timestamps: gain",
     ];
     let mut table = heading(&[names, &columns].concat());
     for &constants in rows {
         let down = outcomes(20, |seed| (step(constants, seed, 0.01, 2.0 * HOUR), EVENT));
         let off = outcomes(3, |seed| {
             (
-                pause(constants, seed, (0.0, Dating::True), WEEK, HOUR),
+                pause(
+                    constants,
+                    seed,
+                    (0.0, TimestampStrategy::Honest),
+                    WEEK,
+                    HOUR,
+                ),
                 EVENT + WEEK,
             )
         });
         let truthful = (0..3).map(|seed| step(constants, seed, 1.0, DAY));
-        let eased = Figures::of(truthful.map(|day| {
+        let emergency = Summary::of(truthful.map(|day| {
             after(&day)
                 .iter()
                 .filter(|block| block.cost < block.base_cost)
                 .count() as f64
         }));
-        let sly = (0..3).map(|seed| lying(constants, seed, 0.3, Dating::Sly, 1.0, DAY));
-        let gains = Figures::of(sly.map(|day| gain(&day, 1)));
+        let sly = (0..3)
+            .map(|seed| with_attackers(constants, seed, 0.3, TimestampStrategy::Optimal, 1.0, DAY));
+        let gains = Summary::of(sly.map(|day| gain(&day, 1)));
         let drops: Vec<Simulation> = (0..50)
-            .map(|seed| lying(constants, seed, 0.3, Dating::Sly, 0.01, HOUR))
+            .map(|seed| {
+                with_attackers(constants, seed, 0.3, TimestampStrategy::Optimal, 0.01, HOUR)
+            })
             .collect();
-        let visits =
-            (0..3).map(|seed| visitors(constants, seed, 10.0, (1.0, 1.5), Dating::Late, DAY));
-        let visits = Figures::of(visits.map(|day| advantage(&day)));
+        let visits = (0..3).map(|seed| {
+            coin_hoppers(
+                constants,
+                seed,
+                10.0,
+                (1.0, 1.5),
+                TimestampStrategy::Late,
+                DAY,
+            )
+        });
+        let visits = Summary::of(visits.map(|day| advantage(&day)));
         let mut cells = name(constants);
         cells.extend([
-            Figures::of(down.iter().map(|run| run.next)).mean_and_most(0),
-            Figures::of(down.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
-            Figures::of(off.iter().map(|run| run.ahead)).mean_and_most(0),
-            format!("{:.1}", eased.mean),
+            Summary::of(down.iter().map(|run| run.next)).mean_and_most(0),
+            Summary::of(down.iter().map(|run| run.recovery / MINUTE)).mean_and_most(0),
+            Summary::of(off.iter().map(|run| run.ahead)).mean_and_most(0),
+            format!("{:.1}", emergency.mean),
             signed_percent(gains.mean),
             percent(share_of_blocks(&drops, 5), 0),
             percent(share_of_blocks(&drops, usize::MAX), 0),
@@ -406,23 +447,23 @@ fn outcomes(seeds: u64, run: impl Fn(u64) -> (Simulation, f64)) -> Vec<Outcome> 
     (0..seeds).map(|seed| Outcome::of(run(seed))).collect()
 }
 
-fn dates(dating: Dating) -> &'static str {
-    match dating {
-        Dating::True => "true",
-        Dating::Late => "late",
-        Dating::Early => "early",
-        Dating::Sly => "sly",
+fn strategy_name(strategy: TimestampStrategy) -> &'static str {
+    match strategy {
+        TimestampStrategy::Honest => "honest",
+        TimestampStrategy::Late => "late",
+        TimestampStrategy::Early => "early",
+        TimestampStrategy::Optimal => "optimal",
     }
 }
 
 /// Mean, minimum and maximum of a metric over seeds.
-struct Figures {
+struct Summary {
     mean: f64,
     least: f64,
     most: f64,
 }
 
-impl Figures {
+impl Summary {
     fn of(values: impl Iterator<Item = f64>) -> Self {
         let values: Vec<f64> = values.collect();
         Self {

@@ -29,7 +29,7 @@ pub fn unavailable() -> Option<String> {
             return Some(format!("{program} is not installed"));
         }
     }
-    let tried = TempDir::new().expect("a temporary folder");
+    let tried = TempDir::new().expect("a temporary directory can be created");
     let mounted = mount(&["-t", "tmpfs", "none"], tried.path());
     let free = Command::new("losetup").arg("--find").output();
     match (mounted, free) {
@@ -107,30 +107,31 @@ impl Drop for Loop {
 pub struct Disk {
     mounted: Option<Mount>,
     device: Option<Loop>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Disk {
     /// Creates and mounts a new file system. Lazy initialization is off, so no background writes
     /// occur.
     pub fn new() -> Self {
-        let folder = TempDir::new().expect("a temporary folder");
-        let image = folder.path().join("image");
-        let file = File::create(&image).expect("a file");
-        file.set_len(IMAGE_BYTES).expect("room for it");
+        let dir = TempDir::new().expect("a temporary directory can be created");
+        let image = dir.path().join("image");
+        let file = File::create(&image).expect("the file is accessible");
+        file.set_len(IMAGE_BYTES)
+            .expect("there is space for the image");
         let words = "-q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0";
         let image = image.display().to_string();
         let mut words: Vec<_> = words.split(' ').collect();
         words.push(&image);
         system("mkfs.ext4", &words);
-        Self::in_folder(folder)
+        Self::in_dir(dir)
     }
 
-    fn in_folder(folder: TempDir) -> Self {
+    fn in_dir(dir: TempDir) -> Self {
         let mut disk = Self {
             mounted: None,
             device: None,
-            folder,
+            dir,
         };
         disk.power_on();
         disk
@@ -138,8 +139,8 @@ impl Disk {
 
     /// Mounts the file system, which replays its journal.
     fn power_on(&mut self) {
-        let device = Loop::new(&self.folder.path().join("image"));
-        fs::create_dir_all(self.path()).expect("a folder");
+        let device = Loop::new(&self.dir.path().join("image"));
+        fs::create_dir_all(self.path()).expect("a directory can be created");
         let mounted = mount(&["-t", "ext4", &device.0], &self.path());
         self.mounted = Some(mounted.unwrap_or_else(|why| panic!("{why}")));
         self.device = Some(device);
@@ -147,7 +148,7 @@ impl Disk {
 
     /// Returns the mount point.
     pub fn path(&self) -> PathBuf {
-        self.folder.path().join("mounted")
+        self.dir.path().join("mounted")
     }
 
     /// Returns a snapshot of the block device, which is the state that a power loss would leave
@@ -155,11 +156,8 @@ impl Disk {
     /// every attempt to copy the image.
     pub fn copy(&self) -> Option<Self> {
         let device = self.device.as_ref().expect("the disk is mounted");
-        let folder = TempDir::new().expect("a temporary folder");
-        let (from, to) = (
-            self.folder.path().join("image"),
-            folder.path().join("image"),
-        );
+        let dir = TempDir::new().expect("a temporary directory can be created");
+        let (from, to) = (self.dir.path().join("image"), dir.path().join("image"));
         for _ in 0..20 {
             let (before, idle) = device.traffic();
             let words = [
@@ -169,7 +167,7 @@ impl Disk {
             ];
             system("cp", &words);
             if idle && device.traffic() == (before, true) {
-                return Some(Self::in_folder(folder));
+                return Some(Self::in_dir(dir));
             }
         }
         None
@@ -195,23 +193,23 @@ impl Disk {
 /// A size-limited tmpfs.
 pub struct SmallDisk {
     _mounted: Mount,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl SmallDisk {
     /// Mounts an empty tmpfs of the given size.
     pub fn new(bytes: u64) -> Self {
-        let folder = TempDir::new().expect("a temporary folder");
+        let dir = TempDir::new().expect("a temporary directory can be created");
         let options = format!("size={bytes},mode=0777");
-        let mounted = mount(&["-t", "tmpfs", "-o", &options, "none"], folder.path());
+        let mounted = mount(&["-t", "tmpfs", "-o", &options, "none"], dir.path());
         Self {
             _mounted: mounted.unwrap_or_else(|why| panic!("{why}")),
-            folder,
+            dir,
         }
     }
 
     pub fn path(&self) -> &Path {
-        self.folder.path()
+        self.dir.path()
     }
 
     /// Remounts the file system read-only or read-write.
@@ -225,13 +223,13 @@ impl SmallDisk {
     }
 
     /// Fills the file system until about `free` bytes remain.
-    pub fn fill(&self, room: u64) {
+    pub fn fill(&self, free: u64) {
         let path = self.filler();
-        let mut file = File::create(&path).expect("a file");
+        let mut file = File::create(&path).expect("the file is accessible");
         let zeros = vec![0; 64 << 10];
         while file.write_all(&zeros).is_ok() {}
-        let length = file.metadata().expect("its length").len();
-        file.set_len(length.saturating_sub(room))
+        let length = file.metadata().expect("the file has metadata").len();
+        file.set_len(length.saturating_sub(free))
             .expect("the filler file is truncated");
     }
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    Folder, PATIENCE, Random, SOMEBODY, copy_folder, mine, setting, skipped, text_of, tip,
+    DataDir, EXTERNAL_ADDRESS, Random, TIMEOUT, copy_dir, mine, setting, skipped, text_of, tip,
     watch_for,
 };
-use crate::work::{Job, Work};
+use crate::work::{Job, Workload};
 
 /// Default number of times the disk is filled; override with `QUARRY_TEST_FILLS`.
 const FILLS: u64 = 6;
@@ -21,7 +21,7 @@ const NO_SPACE: &str = "No space left on device";
 const ADVICE: &str = "free some space";
 
 #[test]
-fn d04_a_full_disk_stops_it_and_costs_nothing() {
+fn d04_full_disk_exits_without_data_loss() {
     if let Some(why) = disk::unavailable() {
         return skipped("full disks", &why);
     }
@@ -32,11 +32,11 @@ fn d04_a_full_disk_stops_it_and_costs_nothing() {
     // Run extra rounds until each kind of workload has hit the full disk.
     while round < fills || (round < 4 * FILLS && (nodes == 0 || wallets == 0 || imports == 0)) {
         let disk = SmallDisk::new(DISK_BYTES);
-        let folder = Folder::at(disk.path().join("data"));
+        let datadir = DataDir::at(disk.path().join("data"));
         match round % 3 {
-            0 => nodes += u64::from(fill_under_a_node(&disk, &folder, &mut random)),
-            1 => wallets += fill_under_a_wallet(&disk, &folder, &mut random),
-            _ => imports += u64::from(fill_under_an_import(&disk, &folder, &mut random)),
+            0 => nodes += u64::from(fill_during_node_run(&disk, &datadir, &mut random)),
+            1 => wallets += fill_during_wallet_updates(&disk, &datadir, &mut random),
+            _ => imports += u64::from(fill_during_import(&disk, &datadir, &mut random)),
         }
         round += 1;
     }
@@ -49,136 +49,147 @@ fn d04_a_full_disk_stops_it_and_costs_nothing() {
 
 /// If the log cannot be written, the node still accepts blocks and shuts down gracefully.
 #[test]
-fn d04_a_log_that_cannot_be_written_stops_nothing() {
-    let folder = Folder::new();
+fn d04_unwritable_log_does_not_stop_the_node() {
+    let datadir = DataDir::new();
     let silent = ["sh", "-c", "exec \"$0\" \"$@\" > /dev/full 2>&1"];
-    let mut node = folder.up_behind(&silent, &[]);
+    let mut node = datadir.up_wrapped(&silent, &[]);
     let client = node.client();
     for _ in 0..3 {
-        mine(&client, SOMEBODY).expect("the node answers");
+        mine(&client, EXTERNAL_ADDRESS).expect("the RPC call succeeds");
     }
     drop(client);
     node.stop();
-    assert_eq!(folder.assert_sound("after").height, 3);
+    assert_eq!(datadir.assert_consistent("after").height, 3);
 }
 
 /// Commands that build a second database check for free space before they start.
 #[test]
-fn d04_a_second_database_is_not_begun_without_room_for_it() {
+fn d04_reindex_and_full_verify_check_free_space_first() {
     if let Some(why) = disk::unavailable() {
-        return skipped("room for a second database", &why);
+        return skipped("the free space check", &why);
     }
     let disk = SmallDisk::new(DISK_BYTES);
-    let folder = Folder::at(disk.path().join("data"));
+    let datadir = DataDir::at(disk.path().join("data"));
     let file = old_chain().file.display().to_string();
-    folder.ok(&["import-blocks", &file]);
-    let files = std::fs::read_dir(folder.database()).expect("it can be listed");
-    let sizes = files.map(|file| file.expect("a file").metadata().expect("its length").len());
+    datadir.ok(&["import-blocks", &file]);
+    let files = std::fs::read_dir(datadir.database()).expect("the directory is readable");
+    let sizes = files.map(|file| {
+        file.expect("the file is accessible")
+            .metadata()
+            .expect("the file has metadata")
+            .len()
+    });
     disk.fill(sizes.sum::<u64>() / 2);
     for words in [&["verify-chain", "--full"][..], &["reindex"]] {
-        let output = folder.run(words);
-        let said = text_of(&output);
-        assert!(!output.status.success(), "{words:?}: {said}");
-        assert!(said.contains("make room first"), "{words:?}: {said}");
+        let output = datadir.run(words);
+        let output_text = text_of(&output);
+        assert!(!output.status.success(), "{words:?}: {output_text}");
+        assert!(
+            output_text.contains("make room first"),
+            "{words:?}: {output_text}"
+        );
     }
     disk.free();
-    folder.ok(&["verify-chain", "--full"]);
-    folder.ok(&["reindex"]);
+    datadir.ok(&["verify-chain", "--full"]);
+    datadir.ok(&["reindex"]);
 }
 
 /// Fills the disk under a running node. Returns whether the node hit the full disk.
-fn fill_under_a_node(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> bool {
-    copy_folder(&wallet_template().folder.path, &folder.path);
-    let mut node = folder.up(&[]);
+fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> bool {
+    copy_dir(&wallet_template().datadir.path, &datadir.path);
+    let mut node = datadir.up(&[]);
     let job = if random.one_in(2) {
         Job::Connect
     } else {
         Job::Toggle(4)
     };
-    let work = Work::begin(node.client(), folder, job);
+    let work = Workload::begin(node.client(), datadir, job);
     sleep(random.moment(Duration::from_millis(100)));
     disk.fill(random.below(64 << 10));
-    let status = node.end_within(PATIENCE);
-    let said = node.said();
-    assert!(!status.success(), "ended with {status}:\n{said}");
-    assert!(said.contains(NO_SPACE), "{said}");
-    assert!(said.contains(ADVICE), "{said}");
+    let status = node.wait_for_exit(TIMEOUT);
+    let output_text = node.output_text();
+    assert!(!status.success(), "ended with {status}:\n{output_text}");
+    assert!(output_text.contains(NO_SPACE), "{output_text}");
+    assert!(output_text.contains(ADVICE), "{output_text}");
     drop(node);
     let progress = work.end();
     // While the disk is still full, a restart either works or reports `ENOSPC`, without corruption.
-    let mut again = folder.up(&[]);
+    let mut again = datadir.up(&[]);
     if again.try_client().is_ok() {
         again.signal("TERM");
     }
-    let status = again.end_within(PATIENCE);
-    let said = again.said();
+    let status = again.wait_for_exit(TIMEOUT);
+    let output_text = again.output_text();
     assert!(
-        status.success() || said.contains(NO_SPACE),
-        "ended with {status}:\n{said}"
+        status.success() || output_text.contains(NO_SPACE),
+        "ended with {status}:\n{output_text}"
     );
     drop(again);
     disk.free();
-    let found = folder.assert_sound("after a full disk");
+    let found = datadir.assert_consistent("after a full disk");
     progress.assert_allows(&found);
-    let listed = folder.ok(&["list-addresses"]);
+    let listed = datadir.ok(&["list-addresses"]);
     for address in &progress.addresses {
-        assert!(listed.contains(address.as_str()), "{address} is gone");
+        assert!(
+            listed.contains(address.as_str()),
+            "the address {address} was lost"
+        );
     }
-    let mut node = folder.up(&[]);
+    let mut node = datadir.up(&[]);
     assert_eq!(tip(&node.client()), found);
     node.stop();
     true
 }
 
 /// Runs wallet commands on a nearly full disk. Returns how many failed with `ENOSPC`.
-fn fill_under_a_wallet(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> u64 {
-    copy_folder(&wallet_template().folder.path, &folder.path);
-    let phrase = folder.ok(&["wallet", "phrase"]);
-    let mut listed = folder.ok(&["list-addresses"]);
+fn fill_during_wallet_updates(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> u64 {
+    copy_dir(&wallet_template().datadir.path, &datadir.path);
+    let phrase = datadir.ok(&["wallet", "phrase"]);
+    let mut listed = datadir.ok(&["list-addresses"]);
     let mut failed = 0;
     for _ in 0..6 {
         disk.fill(random.below(3) * 4096);
-        let output = folder.run(&["create-wallet"]);
-        let said = text_of(&output);
+        let output = datadir.run(&["create-wallet"]);
+        let output_text = text_of(&output);
         if output.status.success() {
-            let address = said
+            let address = output_text
                 .trim()
                 .strip_prefix("New address: ")
                 .expect("an address");
             listed = format!("{listed}\n{address}");
         } else {
-            assert!(said.contains(NO_SPACE), "{said}");
+            assert!(output_text.contains(NO_SPACE), "{output_text}");
             failed += 1;
         }
         // Reads need no free space.
-        assert_eq!(folder.ok(&["list-addresses"]), listed);
+        assert_eq!(datadir.ok(&["list-addresses"]), listed);
         disk.free();
-        assert_eq!(folder.ok(&["wallet", "phrase"]), phrase);
+        assert_eq!(datadir.ok(&["wallet", "phrase"]), phrase);
     }
-    let said = folder.ok(&["create-wallet"]);
-    assert!(said.starts_with("New address: "), "{said}");
+    let output_text = datadir.ok(&["create-wallet"]);
+    assert!(output_text.starts_with("New address: "), "{output_text}");
     failed
 }
 
 /// Fills the disk during a block import. Returns whether the import failed.
-fn fill_under_an_import(disk: &SmallDisk, folder: &Folder, random: &mut Random) -> bool {
+fn fill_during_import(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) -> bool {
     let file = old_chain().file.display().to_string();
-    let mut import = folder.start(&[], &["import-blocks", &file]);
+    let mut import = datadir.start(&[], &["import-blocks", &file]);
     // Wait for the first write, when hundreds of blocks remain to be imported.
-    watch_for(PATIENCE, || {
-        folder.log_bytes() > 0 || import.has_ended().is_some()
+    watch_for(TIMEOUT, || {
+        datadir.wal_bytes() > 0 || import.exit_status().is_some()
     });
     sleep(random.moment(Duration::from_millis(20)));
     disk.fill(random.below(64 << 10));
-    let status = import.end_within(PATIENCE);
-    let said = import.said();
+    let status = import.wait_for_exit(TIMEOUT);
+    let output_text = import.output_text();
     assert!(
-        status.success() || said.contains(NO_SPACE),
-        "ended with {status}:\n{said}"
+        status.success() || output_text.contains(NO_SPACE),
+        "ended with {status}:\n{output_text}"
     );
     disk.free();
-    folder.ok(&["import-blocks", &file]);
-    let found = folder.assert_sound("after an import onto a full disk");
+    datadir.ok(&["import-blocks", &file]);
+    let found = datadir.assert_consistent("after an import onto a full disk");
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
     !status.success()
 }

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::fixtures::{old_chain, wallet_template};
 use crate::support::{
-    Folder, SOMEBODY, has_program, mine, output_of, setting, skipped, text_of, tip,
+    DataDir, EXTERNAL_ADDRESS, has_program, mine, output_of, setting, skipped, text_of, tip,
 };
 
 /// The operating system's message for `EIO`, as both RocksDB and Rust print it.
@@ -51,16 +51,16 @@ fn unavailable() -> Option<String> {
 }
 
 /// An `strace` fault injection, and the trace that shows whether it fired.
-struct Fault {
+struct Injection {
     words: Vec<String>,
     record: TempDir,
 }
 
-impl Fault {
+impl Injection {
     /// Injects `what` into `call` at the invocations that `nth` selects (strace's `when=` syntax,
     /// counted per thread). A non-empty `paths` restricts it to those files.
     fn new(call: &str, what: &str, nth: &str, paths: &[String]) -> Self {
-        let record = TempDir::new().expect("a temporary folder");
+        let record = TempDir::new().expect("a temporary directory can be created");
         let file = record.path().join("trace").display().to_string();
         // `-D` runs the tracer as a grandchild, so that the direct child is Quarry itself.
         let mut words = ["strace", "-D", "-f", "-y", "-qq", "-o", &file]
@@ -92,14 +92,14 @@ impl Fault {
     }
 
     /// Runs a Quarry command under this injection.
-    fn run(&self, folder: &Folder, words: &[&str]) -> Output {
-        output_of(folder.command(&self.wrapper()).args(words)).expect("strace starts")
+    fn run(&self, datadir: &DataDir, words: &[&str]) -> Output {
+        output_of(datadir.command(&self.wrapper()).args(words)).expect("strace starts")
     }
 }
 
 /// Returns the paths that RocksDB's write-ahead log (WAL) files may have.
-fn log_files(folder: &Folder) -> Vec<String> {
-    let database = folder.database();
+fn wal_files(datadir: &DataDir) -> Vec<String> {
+    let database = datadir.database();
     let name = |number| {
         database
             .join(format!("{number:06}.log"))
@@ -110,59 +110,65 @@ fn log_files(folder: &Folder) -> Vec<String> {
 }
 
 /// Returns whether a trace line is a write or sync of a WAL file.
-fn touches_log(line: &str) -> bool {
+fn touches_wal(line: &str) -> bool {
     line.contains(".log>") && (line.contains("write(") || line.contains("sync"))
 }
 
 #[test]
-fn d05_a_failed_write_or_sync_ends_the_node_and_is_not_tried_again() {
+fn d05_failed_write_or_fsync_stops_the_node_without_retry() {
     if let Some(why) = unavailable() {
         return skipped("failing writes and syncs", &why);
     }
     for (call, error) in [("write", "EIO"), ("fdatasync", "EIO"), ("write", "ENOSPC")] {
-        let folder = Folder::copy_of(&wallet_template().folder.path);
-        let logs = log_files(&folder);
-        let fault = Fault::new(call, &format!("error={error}"), "3+", &logs);
-        let mut node = folder.up_behind(&fault.wrapper(), &[]);
+        let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+        let logs = wal_files(&datadir);
+        let injection = Injection::new(call, &format!("error={error}"), "3+", &logs);
+        let mut node = datadir.up_wrapped(&injection.wrapper(), &[]);
         let client = node.client();
         let mut acknowledged = tip(&client);
-        let refused = loop {
-            match mine(&client, SOMEBODY) {
+        let rejected = loop {
+            match mine(&client, EXTERNAL_ADDRESS) {
                 Ok(hash) => {
                     acknowledged.hash = hash;
                     acknowledged.height += 1;
                 }
                 Err(error) => break error.to_string(),
             }
-            assert!(acknowledged.height < 200, "the fault never fired");
+            assert!(acknowledged.height < 200, "the injected fault never fired");
         };
         let start = Instant::now();
-        let status = node.end_within(END);
-        let said = node.said();
+        let status = node.wait_for_exit(END);
+        let output_text = node.output_text();
         eprintln!(
             "{call} {error}: exited {:?} after the error",
             start.elapsed()
         );
-        assert!(!status.success(), "{call}: ended with {status}:\n{said}");
+        assert!(
+            !status.success(),
+            "{call}: ended with {status}:\n{output_text}"
+        );
         let name = if error == "EIO" {
             IO_ERROR
         } else {
             "No space left"
         };
-        assert!(said.contains(name), "{call}: {refused}\n{said}");
-        assert!(!said.contains("panicked"), "{said}");
+        assert!(
+            output_text.contains(name),
+            "{call}: {rejected}\n{output_text}"
+        );
+        assert!(!output_text.contains("panicked"), "{output_text}");
         drop(node);
-        let record = fault.record();
-        assert!(fault.happened(), "the fault never fired:\n{record}");
+        let record = injection.record();
+        assert!(injection.happened(), "the fault never fired:\n{record}");
         if error == "EIO" {
             let after = record.split("(INJECTED)").skip(1).flat_map(str::lines);
-            let again: Vec<_> = after.filter(|line| touches_log(line)).collect();
+            let again: Vec<_> = after.filter(|line| touches_wal(line)).collect();
             assert!(
                 again.is_empty(),
                 "the WAL was written after {call} failed: {again:?}"
             );
         }
-        let found = folder.assert_sound(call);
+        let found = datadir.assert_consistent(call);
         // A block whose fsync failed was still written, so it may be present.
         let further = found.height == acknowledged.height + 1;
         assert!(
@@ -173,43 +179,49 @@ fn d05_a_failed_write_or_sync_ends_the_node_and_is_not_tried_again() {
 }
 
 #[test]
-fn d05_a_failed_read_gives_no_wrong_answer() {
+fn d05_failed_read_never_yields_a_wrong_result() {
     if let Some(why) = unavailable() {
         return skipped("failing reads", &why);
     }
-    let folder = Folder::copy_of(&old_chain().folder.path);
-    let expected = folder.assert_sound("before");
+    let datadir = DataDir::copy_of(&old_chain().datadir.path);
+    let expected = datadir.assert_consistent("before");
     let (mut failed, mut nth) = (0, 1);
     let step = setting("QUARRY_TEST_STEP", 6);
     loop {
-        let fault = Fault::new("pread64", "error=EIO", &nth.to_string(), &[]);
-        let output = fault.run(&folder, &["verify-chain", "--json"]);
-        let said = text_of(&output);
-        assert!(!said.contains("panicked"), "read {nth}: {said}");
-        if !fault.happened() {
+        let injection = Injection::new("pread64", "error=EIO", &nth.to_string(), &[]);
+        let output = injection.run(&datadir, &["verify-chain", "--json"]);
+        let output_text = text_of(&output);
+        assert!(
+            !output_text.contains("panicked"),
+            "read {nth}: {output_text}"
+        );
+        if !injection.happened() {
             break;
         }
         if output.status.success() {
             // The failed read was a readahead, or had a fallback.
-            assert!(said.contains(&expected.hash), "read {nth}: {said}");
+            assert!(
+                output_text.contains(&expected.hash),
+                "read {nth}: {output_text}"
+            );
         } else {
-            assert!(said.contains(IO_ERROR), "read {nth}: {said}");
+            assert!(output_text.contains(IO_ERROR), "read {nth}: {output_text}");
             failed += 1;
         }
         nth += step;
     }
     assert!(failed > 0, "no read failed");
-    assert_eq!(folder.assert_sound("after"), expected);
+    assert_eq!(datadir.assert_consistent("after"), expected);
 }
 
 #[test]
-fn d05_a_failed_write_of_the_wallet_keeps_it_whole() {
+fn d05_failed_write_leaves_the_wallet_intact() {
     if let Some(why) = unavailable() {
         return skipped("failing writes of the wallet", &why);
     }
-    let template = &wallet_template().folder;
+    let template = &wallet_template().datadir;
     // Fill the journal to its address limit, so that the next address rewrites the wallet file.
-    let full = Folder::copy_of(&template.path);
+    let full = DataDir::copy_of(&template.path);
     for _ in 0..GAP_LIMIT {
         full.ok(&["create-wallet"]);
     }
@@ -220,35 +232,35 @@ fn d05_a_failed_write_of_the_wallet_keeps_it_whole() {
         (&full, "wallet.json", &file),
     ] {
         for (call, nth) in calls {
-            let folder = Folder::copy_of(&before.path);
-            let (phrase, known) = (folder.ok(&["wallet", "phrase"]), addresses(&folder));
-            let file = folder.path.join(name);
-            let paths = [&file, &unfinished(&file), &folder.path];
+            let datadir = DataDir::copy_of(&before.path);
+            let (phrase, known) = (datadir.ok(&["wallet", "phrase"]), addresses(&datadir));
+            let file = datadir.path.join(name);
+            let paths = [&file, &unfinished(&file), &datadir.path];
             let paths = paths.map(|path| path.display().to_string());
-            let fault = Fault::new(call, "error=EIO", &nth.to_string(), &paths);
-            let output = fault.run(&folder, &["create-wallet"]);
-            let said = text_of(&output);
+            let injection = Injection::new(call, "error=EIO", &nth.to_string(), &paths);
+            let output = injection.run(&datadir, &["create-wallet"]);
+            let output_text = text_of(&output);
             assert!(
-                fault.happened(),
+                injection.happened(),
                 "{name}: {call} {nth} was never called:\n{}",
-                fault.record()
+                injection.record()
             );
             assert!(
-                !output.status.success() && said.contains(IO_ERROR),
-                "{said}"
+                !output.status.success() && output_text.contains(IO_ERROR),
+                "{output_text}"
             );
-            let now = addresses(&folder);
+            let now = addresses(&datadir);
             assert!(
                 now.starts_with(&known),
                 "{name}, {call} {nth}: {known:?} {now:?}"
             );
-            assert_eq!(folder.ok(&["wallet", "phrase"]), phrase);
+            assert_eq!(datadir.ok(&["wallet", "phrase"]), phrase);
         }
     }
 }
 
-fn addresses(folder: &Folder) -> Vec<String> {
-    let listed = folder.ok(&["list-addresses"]);
+fn addresses(datadir: &DataDir) -> Vec<String> {
+    let listed = datadir.ok(&["list-addresses"]);
     listed.lines().map(str::to_owned).collect()
 }
 
@@ -256,47 +268,55 @@ fn addresses(folder: &Folder) -> Vec<String> {
 /// offline `send`, address creation, and an import that reorgs. By default only a sample of calls
 /// is tested; `QUARRY_TEST_POINTS` selects all.
 #[test]
-fn d01_killed_at_each_system_call_that_changes_the_disk() {
+fn d01_recovers_from_a_kill_at_each_writing_syscall() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls", &why);
     }
     let all = setting("QUARRY_TEST_POINTS", 0) > 0;
-    let (crashed, merging) = (crashed_folder(), folder_to_merge());
+    let (crashed, compacting) = (crashed_datadir(), datadir_needing_compaction());
     let from = &wallet_template().address;
-    let send = ["send", "--from", from, "--to", SOMEBODY, "--amount", "1"];
-    let longer = merging.path.join("longer.dat");
+    let send = [
+        "send",
+        "--from",
+        from,
+        "--to",
+        EXTERNAL_ADDRESS,
+        "--amount",
+        "1",
+    ];
+    let longer = compacting.path.join("longer.dat");
     write_longer_branch(&longer);
     let import = ["import-blocks", longer.to_str().expect("a path")];
-    let cases: [(&Folder, &[&str]); 5] = [
+    let cases: [(&DataDir, &[&str]); 5] = [
         (&crashed, &["verify-chain"]),
-        (&merging, &["verify-chain"]),
+        (&compacting, &["verify-chain"]),
         (&crashed, &send),
         (&crashed, &["create-wallet"]),
         (&crashed, &import),
     ];
     for (template, words) in cases {
         // The height that the killed nodes had acknowledged.
-        let last = Folder::copy_of(&template.path)
-            .assert_sound("before")
+        let last = DataDir::copy_of(&template.path)
+            .assert_consistent("before")
             .height;
         let mut points = 0;
         for call in CHANGING {
             let mut nth = 1;
             loop {
-                let folder = Folder::copy_of(&template.path);
-                let fault = Fault::new(call, "signal=KILL", &nth.to_string(), &[]);
-                let output = fault.run(&folder, words);
+                let datadir = DataDir::copy_of(&template.path);
+                let injection = Injection::new(call, "signal=KILL", &nth.to_string(), &[]);
+                let output = injection.run(&datadir, words);
                 if output.status.success() {
                     break;
                 }
-                assert!(fault.happened(), "{words:?}: {}", text_of(&output));
+                assert!(injection.happened(), "{words:?}: {}", text_of(&output));
                 points += 1;
-                let found = folder.assert_sound(&format!("{words:?} killed at {call} {nth}"));
+                let found = datadir.assert_consistent(&format!("{words:?} killed at {call} {nth}"));
                 // All acknowledged blocks must be present. The killed command's own blocks are
                 // optional.
                 let most = if *words == import { LONGER } else { last + 1 };
                 assert!((last..=most).contains(&found.height), "{found:?}");
-                assert!(addresses(&folder).contains(from));
+                assert!(addresses(&datadir).contains(from));
                 nth = if all { nth + 1 } else { nth * 4 };
             }
         }
@@ -308,28 +328,28 @@ fn d01_killed_at_each_system_call_that_changes_the_disk() {
 /// D2: kills successive recoveries of one data directory, each at a different disk-modifying system
 /// call, so that each starts from the remains of the last. The final recovery completes.
 #[test]
-fn d02_killed_at_one_system_call_of_the_recovery_after_the_other() {
+fn d02_recovers_from_kills_at_successive_recovery_syscalls() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls of recoveries", &why);
     }
-    let folder = crashed_folder();
+    let datadir = crashed_datadir();
     let (mut killed, mut height) = (0, crashed_height());
     for nth in [1, 2, 4, 8, 16] {
         for call in CHANGING {
-            let fault = Fault::new(call, "signal=KILL", &nth.to_string(), &[]);
-            let output = fault.run(&folder, &["verify-chain"]);
+            let injection = Injection::new(call, "signal=KILL", &nth.to_string(), &[]);
+            let output = injection.run(&datadir, &["verify-chain"]);
             if output.status.success() {
                 // This recovery completed without reaching the call. Crash again to force another
                 // recovery.
-                crash(&folder);
+                crash(&datadir);
                 height += 1;
                 continue;
             }
-            assert!(fault.happened(), "{call} {nth}: {}", text_of(&output));
+            assert!(injection.happened(), "{call} {nth}: {}", text_of(&output));
             killed += 1;
         }
     }
-    let found = folder.assert_sound("after recoveries that were killed");
+    let found = datadir.assert_consistent("after recoveries that were killed");
     assert_eq!(found.height, height);
     eprintln!("killed {killed} recoveries");
     assert!(killed > 10, "only {killed} recoveries were killed");
@@ -338,7 +358,7 @@ fn d02_killed_at_one_system_call_of_the_recovery_after_the_other() {
 /// Kills the very first startup at each system call. The next startup must create the database from
 /// whatever is left.
 #[test]
-fn d01_killed_at_each_system_call_that_makes_the_database() {
+fn d01_recovers_from_a_kill_during_database_creation() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls", &why);
     }
@@ -348,15 +368,16 @@ fn d01_killed_at_each_system_call_that_makes_the_database() {
     for call in ["openat", "mkdir"].iter().chain(&CHANGING) {
         let mut nth = 1;
         loop {
-            let folder = Folder::new();
-            let fault = Fault::new(call, "signal=KILL", &nth.to_string(), &[]);
-            if fault.run(&folder, &first).status.success() {
+            let datadir = DataDir::new();
+            let injection = Injection::new(call, "signal=KILL", &nth.to_string(), &[]);
+            if injection.run(&datadir, &first).status.success() {
                 break;
             }
-            assert!(fault.happened(), "{call} {nth}");
+            assert!(injection.happened(), "{call} {nth}");
             points += 1;
-            folder.ok(&first);
-            let found = folder.assert_sound(&format!("the first start was killed at {call} {nth}"));
+            datadir.ok(&first);
+            let found =
+                datadir.assert_consistent(&format!("the first start was killed at {call} {nth}"));
             assert_eq!(found.height, 0);
             nth = if all { nth + 1 } else { nth * 2 };
         }
@@ -366,45 +387,45 @@ fn d01_killed_at_each_system_call_that_makes_the_database() {
 }
 
 /// Returns the wallet fixture plus three blocks, each mined by a node that was then killed.
-fn crashed_folder() -> Folder {
-    let folder = Folder::copy_of(&wallet_template().folder.path);
+fn crashed_datadir() -> DataDir {
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     for _ in 0..3 {
-        crash(&folder);
+        crash(&datadir);
     }
-    folder
+    datadir
 }
 
 /// Returns a data directory in which crashes left enough small SST files that the next startup
 /// compacts them.
-fn folder_to_merge() -> Folder {
-    let folder = crashed_folder();
+fn datadir_needing_compaction() -> DataDir {
+    let datadir = crashed_datadir();
     for _ in 0..20 {
-        let next = Folder::copy_of(&folder.path);
+        let next = DataDir::copy_of(&datadir.path);
         next.ok(&["verify-chain"]);
-        if next.sorted_files() < folder.sorted_files() {
-            return folder;
+        if next.sst_files() < datadir.sst_files() {
+            return datadir;
         }
-        crash(&folder);
+        crash(&datadir);
     }
     panic!("no startup triggered a compaction");
 }
 
 /// Writes a block file of [`LONGER`] blocks that forks from the wallet fixture at genesis.
 fn write_longer_branch(path: &Path) {
-    let mut file = fs::File::create(path).expect("a file");
+    let mut file = fs::File::create(path).expect("the file is accessible");
     let length = usize::try_from(LONGER).expect("a few blocks");
     for block in &old_chain().blocks[..=length] {
         let magic = ChainSpec::regtest().magic();
-        write_record(&mut file, magic, &block.to_bytes()).expect("written");
+        write_record(&mut file, magic, &block.to_bytes()).expect("the write succeeds");
     }
 }
 
 /// Kills a node that has just acknowledged a block.
-fn crash(folder: &Folder) {
-    let mut node = folder.up(&[]);
-    mine(&node.client(), SOMEBODY).expect("the node answers");
+fn crash(datadir: &DataDir) {
+    let mut node = datadir.up(&[]);
+    mine(&node.client(), EXTERNAL_ADDRESS).expect("the RPC call succeeds");
     node.kill();
-    remove_node_files(&folder.network());
+    remove_node_files(&datadir.network());
 }
 
 /// Returns the chain height of [`crashed_datadir`].

@@ -9,11 +9,11 @@ use std::path::PathBuf;
 use quarry::primitives::unix_now;
 use tempfile::TempDir;
 
-use crate::support::{Folder, Process, has_program, skipped, system};
+use crate::support::{DataDir, Process, has_program, skipped, system};
 
 /// A fake clock, shared by all nodes started through it.
 pub struct FakeClock {
-    folder: TempDir,
+    datadir: TempDir,
     /// Environment variables for the preloaded library.
     settings: Vec<String>,
 }
@@ -46,7 +46,7 @@ impl FakeClock {
             return None;
         }
         let clock = Self {
-            folder: TempDir::new().expect("a temporary folder"),
+            datadir: TempDir::new().expect("a temporary directory can be created"),
             settings: Vec::new(),
         };
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/durability/fake_clock.c");
@@ -59,21 +59,21 @@ impl FakeClock {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.datadir.path().join(name)
     }
 
     /// Sets the wall clock's offset from real time, in seconds.
     pub fn set(&self, seconds: i64) {
         // Replace the file atomically, because the node reads it constantly.
-        fs::write(self.path("new"), seconds.to_string()).expect("written");
+        fs::write(self.path("new"), seconds.to_string()).expect("the write succeeds");
         fs::rename(self.path("new"), self.path("offset")).expect("renamed");
     }
 
     /// Runs [`DataDir::up_wrapped`] under this clock.
-    pub fn up_behind(&self, folder: &Folder, wrapper: &[&str], more: &[&str]) -> Process {
+    pub fn up_wrapped(&self, datadir: &DataDir, wrapper: &[&str], more: &[&str]) -> Process {
         let library = format!("LD_PRELOAD={}", self.path("clock.so").display());
         let mut words = [wrapper, &["env", &library]].concat();
         words.extend(self.settings.iter().map(String::as_str));
-        folder.up_behind(&words, more)
+        datadir.up_wrapped(&words, more)
     }
 }

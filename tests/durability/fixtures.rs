@@ -17,7 +17,7 @@ use quarry::primitives::{
 };
 use tempfile::TempDir;
 
-use crate::support::Folder;
+use crate::support::DataDir;
 
 /// Length of the old chain, including the genesis block.
 pub const OLD_BLOCKS: u32 = 900;
@@ -31,7 +31,7 @@ pub const WALLET_BLOCKS: u32 = 130;
 /// A block file of [`OLD_BLOCKS`] blocks, and a data directory that holds the same chain.
 pub struct OldChain {
     pub file: PathBuf,
-    pub folder: Folder,
+    pub datadir: DataDir,
     /// The blocks by height, starting with genesis.
     pub blocks: Vec<Block>,
     /// The block hashes by height.
@@ -43,19 +43,19 @@ pub struct OldChain {
 pub fn old_chain() -> &'static OldChain {
     static MADE: OnceLock<OldChain> = OnceLock::new();
     MADE.get_or_init(|| {
-        let temporary = TempDir::new().expect("a temporary folder");
-        let folder = Folder::new();
-        let blocks = make_old_chain(&folder);
+        let temporary = TempDir::new().expect("a temporary directory can be created");
+        let datadir = DataDir::new();
+        let blocks = make_old_chain(&datadir);
         let path = temporary.path().join("blocks.dat");
-        let mut file = BufWriter::new(File::create(&path).expect("a file"));
+        let mut file = BufWriter::new(File::create(&path).expect("the file is accessible"));
         for block in &blocks {
             let magic = ChainSpec::regtest().magic();
-            write_record(&mut file, magic, &block.to_bytes()).expect("written");
+            write_record(&mut file, magic, &block.to_bytes()).expect("the write succeeds");
         }
-        file.flush().expect("written");
+        file.flush().expect("the write succeeds");
         OldChain {
             file: path,
-            folder,
+            datadir,
             hashes: blocks
                 .iter()
                 .map(|block| block.hash().to_string())
@@ -68,7 +68,7 @@ pub fn old_chain() -> &'static OldChain {
 
 /// A data directory with a wallet, its first address, and [`WALLET_BLOCKS`] blocks that pay to it.
 pub struct Template {
-    pub folder: Folder,
+    pub datadir: DataDir,
     pub address: String,
 }
 
@@ -76,27 +76,29 @@ pub struct Template {
 pub fn wallet_template() -> &'static Template {
     static MADE: OnceLock<Template> = OnceLock::new();
     MADE.get_or_init(|| {
-        let folder = Folder::new();
-        let said = folder.ok(&["create-wallet"]);
-        let address = said.strip_prefix("New address: ").expect("an address");
+        let datadir = DataDir::new();
+        let output_text = datadir.ok(&["create-wallet"]);
+        let address = output_text
+            .strip_prefix("New address: ")
+            .expect("an address");
         let version = ChainSpec::regtest().address_version;
         let hash = Address::parse(address, version)
             .expect("an address of this network")
             .pubkey_hash();
-        with_chain(&folder, |chain, time| {
+        with_chain(&datadir, |chain, time| {
             mine(chain, None, hash, WALLET_BLOCKS, time);
         });
         Template {
             address: address.to_owned(),
-            folder,
+            datadir,
         }
     })
 }
 
-fn make_old_chain(folder: &Folder) -> Vec<Block> {
+fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
     let key = SecretKey::from_bytes(&[7; 32]).expect("a key");
     let owner = key.public_key().pubkey_hash();
-    with_chain(folder, |chain, time| {
+    with_chain(datadir, |chain, time| {
         let (pool, task) = mempool::spawn(chain.clone(), Policy::default(), time.clock())
             .expect("the mempool starts");
         let mut blocks = vec![ChainSpec::regtest().genesis_block()];
@@ -104,22 +106,24 @@ fn make_old_chain(folder: &Folder) -> Vec<Block> {
             time.set(OLD_TIME + 600 * u64::from(height));
             if height >= MATURE {
                 let spent = &blocks[(height - MATURE + 1) as usize];
-                pool.submit_blocking(payment(spent, &key), TxSource::Local)
+                pool.submit_blocking(spend_coinbase(spent, &key), TxSource::Local)
                     .expect("a spend of a mature coinbase is accepted");
             }
             mine(chain, Some(&pool), owner, 1, time);
             let reader = chain.reader();
-            let block = reader.block(&reader.tip().hash).expect("the disk works");
+            let block = reader
+                .block(&reader.tip().hash)
+                .expect("database I/O succeeds");
             blocks.push(block.expect("the tip is stored"));
         }
         pool.stop_blocking();
-        task.join().expect("the mempool ends well");
+        task.join().expect("the mempool stops cleanly");
         blocks
     })
 }
 
 /// Builds a transaction that splits a block's coinbase output in two.
-fn payment(block: &Block, key: &SecretKey) -> Transaction {
+fn spend_coinbase(block: &Block, key: &SecretKey) -> Transaction {
     let coinbase = &block.transactions[0];
     let owner = key.public_key().pubkey_hash();
     let output = |units| TxOut {
@@ -157,7 +161,7 @@ fn mine(
 }
 
 /// Opens a data directory's chain in this process, with a mock clock set to [`OLD_TIME`].
-fn with_chain<T>(folder: &Folder, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
+fn with_chain<T>(datadir: &DataDir, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
     let time = SettableClock::default();
     time.set(OLD_TIME);
     let options = ChainOptions {
@@ -165,10 +169,10 @@ fn with_chain<T>(folder: &Folder, work: impl FnOnce(&ChainHandle, &SettableClock
         clock: time.clock(),
     };
     let (chain, writer) =
-        chain::open(&folder.database(), ChainSpec::regtest(), options).expect("a new chain");
+        chain::open(&datadir.database(), ChainSpec::regtest(), options).expect("a new chain");
     let result = work(&chain, &time);
     chain.stop_blocking();
     drop(chain);
-    writer.join().expect("the chain ends well");
+    writer.join().expect("the chain engine stops cleanly");
     result
 }

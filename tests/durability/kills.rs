@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use quarry::rpc::NodeFile;
 
+use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
-use crate::kills_wallet::WalletScene;
-use crate::support::{Folder, Process, Random, Tip, hash_at, setting, tip, watch_for};
-use crate::tally::{Hit, Phase, Tally};
-use crate::work::{Job, Work};
+use crate::kills_wallet::WalletFixture;
+use crate::support::{DataDir, Process, Random, Tip, hash_at, setting, tip, watch_for};
+use crate::work::{Job, Workload};
 
 /// Default number of kills; override with `QUARRY_TEST_KILLS`.
 const KILLS: u64 = 72;
 /// Number of consecutive recoveries to kill.
-const KILLS_OF_A_ROW: u64 = 12;
+const CONSECUTIVE_KILLS: u64 = 12;
 /// The phases that kills target in turn. Recoveries are killed in between.
 const PHASES: [Phase; 8] = [
     Phase::Connect,
@@ -43,60 +43,60 @@ const START_TIME: Duration = Duration::from_millis(70);
 /// Limit on total rounds while retrying phases that no kill has hit yet.
 const MORE_ROUNDS: u64 = 24;
 /// Rounds after which the data directory is replaced, to keep the chain short.
-const ROUNDS_PER_FOLDER: u64 = 40;
+const ROUNDS_PER_DATADIR: u64 = 40;
 /// Maximum WAL size at which a node in initial block download is killed.
-const CATCH_UP_BYTES: u64 = 500_000;
+const MAX_IBD_WAL_BYTES: u64 = 500_000;
 
 #[test]
-fn d01_killed_at_any_moment_it_recovers_and_loses_nothing_acknowledged() {
+fn d01_random_kills_lose_no_acknowledged_write() {
     let kills = setting("QUARRY_TEST_KILLS", KILLS);
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x5eed));
-    let mut tally = Tally::default();
+    let mut coverage = Coverage::default();
     let mut online = Online::new();
-    let mut sync = CatchUp::sync();
-    let mut import = CatchUp::import();
-    let mut wallet = WalletScene::new();
+    let mut sync = InitialSync::sync();
+    let mut import = InitialSync::import();
+    let mut wallet = WalletFixture::new();
     let mut phases = PHASES.to_vec();
     phases.push(Phase::Recovery);
     let mut round = 0;
-    while tally.kills() < kills || (round < MORE_ROUNDS && tally.lacks(&phases).is_some()) {
+    while coverage.kills() < kills || (round < MORE_ROUNDS && coverage.gap(&phases).is_some()) {
         for phase in PHASES {
             match phase {
-                Phase::Sync => sync.kill(&mut random, &mut tally),
-                Phase::Import => import.kill(&mut random, &mut tally),
-                Phase::Wallet => wallet.kill_change(&mut random, &mut tally),
-                Phase::Send => wallet.kill_send(&mut random, &mut tally),
-                phase => online.kill(phase, &mut random, &mut tally),
+                Phase::Sync => sync.kill(&mut random, &mut coverage),
+                Phase::Import => import.kill(&mut random, &mut coverage),
+                Phase::Wallet => wallet.kill_change(&mut random, &mut coverage),
+                Phase::Send => wallet.kill_send(&mut random, &mut coverage),
+                phase => online.kill(phase, &mut random, &mut coverage),
             }
         }
         round += 1;
-        if round % ROUNDS_PER_FOLDER == 0 {
+        if round % ROUNDS_PER_DATADIR == 0 {
             online = Online::new();
-            wallet = WalletScene::new();
+            wallet = WalletFixture::new();
         }
     }
-    eprintln!("{tally}");
-    assert_eq!(tally.lacks(&phases), None, "{tally}");
+    eprintln!("{coverage}");
+    assert_eq!(coverage.gap(&phases), None, "{coverage}");
 }
 
 /// D2: after a kill under load, several consecutive startups are killed before they complete. The
 /// next startup must still recover.
 #[test]
-fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
-    let rows = setting("QUARRY_TEST_KILLS", KILLS) / KILLS_OF_A_ROW;
+fn d02_recovers_from_repeated_kills_during_recovery() {
+    let rows = setting("QUARRY_TEST_KILLS", KILLS) / CONSECUTIVE_KILLS;
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xd02));
-    let folder = Folder::copy_of(&wallet_template().folder.path);
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let (mut killed, mut longest, mut written) = (0, 0, 0);
     for _ in 0..rows.max(3) {
-        let mut node = folder.up(&[]);
+        let mut node = datadir.up(&[]);
         let client = node.client();
-        let work = Work::begin(client, &folder, Job::Toggle(8));
+        let work = Workload::begin(client, &datadir, Job::Toggle(8));
         watch_for(WORK, || work.is_writing());
         assert!(node.kill(), "the node ended before it was killed");
         let progress = work.end();
         let mut in_a_row = 0;
-        for _ in 0..KILLS_OF_A_ROW {
-            match kill_start(&folder, &mut random) {
+        for _ in 0..CONSECUTIVE_KILLS {
+            match kill_start(&datadir, &mut random) {
                 // This startup completed before the kill, which ends the streak.
                 Hit::Missed => in_a_row = 0,
                 hit => {
@@ -107,7 +107,7 @@ fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
             }
             longest = longest.max(in_a_row);
         }
-        let found = folder.assert_sound("after a row of kills during recovery");
+        let found = datadir.assert_consistent("after consecutive kills during recovery");
         progress.assert_allows(&found);
     }
     eprintln!(
@@ -120,42 +120,42 @@ fn d02_killed_in_one_recovery_after_the_other_it_recovers_at_last() {
 }
 
 /// With probability 1/2, kills one to three consecutive recoveries.
-pub fn kill_recoveries(folder: &Folder, random: &mut Random, tally: &mut Tally) {
+pub fn kill_recoveries(datadir: &DataDir, random: &mut Random, coverage: &mut Coverage) {
     if random.one_in(2) {
         for _ in 0..=random.below(3) {
-            let hit = kill_start(folder, random);
-            tally.count(Phase::Recovery, hit);
+            let hit = kill_start(datadir, random);
+            coverage.count(Phase::Recovery, hit);
         }
     }
 }
 
 /// Starts a node and kills it between opening its database and serving RPC.
-fn kill_start(folder: &Folder, random: &mut Random) -> Hit {
-    let (opening, files) = (folder.opening(), folder.sorted_files());
-    let mut node = folder.up(&[]);
+fn kill_start(datadir: &DataDir, random: &mut Random) -> Hit {
+    let (open_id, files) = (datadir.open_id(), datadir.sst_files());
+    let mut node = datadir.up(&[]);
     watch_for(Duration::from_secs(20), || {
-        folder.opening() != opening || node.has_ended().is_some()
+        datadir.open_id() != open_id || node.exit_status().is_some()
     });
     if random.one_in(2) {
         // Wait for the WAL to be flushed to an SST file, or for a compaction.
-        watch_for(START_TIME / 2, || folder.sorted_files() > files);
+        watch_for(START_TIME / 2, || datadir.sst_files() > files);
         sleep(random.moment(SYNC_TIME));
     } else {
         sleep(random.moment(START_TIME / 2));
     }
     let answered = node.is_up();
-    let written = folder.sorted_files() != files;
+    let written = datadir.sst_files() != files;
     assert!(node.kill(), "the node ended before it was killed");
     match (answered, written) {
         (true, _) => Hit::Missed,
         (false, true) => Hit::MidWrite,
-        (false, false) => Hit::UnderWay,
+        (false, false) => Hit::InFlight,
     }
 }
 
 /// Kills a running node while it connects and disconnects blocks.
 struct Online {
-    folder: Folder,
+    datadir: DataDir,
     /// The tip after the last recovery; `None` before the first.
     known: Option<Tip>,
     addresses: Vec<String>,
@@ -164,28 +164,30 @@ struct Online {
 impl Online {
     fn new() -> Self {
         Self {
-            folder: Folder::copy_of(&wallet_template().folder.path),
+            datadir: DataDir::copy_of(&wallet_template().datadir.path),
             known: None,
             addresses: Vec::new(),
         }
     }
 
-    fn kill(&mut self, phase: Phase, random: &mut Random, tally: &mut Tally) {
+    fn kill(&mut self, phase: Phase, random: &mut Random, coverage: &mut Coverage) {
         if phase == Phase::StartUp {
-            let hit = kill_start(&self.folder, random);
-            tally.count(phase, hit);
+            let hit = kill_start(&self.datadir, random);
+            coverage.count(phase, hit);
         } else {
-            self.kill_at_work(phase, random, tally);
+            self.kill_at_work(phase, random, coverage);
         }
         if phase == Phase::StartUp {
-            kill_recoveries(&self.folder, random, tally);
-            let found = self.folder.assert_sound("after a kill during start-up");
+            kill_recoveries(&self.datadir, random, coverage);
+            let found = self
+                .datadir
+                .assert_consistent("after a kill during start-up");
             assert!(self.known.as_ref().is_none_or(|known| *known == found));
         }
     }
 
-    fn kill_at_work(&mut self, phase: Phase, random: &mut Random, tally: &mut Tally) {
-        let mut node = self.folder.up(&[]);
+    fn kill_at_work(&mut self, phase: Phase, random: &mut Random, coverage: &mut Coverage) {
+        let mut node = self.datadir.up(&[]);
         let client = node.client();
         if let Some(known) = &self.known {
             assert_eq!(hash_at(&client, known.height).as_ref(), Some(&known.hash));
@@ -195,36 +197,36 @@ impl Online {
             Phase::Reorg => Job::Toggle(2 + random.below(12)),
             _ => Job::Connect,
         };
-        let work = Work::begin(client, &self.folder, job);
+        let work = Workload::begin(client, &self.datadir, job);
         // The disconnect workload finishes quickly.
-        let (limit, patience) = match phase {
+        let (limit, timeout) = match phase {
             Phase::Disconnect => (WORK / 6, WORK),
             Phase::Connect => (WORK, PREPARATION),
             _ => (WORK, WORK),
         };
         sleep(random.moment(limit));
         if !random.one_in(3) {
-            watch_for(patience, || work.is_writing());
+            watch_for(timeout, || work.is_writing());
             if !random.one_in(3) {
                 sleep(random.moment(SYNC_TIME));
             }
         }
         assert!(node.kill(), "the node ended before it was killed");
         let progress = work.end();
-        let hit = match &progress.under_way {
+        let hit = match &progress.in_flight {
             None => Hit::Missed,
-            Some(request) if self.folder.log_bytes() > request.log_bytes => Hit::MidWrite,
-            Some(_) => Hit::UnderWay,
+            Some(request) if self.datadir.wal_bytes() > request.wal_bytes => Hit::MidWrite,
+            Some(_) => Hit::InFlight,
         };
-        tally.count(phase, hit);
-        kill_recoveries(&self.folder, random, tally);
-        let found = self.folder.assert_sound("after a kill at work");
+        coverage.count(phase, hit);
+        kill_recoveries(&self.datadir, random, coverage);
+        let found = self.datadir.assert_consistent("after a kill under load");
         progress.assert_allows(&found);
         if found == progress.acknowledged && hit != Hit::Missed {
-            tally.undone();
+            coverage.undone();
         }
         self.addresses.extend_from_slice(&progress.addresses);
-        let listed = self.folder.ok(&["list-addresses"]);
+        let listed = self.datadir.ok(&["list-addresses"]);
         for address in &self.addresses {
             assert!(
                 listed.contains(address.as_str()),
@@ -237,8 +239,8 @@ impl Online {
 
 /// Kills a node that syncs the old chain from a peer or a block file. Starts over once it is
 /// synced.
-struct CatchUp {
-    folder: Folder,
+struct InitialSync {
+    datadir: DataDir,
     phase: Phase,
     peer: Option<Peer>,
     height: u64,
@@ -247,13 +249,13 @@ struct CatchUp {
 /// A node that serves the old chain.
 struct Peer {
     address: String,
-    _running: (Process, Folder),
+    _running: (Process, DataDir),
 }
 
-impl CatchUp {
+impl InitialSync {
     fn import() -> Self {
         Self {
-            folder: Folder::new(),
+            datadir: DataDir::new(),
             phase: Phase::Import,
             peer: None,
             height: 0,
@@ -261,50 +263,50 @@ impl CatchUp {
     }
 
     fn sync() -> Self {
-        let (process, folder) = old_chain().folder.copy_started();
-        let file = NodeFile::read(&folder.network()).expect("node.json");
+        let (process, datadir) = old_chain().datadir.copy_started();
+        let file = NodeFile::read(&datadir.network()).expect("node.json");
         let address = file.expect("the peer runs").p2p[0].clone();
         Self {
-            folder: Folder::new(),
+            datadir: DataDir::new(),
             phase: Phase::Sync,
             peer: Some(Peer {
                 address,
-                _running: (process, folder),
+                _running: (process, datadir),
             }),
             height: 0,
         }
     }
 
-    fn kill(&mut self, random: &mut Random, tally: &mut Tally) {
+    fn kill(&mut self, random: &mut Random, coverage: &mut Coverage) {
         let mut process = match &self.peer {
-            Some(peer) => self.folder.up(&["--peer", &peer.address]),
+            Some(peer) => self.datadir.up(&["--peer", &peer.address]),
             None => {
                 let file = old_chain().file.display().to_string();
-                self.folder.start(&[], &["import-blocks", &file])
+                self.datadir.start(&[], &["import-blocks", &file])
             }
         };
         // Kill soon after the first WAL write half of the time, otherwise at a random WAL size.
         let (bytes, later) = match random.one_in(2) {
             true => (0, WORK * 2),
-            false => (random.below(CATCH_UP_BYTES), SYNC_TIME),
+            false => (random.below(MAX_IBD_WAL_BYTES), SYNC_TIME),
         };
-        let opening = self.folder.opening();
+        let open_id = self.datadir.open_id();
         let mut acknowledged = 0;
         watch_for(Duration::from_secs(20), || {
-            self.folder.opening() != opening || process.has_ended().is_some()
+            self.datadir.open_id() != open_id || process.exit_status().is_some()
         });
         watch_for(Duration::from_millis(1_500), || {
-            let enough = self.folder.log_bytes() > bytes;
-            enough || process.has_ended().is_some()
+            let enough = self.datadir.wal_bytes() > bytes;
+            enough || process.exit_status().is_some()
         });
         if process.is_up() && random.one_in(2) {
             acknowledged = process.try_client().map_or(0, |client| tip(&client).height);
         }
         sleep(random.moment(later));
-        let written = self.folder.log_bytes() > 0;
+        let written = self.datadir.wal_bytes() > 0;
         let alive = process.kill();
-        kill_recoveries(&self.folder, random, tally);
-        let found = self.folder.assert_sound("after a kill while catching up");
+        kill_recoveries(&self.datadir, random, coverage);
+        let found = self.datadir.assert_consistent("after a kill during IBD");
         assert!(
             found.height >= acknowledged.max(self.height),
             "height {acknowledged} was acknowledged and {} was stored, but now it is {}",
@@ -316,13 +318,13 @@ impl CatchUp {
         // advanced.
         let hit = match alive && written && found.height < last {
             true if found.height > self.height => Hit::MidWrite,
-            true => Hit::UnderWay,
+            true => Hit::InFlight,
             false => Hit::Missed,
         };
-        tally.count(self.phase, hit);
+        coverage.count(self.phase, hit);
         self.height = found.height;
         if found.height == last {
-            self.folder.begin_again(None);
+            self.datadir.reset(None);
             self.height = 0;
         }
     }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use quarry::os::files::unfinished;
 
+use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::wallet_template;
 use crate::kills::kill_recoveries;
-use crate::support::{Folder, Process, Random, SOMEBODY, output_of, watch_for};
-use crate::tally::{Hit, Phase, Tally};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Process, Random, output_of, watch_for};
 
 /// Passphrase used while the wallet is encrypted.
 const PASSPHRASE: &str = "open sesame";
@@ -23,8 +23,8 @@ const MADE: &str = "New address: ";
 const WRITE: Duration = Duration::from_millis(4);
 
 /// A data directory whose wallet is modified by CLI commands.
-pub struct WalletScene {
-    folder: Folder,
+pub struct WalletFixture {
+    datadir: DataDir,
     phrase: String,
     /// Addresses that commands have printed, and so acknowledged.
     addresses: Vec<String>,
@@ -32,12 +32,12 @@ pub struct WalletScene {
     paid: u64,
 }
 
-impl WalletScene {
+impl WalletFixture {
     pub fn new() -> Self {
-        let folder = Folder::copy_of(&wallet_template().folder.path);
-        let phrase = folder.ok(&["wallet", "phrase"]);
+        let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+        let phrase = datadir.ok(&["wallet", "phrase"]);
         Self {
-            folder,
+            datadir,
             phrase,
             addresses: vec![wallet_template().address.clone()],
             paid: 0,
@@ -47,14 +47,14 @@ impl WalletScene {
     /// Starts a command that may need the passphrase.
     fn start(&self, words: &[&str]) -> Process {
         let passphrase = format!("QUARRY_PASSPHRASE={PASSPHRASE}");
-        self.folder.start(&["env", &passphrase], words)
+        self.datadir.start(&["env", &passphrase], words)
     }
 
     /// Runs a command that may need the passphrase, and asserts that it succeeds.
     fn ok(&self, words: &[&str]) -> String {
-        let mut command = self.folder.command(&[]);
+        let mut command = self.datadir.command(&[]);
         command.env("QUARRY_PASSPHRASE", PASSPHRASE).args(words);
-        let output = output_of(&mut command).expect("it starts");
+        let output = output_of(&mut command).expect("the process starts");
         assert!(
             output.status.success(),
             "{words:?}: {}",
@@ -66,17 +66,17 @@ impl WalletScene {
     }
 
     fn is_encrypted(&self) -> bool {
-        !self.folder.run(&["wallet", "phrase"]).status.success()
+        !self.datadir.run(&["wallet", "phrase"]).status.success()
     }
 
     /// Kills a command that creates an address, or that sets or removes the passphrase.
-    pub fn kill_change(&mut self, random: &mut Random, tally: &mut Tally) {
+    pub fn kill_change(&mut self, random: &mut Random, coverage: &mut Coverage) {
         let (words, duration): (&[&str], _) = match random.below(3) {
             0 if self.is_encrypted() => (&["wallet", "passphrase", "--remove"], LONG),
             0 => (&["wallet", "passphrase"], LONG),
             _ => (&["create-wallet"], SHORT),
         };
-        let wallet = self.folder.path.join("wallet.json");
+        let wallet = self.datadir.path.join("wallet.json");
         let (temporary, log) = (unfinished(&wallet), wallet.with_extension("json.sent"));
         let length = || fs::metadata(&log).map_or(0, |file| file.len());
         let before = length();
@@ -87,29 +87,29 @@ impl WalletScene {
             sleep(random.moment(duration));
         } else {
             watch_for(duration * 4, || {
-                is_writing() || command.has_ended().is_some()
+                is_writing() || command.exit_status().is_some()
             });
             if random.one_in(2) {
                 sleep(random.moment(WRITE));
             }
         }
-        let said = command.said();
-        let ended = command.has_ended();
-        assert!(ended.is_none_or(|status| status.success()), "{said}");
+        let output_text = command.output_text();
+        let ended = command.exit_status();
+        assert!(ended.is_none_or(|status| status.success()), "{output_text}");
         let hit = match command.kill() {
             false => Hit::Missed,
-            true if is_writing() && !said.contains(MADE) => Hit::MidWrite,
-            true => Hit::UnderWay,
+            true if is_writing() && !output_text.contains(MADE) => Hit::MidWrite,
+            true => Hit::InFlight,
         };
-        tally.count(Phase::Wallet, hit);
-        if let Some(address) = said.trim().strip_prefix(MADE) {
+        coverage.count(Phase::Wallet, hit);
+        if let Some(address) = output_text.trim().strip_prefix(MADE) {
             self.addresses.push(address.to_owned());
         }
-        self.assert_whole();
+        self.assert_intact();
     }
 
     /// Kills an offline `send`, which mines a block for its transaction itself.
-    pub fn kill_send(&mut self, random: &mut Random, tally: &mut Tally) {
+    pub fn kill_send(&mut self, random: &mut Random, coverage: &mut Coverage) {
         let before = self.balance();
         assert!(
             before >= self.paid,
@@ -118,31 +118,39 @@ impl WalletScene {
         );
         self.paid = before;
         let from = &wallet_template().address;
-        let mut command = self.start(&["send", "--from", from, "--to", SOMEBODY, "--amount", "1"]);
-        let log = self.folder.log_bytes();
+        let mut command = self.start(&[
+            "send",
+            "--from",
+            from,
+            "--to",
+            EXTERNAL_ADDRESS,
+            "--amount",
+            "1",
+        ]);
+        let log = self.datadir.wal_bytes();
         if random.one_in(3) {
             sleep(random.moment(LONG));
         } else {
             // The WAL is empty after the database opens, and grows when the block is written.
             watch_for(LONG, || {
-                let bytes = self.folder.log_bytes();
-                (bytes > 0 && bytes != log) || command.has_ended().is_some()
+                let bytes = self.datadir.wal_bytes();
+                (bytes > 0 && bytes != log) || command.exit_status().is_some()
             });
             sleep(random.moment(WRITE));
         }
-        let said = command.said();
-        let ended = command.has_ended();
-        assert!(ended.is_none_or(|status| status.success()), "{said}");
+        let output_text = command.output_text();
+        let ended = command.exit_status();
+        assert!(ended.is_none_or(|status| status.success()), "{output_text}");
         let alive = command.kill();
-        let acknowledged = said.contains("Success!");
+        let acknowledged = output_text.contains("Success!");
         let hit = match alive && !acknowledged {
             false => Hit::Missed,
-            true if self.folder.log_bytes() > 0 => Hit::MidWrite,
-            true => Hit::UnderWay,
+            true if self.datadir.wal_bytes() > 0 => Hit::MidWrite,
+            true => Hit::InFlight,
         };
-        tally.count(Phase::Send, hit);
-        kill_recoveries(&self.folder, random, tally);
-        self.folder.assert_sound("after a killed payment");
+        coverage.count(Phase::Send, hit);
+        kill_recoveries(&self.datadir, random, coverage);
+        self.datadir.assert_consistent("after a killed send");
         let after = self.balance();
         let paid = self.paid + u64::from(acknowledged);
         assert!(
@@ -151,21 +159,23 @@ impl WalletScene {
             self.paid
         );
         self.paid = after;
-        self.assert_whole();
+        self.assert_intact();
     }
 
     fn balance(&self) -> u64 {
-        let said = self.folder.ok(&["get-balance", "--address", SOMEBODY]);
-        let line = said.lines().next().unwrap_or_default();
+        let output_text = self
+            .datadir
+            .ok(&["get-balance", "--address", EXTERNAL_ADDRESS]);
+        let line = output_text.lines().next().unwrap_or_default();
         let coins = line.rsplit(' ').next().and_then(|text| text.parse().ok());
-        coins.unwrap_or_else(|| panic!("no balance in '{said}'"))
+        coins.unwrap_or_else(|| panic!("no balance in '{output_text}'"))
     }
 
     /// Asserts that the wallet opens, has the same recovery phrase, and lists every acknowledged
     /// address exactly once.
-    fn assert_whole(&self) {
+    fn assert_intact(&self) {
         assert_eq!(self.ok(&["wallet", "phrase"]), self.phrase);
-        let listed = self.folder.ok(&["list-addresses"]);
+        let listed = self.datadir.ok(&["list-addresses"]);
         let mut listed: Vec<_> = listed.lines().collect();
         for address in &self.addresses {
             assert!(

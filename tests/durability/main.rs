@@ -7,6 +7,7 @@
 #![cfg(target_os = "linux")]
 
 mod clock;
+mod coverage;
 mod disk;
 mod disk_full;
 mod failing_disk;
@@ -20,7 +21,6 @@ mod process;
 mod skipped;
 mod soak;
 mod support;
-mod tally;
 #[path = "../shared/watchdog.rs"]
 mod watchdog;
 mod work;

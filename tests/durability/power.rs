@@ -20,14 +20,14 @@ use serde_json::{Value, json};
 use crate::disk::{self, Disk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    Folder, Process, Random, Tip, copy_folder, remove, setting, skipped, system, tip, watch_for,
+    DataDir, Process, Random, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
 };
-use crate::work::{Job, Progress, Work};
+use crate::work::{Job, Progress, Workload};
 
 /// Default number of snapshots; override with `QUARRY_TEST_CUTS`.
 const CUTS: u64 = 7;
 /// Rounds needed to combine every workload with both methods.
-const LEAST_ROUNDS: u64 = 6;
+const MIN_ROUNDS: u64 = 6;
 /// Maximum time that the workload runs before a power loss.
 const WORK: Duration = Duration::from_millis(400);
 /// Approximate duration of an fsync.
@@ -35,12 +35,12 @@ const SYNC_TIME: Duration = Duration::from_millis(3);
 
 /// Counters of the simulated power losses.
 #[derive(Debug, Default)]
-struct Cuts {
+struct PowerLosses {
     /// Snapshots taken while the process was stopped under load.
     copied: u64,
     shut_down: u64,
     /// Power losses with a request in flight.
-    under_way: u64,
+    in_flight: u64,
     /// Power losses that dropped written but unsynced bytes of the write-ahead log.
     lost_bytes: u64,
     /// Power losses during an import that left a partial chain.
@@ -51,14 +51,14 @@ struct Cuts {
 /// Validates the test method: both kinds of power loss must drop unsynced data and keep synced
 /// data.
 #[test]
-fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
+fn d03_simulated_power_loss_drops_only_unsynced_data() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     let mut disk = Disk::new();
     let write = |disk: &Disk, name: &str| {
-        let mut file = fs::File::create(disk.path().join(name)).expect("a file");
-        file.write_all(name.as_bytes()).expect("written");
+        let mut file = fs::File::create(disk.path().join(name)).expect("the file is accessible");
+        file.write_all(name.as_bytes()).expect("the write succeeds");
         file
     };
     let length =
@@ -70,7 +70,7 @@ fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
         drop(write(&disk, &lost));
         let expected = (u64::try_from(synced.len()).expect("short"), 0);
         if name == "one" {
-            let copy = disk.copy().expect("nobody writes");
+            let copy = disk.copy().expect("the disk is idle");
             assert_eq!((length(&copy, &synced), length(&copy, &lost)), expected);
         } else {
             disk.cut();
@@ -81,24 +81,24 @@ fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
 }
 
 #[test]
-fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
+fn d03_power_loss_loses_no_acknowledged_write() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     let wanted = setting("QUARRY_TEST_CUTS", CUTS);
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xc0de));
-    let mut cuts = Cuts::default();
+    let mut cuts = PowerLosses::default();
     let mut disk = Disk::new();
     let mut imports = Disk::new();
     let mut round = 0;
     // Run extra rounds until every case has occurred.
-    while round < LEAST_ROUNDS
+    while round < MIN_ROUNDS
         || cuts.copied < wanted
-        || (round < 4 * LEAST_ROUNDS && (cuts.under_way == 0 || cuts.parts_of_imports == 0))
+        || (round < 4 * MIN_ROUNDS && (cuts.in_flight == 0 || cuts.parts_of_imports == 0))
     {
         if round % 10 == 0 {
             disk = Disk::new();
-            copy_folder(&wallet_template().folder.path, &disk.path().join("data"));
+            copy_dir(&wallet_template().datadir.path, &disk.path().join("data"));
             sync(&disk);
         }
         let copied = round % 2 == 0;
@@ -108,32 +108,37 @@ fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
             _ => None,
         };
         match (job, copied) {
-            (Some(job), true) => cut_by_copies(&disk, job, &mut random, &mut cuts),
-            (Some(job), false) => cut_by_shut_down(&mut disk, job, &mut random, &mut cuts),
-            (None, copied) => cut_an_import(&mut imports, copied, &mut random, &mut cuts),
+            (Some(job), true) => power_loss_by_snapshot(&disk, job, &mut random, &mut cuts),
+            (Some(job), false) => power_loss_by_shutdown(&mut disk, job, &mut random, &mut cuts),
+            (None, copied) => {
+                power_loss_during_import(&mut imports, copied, &mut random, &mut cuts)
+            }
         }
         round += 1;
     }
-    eprintln!("power cuts: {cuts:?}");
-    assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.under_way > 0);
-    assert!(cuts.parts_of_imports > 0, "no power loss interrupted an import");
+    eprintln!("power losses: {cuts:?}");
+    assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.in_flight > 0);
+    assert!(
+        cuts.parts_of_imports > 0,
+        "no power loss interrupted an import"
+    );
 }
 
 /// During initial block download, blocks are not fsynced individually. The last ones must be
 /// fsynced once no more arrive.
 #[test]
-fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
+fn d03_ibd_blocks_are_fsynced_when_idle() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     const BLOCKS: usize = 60;
     let disk = Disk::new();
-    let folder = data(&disk);
-    let mut node = folder.up(&[]);
+    let datadir = data(&disk);
+    let mut node = datadir.up(&[]);
     let client = node.client();
     for block in &old_chain().blocks[1..=BLOCKS] {
-        let answer = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
-        assert_eq!(answer.expect("the node answers"), Value::Null);
+        let response = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
+        assert_eq!(response.expect("the RPC call succeeds"), Value::Null);
     }
     // The idle fsync follows after 0.2 s on an unloaded machine.
     let synced = (0..20).any(|_| {
@@ -144,7 +149,7 @@ fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
         copy.is_some_and(|copy| {
             let found = data(&copy);
             forget_the_stopped_node(&found);
-            found.assert_sound("after a power cut").height == BLOCKS as u64
+            found.assert_consistent("after a power loss").height == BLOCKS as u64
         })
     });
     assert!(synced, "the last blocks were never fsynced");
@@ -159,15 +164,15 @@ fn sync(disk: &Disk) {
     );
 }
 
-fn data(disk: &Disk) -> Folder {
-    Folder::at(disk.path().join("data"))
+fn data(disk: &Disk) -> DataDir {
+    DataDir::at(disk.path().join("data"))
 }
 
 /// Takes three snapshots of a node under load, stopping it mid-write each time.
-fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
-    let folder = data(disk);
-    let mut node = folder.up(&[]);
-    let work = Work::begin(node.client(), &folder, job);
+fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+    let datadir = data(disk);
+    let mut node = datadir.up(&[]);
+    let work = Workload::begin(node.client(), &datadir, job);
     for _ in 0..3 {
         sleep(random.moment(WORK / 4));
         watch_for(WORK, || work.is_writing());
@@ -176,14 +181,14 @@ fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
         }
         stop(&node);
         let copy = disk.copy();
-        let written = folder.log_bytes();
+        let written = datadir.wal_bytes();
         if let Some(copy) = copy {
             cuts.copied += 1;
             let found = data(&copy);
-            cuts.lost_bytes += u64::from(found.log_bytes() < written);
+            cuts.lost_bytes += u64::from(found.wal_bytes() < written);
             forget_the_stopped_node(&found);
             let progress = work.progress();
-            let certain = Certain::of(&progress);
+            let certain = Acknowledged::of(&progress);
             assert_recovers(&found, &progress, &certain, cuts);
         }
         node.signal("CONT");
@@ -193,20 +198,23 @@ fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
 }
 
 /// Shuts the file system down under a node under load. The node must exit by itself.
-fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
-    let folder = data(disk);
-    let mut node = folder.up(&[]);
-    let work = Work::begin(node.client(), &folder, job);
+fn power_loss_by_shutdown(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+    let datadir = data(disk);
+    let mut node = datadir.up(&[]);
+    let work = Workload::begin(node.client(), &datadir, job);
     sleep(random.moment(WORK));
     if random.one_in(2) {
         watch_for(WORK, || work.is_writing());
     }
-    let certain = Certain::of(&work.progress());
+    let certain = Acknowledged::of(&work.progress());
     disk.cut();
-    let status = node.end_within(Duration::from_secs(12));
-    let said = node.said();
-    assert!(!status.success(), "the node must exit with an error after losing its disk:\n{said}");
-    assert!(said.contains("nput/output error"), "{said}");
+    let status = node.wait_for_exit(Duration::from_secs(12));
+    let output_text = node.output_text();
+    assert!(
+        !status.success(),
+        "the node must exit with an error after losing its disk:\n{output_text}"
+    );
+    assert!(output_text.contains("nput/output error"), "{output_text}");
     drop(node);
     let progress = work.end();
     disk.repower();
@@ -219,43 +227,51 @@ fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut C
 /// An fsync in flight during an ext4 shutdown may falsely report success; a minimal write-and-fsync
 /// program shows the same on Linux 6.18. This affects only calls that return after the shutdown
 /// began. In a real power loss those would never return, so their acknowledgements are ignored.
-struct Certain {
+struct Acknowledged {
     tips: usize,
     addresses: usize,
 }
 
-impl Certain {
+impl Acknowledged {
     const fn of(progress: &Progress) -> Self {
         Self {
-            tips: progress.told.len(),
+            tips: progress.acknowledged_tips.len(),
             addresses: progress.addresses.len(),
         }
     }
 }
 
 /// Asserts that CLI commands and a node find a consistent state with all acknowledged writes.
-fn assert_recovers(folder: &Folder, progress: &Progress, certain: &Certain, cuts: &mut Cuts) {
-    cuts.under_way += u64::from(progress.under_way.is_some());
-    let found = folder.assert_sound("after a power cut");
-    if !progress.told[certain.tips - 1..].contains(&found) {
+fn assert_recovers(
+    datadir: &DataDir,
+    progress: &Progress,
+    certain: &Acknowledged,
+    cuts: &mut PowerLosses,
+) {
+    cuts.in_flight += u64::from(progress.in_flight.is_some());
+    let found = datadir.assert_consistent("after a power loss");
+    if !progress.acknowledged_tips[certain.tips - 1..].contains(&found) {
         progress.assert_allows(&found);
     }
-    let listed = folder.ok(&["list-addresses"]);
+    let listed = datadir.ok(&["list-addresses"]);
     for address in &progress.addresses[..certain.addresses] {
-        assert!(listed.contains(address.as_str()), "{address} is gone");
+        assert!(
+            listed.contains(address.as_str()),
+            "the address {address} was lost"
+        );
     }
-    assert_starts(folder, &found);
+    assert_starts(datadir, &found);
 }
 
 /// Removes `node.json` from a snapshot. Unlike after a real power loss, the node that it names is
 /// still alive, and CLI commands would contact it.
-fn forget_the_stopped_node(folder: &Folder) {
-    NodeFile::read(&folder.network()).expect("node.json is complete or absent");
-    remove(&folder.network().join("node.json"));
+fn forget_the_stopped_node(datadir: &DataDir) {
+    NodeFile::read(&datadir.network()).expect("node.json is complete or absent");
+    remove(&datadir.network().join("node.json"));
 }
 
-fn assert_starts(folder: &Folder, expected: &Tip) {
-    let mut node = folder.up(&[]);
+fn assert_starts(datadir: &DataDir, expected: &Tip) {
+    let mut node = datadir.up(&[]);
     let client = node.client();
     assert_eq!(tip(&client), *expected);
     node.kill();
@@ -263,33 +279,38 @@ fn assert_starts(folder: &Folder, expected: &Tip) {
 
 /// A power loss during an import may drop blocks, but must leave a prefix of the chain. Once the
 /// import has reported success, no block may be lost.
-fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut Cuts) {
+fn power_loss_during_import(
+    disk: &mut Disk,
+    copied: bool,
+    random: &mut Random,
+    cuts: &mut PowerLosses,
+) {
     let file = old_chain().file.display().to_string();
-    let folder = data(disk);
-    let mut import = folder.start(&[], &["import-blocks", &file]);
+    let datadir = data(disk);
+    let mut import = datadir.start(&[], &["import-blocks", &file]);
     // Wait for the first write, when hundreds of blocks remain to be imported.
     watch_for(Duration::from_secs(10), || {
-        folder.log_bytes() > 0 || import.has_ended().is_some()
+        datadir.wal_bytes() > 0 || import.exit_status().is_some()
     });
     sleep(random.moment(Duration::from_millis(60)));
-    let copied = copied && import.has_ended().is_none();
+    let copied = copied && import.exit_status().is_none();
     let found = if copied {
         stop(&import);
-        let written = folder.log_bytes();
+        let written = datadir.wal_bytes();
         let copy = disk.copy();
         import.signal("CONT");
-        let status = import.end_within(Duration::from_secs(60));
-        assert!(status.success(), "{}", import.said());
+        let status = import.wait_for_exit(Duration::from_secs(60));
+        assert!(status.success(), "{}", import.output_text());
         cuts.finished_imports += 1;
         // The import reported success, so all of it must be durable.
-        let done = disk.copy().expect("nobody writes");
+        let done = disk.copy().expect("the disk is idle");
         assert_is_prefix(&data(&done), u64::from(OLD_BLOCKS) - 1);
         copy.inspect(|copy| {
-            cuts.lost_bytes += u64::from(data(copy).log_bytes() < written);
+            cuts.lost_bytes += u64::from(data(copy).wal_bytes() < written);
         })
     } else {
         disk.cut();
-        import.end_within(Duration::from_secs(12));
+        import.wait_for_exit(Duration::from_secs(12));
         disk.repower();
         None
     };
@@ -299,30 +320,30 @@ fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut 
         cuts.shut_down += 1;
     }
     let height = found.as_ref().map_or_else(
-        || assert_is_prefix(&folder, 0),
+        || assert_is_prefix(&datadir, 0),
         |copy| assert_is_prefix(&data(copy), 0),
     );
     cuts.parts_of_imports += u64::from(height < u64::from(OLD_BLOCKS) - 1);
-    if folder.path.exists() {
-        folder.begin_again(None);
+    if datadir.path.exists() {
+        datadir.reset(None);
         sync(disk);
     }
 }
 
 /// Asserts that the stored chain is a prefix of the old chain of height `least` or more, and that a
 /// second import completes it. Returns the prefix's height.
-fn assert_is_prefix(folder: &Folder, least: u64) -> u64 {
-    if !folder.database().join("CURRENT").exists() {
+fn assert_is_prefix(datadir: &DataDir, least: u64) -> u64 {
+    if !datadir.database().join("CURRENT").exists() {
         assert_eq!(least, 0, "the database is gone");
         return 0;
     }
-    let found = folder.assert_sound("after a power cut while catching up");
+    let found = datadir.assert_consistent("after a power loss during IBD");
     assert!(found.height >= least, "{found:?}");
-    let expected = &old_chain().hashes[usize::try_from(found.height).expect("small")];
+    let expected = &old_chain().hashes[usize::try_from(found.height).expect("the value is small")];
     assert_eq!(&found.hash, expected, "not a prefix: {found:?}");
     let file = old_chain().file.display().to_string();
-    folder.ok(&["import-blocks", &file]);
-    let done = folder.assert_sound("after the second import");
+    datadir.ok(&["import-blocks", &file]);
+    let done = datadir.assert_consistent("after the second import");
     assert_eq!(done.height, u64::from(OLD_BLOCKS) - 1);
     found.height
 }

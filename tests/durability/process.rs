@@ -12,10 +12,10 @@ use quarry::rpc::NodeFile;
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    Folder, Process, Random, SOMEBODY, copy_folder, has_program, is_root, mine, setting, skipped,
-    system, text_of, tip, watch_for,
+    DataDir, EXTERNAL_ADDRESS, Process, Random, copy_dir, has_program, is_root, mine, setting,
+    skipped, system, text_of, tip, watch_for,
 };
-use crate::work::{Job, Work};
+use crate::work::{Job, Workload};
 
 /// Default number of signals; override with `QUARRY_TEST_SIGNALS`.
 const SIGNALS: u64 = 16;
@@ -37,23 +37,27 @@ fn handles_signals(node: &Process) -> bool {
 fn end(mut node: Process, random: &mut Random) -> Duration {
     let start = Instant::now();
     node.signal(if random.one_in(2) { "TERM" } else { "INT" });
-    let status = node.end_within(LIMIT);
-    assert!(status.success(), "ended with {status}:\n{}", node.said());
+    let status = node.wait_for_exit(LIMIT);
+    assert!(
+        status.success(),
+        "ended with {status}:\n{}",
+        node.output_text()
+    );
     start.elapsed()
 }
 
 #[test]
-fn s01_a_signal_during_start_up_ends_it_well() {
+fn s01_signal_during_startup_shuts_down_gracefully() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x51));
-    let folder = Folder::copy_of(&wallet_template().folder.path);
-    let known = folder.assert_sound("before");
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+    let known = datadir.assert_consistent("before");
     let (mut early, mut late, mut longest) = (0, 0, Duration::ZERO);
     for _ in 0..setting("QUARRY_TEST_SIGNALS", SIGNALS) {
-        let opening = folder.opening();
-        let node = folder.up(&[]);
+        let open_id = datadir.open_id();
+        let node = datadir.up(&[]);
         assert!(watch_for(LIMIT, || handles_signals(&node)));
         if random.one_in(2) {
-            watch_for(LIMIT, || folder.opening() != opening);
+            watch_for(LIMIT, || datadir.open_id() != open_id);
         }
         sleep(random.moment(Duration::from_millis(60)));
         if node.is_up() {
@@ -62,24 +66,28 @@ fn s01_a_signal_during_start_up_ends_it_well() {
             early += 1;
         }
         longest = longest.max(end(node, &mut random));
-        assert_eq!(folder.assert_sound("after a signal"), known);
+        assert_eq!(datadir.assert_consistent("after a signal"), known);
     }
     eprintln!("signals: {early} during startup, {late} after; slowest shutdown {longest:?}");
     assert!(early > 0, "no signal came during start-up");
 }
 
 #[test]
-fn s01_a_signal_before_there_is_anything_leaves_nothing_broken() {
+fn s01_signal_during_first_startup_leaves_a_usable_datadir() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x52));
     for _ in 0..setting("QUARRY_TEST_SIGNALS", SIGNALS) / 2 {
-        let folder = Folder::new();
-        let mut node = folder.up(&[]);
+        let datadir = DataDir::new();
+        let mut node = datadir.up(&[]);
         sleep(random.moment(Duration::from_millis(20)));
         node.signal("TERM");
-        let status = node.end_within(LIMIT);
+        let status = node.wait_for_exit(LIMIT);
         let unhandled = status.signal() == Some(15);
-        assert!(status.success() || unhandled, "{status}:\n{}", node.said());
-        let mut node = folder.up(&[]);
+        assert!(
+            status.success() || unhandled,
+            "{status}:\n{}",
+            node.output_text()
+        );
+        let mut node = datadir.up(&[]);
         assert_eq!(tip(&node.client()).height, 0);
         node.stop();
     }
@@ -89,50 +97,50 @@ fn s01_a_signal_before_there_is_anything_leaves_nothing_broken() {
 /// the process if RocksDB's globals were destroyed, so the node must skip global destructors. The
 /// test preloads a library whose destructor always aborts.
 #[test]
-fn s01_it_ends_without_destroying_globals() {
+fn s01_exit_skips_global_destructors() {
     const LIBRARY: &str = "#include <stdlib.h>
         __attribute__((destructor)) static void end(void) { abort(); }";
-    let place = tempfile::tempdir().expect("a temporary folder");
+    let place = tempfile::tempdir().expect("a temporary directory can be created");
     let [source, library] =
         ["end.c", "end.so"].map(|name| place.path().join(name).display().to_string());
-    fs::write(&source, LIBRARY).expect("written");
+    fs::write(&source, LIBRARY).expect("the write succeeds");
     system("cc", &["-shared", "-fPIC", "-o", &library, &source]);
-    let folder = Folder::new();
-    let mut node = folder.up_behind(&["env", &format!("LD_PRELOAD={library}")], &[]);
+    let datadir = DataDir::new();
+    let mut node = datadir.up_wrapped(&["env", &format!("LD_PRELOAD={library}")], &[]);
     assert_eq!(tip(&node.client()).height, 0);
     let loaded = fs::read_to_string(format!("/proc/{}/maps", node.pid()));
-    assert!(loaded.expect("the kernel tells").contains("end.so"));
+    assert!(loaded.expect("/proc is readable").contains("end.so"));
     node.stop();
 }
 
 #[test]
-fn s01_a_signal_under_load_loses_nothing() {
+fn s01_signal_under_load_loses_no_acknowledged_write() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x53));
-    let mut peer = old_chain().folder.copy_started();
+    let mut peer = old_chain().datadir.copy_started();
     let file = NodeFile::read(&peer.1.network()).expect("node.json");
     let address = file.expect("the peer runs").p2p[0].clone();
     let mut longest = Duration::ZERO;
     for round in 0..setting("QUARRY_TEST_SIGNALS", SIGNALS) / 2 {
         let from_wallet = round % 4 != 3;
-        let folder = match from_wallet {
-            true => Folder::copy_of(&wallet_template().folder.path),
-            false => Folder::new(),
+        let datadir = match from_wallet {
+            true => DataDir::copy_of(&wallet_template().datadir.path),
+            false => DataDir::new(),
         };
         let flags: &[&str] = match round % 4 {
-            2 => &["--mine", "--mining-address", SOMEBODY],
+            2 => &["--mine", "--mining-address", EXTERNAL_ADDRESS],
             3 => &["--peer", &address],
             _ => &[],
         };
-        let mut node = folder.up(flags);
+        let mut node = datadir.up(flags);
         let client = node.client();
         let work = match round % 4 {
-            0 => Some(Work::begin(client, &folder, Job::Connect)),
-            1 => Some(Work::begin(client, &folder, Job::Toggle(4))),
+            0 => Some(Workload::begin(client, &datadir, Job::Connect)),
+            1 => Some(Workload::begin(client, &datadir, Job::Toggle(4))),
             _ => None,
         };
         sleep(random.moment(Duration::from_millis(300)));
         longest = longest.max(end(node, &mut random));
-        let found = folder.assert_sound("after a signal under load");
+        let found = datadir.assert_consistent("after a signal under load");
         if let Some(work) = work {
             work.end().assert_allows(&found);
         } else if from_wallet {
@@ -143,48 +151,54 @@ fn s01_a_signal_under_load_loses_nothing() {
         }
     }
     eprintln!("signals under load: slowest shutdown {longest:?}");
-    assert!(peer.0.has_ended().is_none(), "{}", peer.0.said());
+    assert!(peer.0.exit_status().is_none(), "{}", peer.0.output_text());
 }
 
 #[test]
-fn d08_a_second_process_on_the_folder_is_refused() {
-    let folder = Folder::copy_of(&wallet_template().folder.path);
-    let mut node = folder.up(&[]);
+fn d08_second_process_on_a_datadir_is_rejected() {
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+    let mut node = datadir.up(&[]);
     let client = node.client();
-    let mut second = folder.up(&[]);
-    let status = second.end_within(LIMIT);
+    let mut second = datadir.up(&[]);
+    let status = second.wait_for_exit(LIMIT);
     assert_eq!(status.code(), Some(1));
-    let said = second.said();
+    let output_text = second.output_text();
     let pid = format!("process {}", node.pid());
-    assert!(said.contains("in use") && said.contains(&pid), "{said}");
-    let output = folder.run(&["verify-chain"]);
+    assert!(
+        output_text.contains("in use") && output_text.contains(&pid),
+        "{output_text}"
+    );
+    let output = datadir.run(&["verify-chain"]);
     assert!(!output.status.success(), "{}", text_of(&output));
     // The first node is unaffected.
-    mine(&client, SOMEBODY).expect("the node answers");
+    mine(&client, EXTERNAL_ADDRESS).expect("the RPC call succeeds");
     drop(client);
     node.stop();
     // Of two concurrent offline commands, one waits for the other or reports that the directory is
     // in use.
     let file = old_chain().file.display().to_string();
-    let fresh = Folder::new();
+    let fresh = DataDir::new();
     let (one, other) = (["import-blocks", &file], ["import-blocks", &file]);
     let mut commands = [fresh.start(&[], &one), fresh.start(&[], &other)];
     for command in &mut commands {
-        let status = command.end_within(Duration::from_secs(60));
-        let said = command.said();
-        assert!(status.success() || said.contains("in use"), "{said}");
+        let status = command.wait_for_exit(Duration::from_secs(60));
+        let output_text = command.output_text();
+        assert!(
+            status.success() || output_text.contains("in use"),
+            "{output_text}"
+        );
     }
-    let found = fresh.assert_sound("after two imports at once");
+    let found = fresh.assert_consistent("after two imports at once");
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
 }
 
 /// Starts a node under `wrapper`. Returns true if it works; otherwise it must fail with a message
 /// that contains one of `words`.
-fn works_or_says(folder: &Folder, wrapper: &[&str], words: &[&str]) -> bool {
-    let mut node = folder.up_behind(wrapper, &[]);
+fn works_or_reports(datadir: &DataDir, wrapper: &[&str], words: &[&str]) -> bool {
+    let mut node = datadir.up_wrapped(wrapper, &[]);
     match node.try_client() {
         Ok(client) => {
-            let mined = mine(&client, SOMEBODY);
+            let mined = mine(&client, EXTERNAL_ADDRESS);
             drop(client);
             if mined.is_ok() {
                 node.stop();
@@ -193,33 +207,33 @@ fn works_or_says(folder: &Folder, wrapper: &[&str], words: &[&str]) -> bool {
         }
         Err(why) => eprintln!("{}: {why}", wrapper.join(" ")),
     }
-    let status = node.end_within(LIMIT * 2);
-    let said = node.said();
-    assert!(!status.success(), "{said}");
+    let status = node.wait_for_exit(LIMIT * 2);
+    let output_text = node.output_text();
+    assert!(!status.success(), "{output_text}");
     assert!(
-        words.iter().any(|word| said.contains(word)),
-        "the error does not give the reason ({status}):\n{said}"
+        words.iter().any(|word| output_text.contains(word)),
+        "the error does not give the reason ({status}):\n{output_text}"
     );
     false
 }
 
 #[test]
-fn s03_low_limits_are_told_or_enough() {
+fn s03_low_resource_limits_work_or_are_reported() {
     if !has_program("prlimit") {
         return skipped("limits", "prlimit is not installed");
     }
-    let folder = Folder::copy_of(&wallet_template().folder.path);
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let mut worked = Vec::new();
     for files in [16, 32, 64, 256] {
         let limit = format!("--nofile={files}");
-        if works_or_says(
-            &folder,
+        if works_or_reports(
+            &datadir,
             &["prlimit", &limit],
             &["too few open files are allowed"],
         ) {
             worked.push(limit);
         }
-        folder.assert_sound("after a low limit of open files");
+        datadir.assert_consistent("after a low open file limit");
     }
     for mib in [64_u64, 128, 256, 1024, 4096] {
         let limit = format!("--as={}", mib << 20);
@@ -229,10 +243,10 @@ fn s03_low_limits_are_told_or_enough() {
             "mmap",
             "Resource temporarily unavailable",
         ];
-        if works_or_says(&folder, &["prlimit", &limit], &words) {
+        if works_or_reports(&datadir, &["prlimit", &limit], &words) {
             worked.push(limit);
         }
-        folder.assert_sound("after a low limit of memory");
+        datadir.assert_consistent("after a low memory limit");
     }
     eprintln!("sufficient limits: {}", worked.join(" "));
     assert!(
@@ -242,13 +256,13 @@ fn s03_low_limits_are_told_or_enough() {
 }
 
 #[test]
-fn s03_another_user_and_a_read_only_disk() {
+fn s03_permission_and_read_only_errors_are_reported() {
     if let Some(why) = disk::unavailable() {
         return skipped("other users and read-only disks", &why);
     }
     let disk = SmallDisk::new(24 << 20);
-    let theirs = Folder::at(disk.path().join("theirs"));
-    copy_folder(&wallet_template().folder.path, &theirs.path);
+    let theirs = DataDir::at(disk.path().join("theirs"));
+    copy_dir(&wallet_template().datadir.path, &theirs.path);
     let nobody = [
         "setpriv",
         "--reuid=65534",
@@ -257,13 +271,17 @@ fn s03_another_user_and_a_read_only_disk() {
     ];
     if has_program("setpriv") && readable_by_all() {
         // A data directory owned by root gives a permission error; the user's own directory works.
-        let refused = works_or_says(&theirs, &nobody, &["Permission denied"]);
-        assert!(!refused, "another user's folder was opened");
+        let rejected = works_or_reports(&theirs, &nobody, &["Permission denied"]);
+        assert!(!rejected, "another user's data directory was opened");
         let mut doctor = theirs.start(&nobody, &["doctor"]);
-        assert!(!doctor.end_within(LIMIT).success());
-        assert!(doctor.said().contains("sudo chown"), "{}", doctor.said());
-        let own = Folder::at(disk.path().join("own"));
-        assert!(works_or_says(&own, &nobody, &[]));
+        assert!(!doctor.wait_for_exit(LIMIT).success());
+        assert!(
+            doctor.output_text().contains("sudo chown"),
+            "{}",
+            doctor.output_text()
+        );
+        let own = DataDir::at(disk.path().join("own"));
+        assert!(works_or_reports(&own, &nobody, &[]));
     } else {
         skipped(
             "another user",
@@ -271,7 +289,7 @@ fn s03_another_user_and_a_read_only_disk() {
         );
     }
     disk.set_read_only(true);
-    assert!(!works_or_says(&theirs, &[], &["Read-only file system"]));
+    assert!(!works_or_reports(&theirs, &[], &["Read-only file system"]));
     let output = theirs.run(&["create-wallet"]);
     assert!(
         text_of(&output).contains("Read-only file system"),
@@ -279,8 +297,8 @@ fn s03_another_user_and_a_read_only_disk() {
         text_of(&output)
     );
     disk.set_read_only(false);
-    theirs.assert_sound("after a read-only disk");
-    assert!(works_or_says(&theirs, &[], &[]));
+    theirs.assert_consistent("after a read-only disk");
+    assert!(works_or_reports(&theirs, &[], &[]));
 }
 
 /// Returns whether other users may execute the built binary.
@@ -335,9 +353,9 @@ impl Drop for MemoryGroup {
 }
 
 #[test]
-fn s03_killed_for_want_of_memory_it_recovers() {
+fn s03_recovers_from_an_oom_kill() {
     let file = old_chain().file.display().to_string();
-    let folder = Folder::new();
+    let datadir = DataDir::new();
     let mut killed = false;
     for mib in [10, 8, 6, 5, 4, 3] {
         let Some(group) = MemoryGroup::new(mib << 20) else {
@@ -345,17 +363,17 @@ fn s03_killed_for_want_of_memory_it_recovers() {
         };
         let procs = group.0.join("cgroup.procs").display().to_string();
         let join = format!("echo $$ > {procs}; exec \"$0\" \"$@\"");
-        let mut import = folder.start(&["sh", "-c", &join], &["import-blocks", &file]);
-        let status = import.end_within(Duration::from_secs(60));
+        let mut import = datadir.start(&["sh", "-c", &join], &["import-blocks", &file]);
+        let status = import.wait_for_exit(Duration::from_secs(60));
         killed = status.signal() == Some(9);
         if killed {
             eprintln!("OOM-killed at a limit of {mib} MiB");
             break;
         }
-        folder.begin_again(None);
+        datadir.reset(None);
     }
     assert!(killed, "the import was never OOM-killed");
-    folder.ok(&["import-blocks", &file]);
-    let found = folder.assert_sound("after an OOM kill");
+    datadir.ok(&["import-blocks", &file]);
+    let found = datadir.assert_consistent("after an OOM kill");
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
 }

@@ -27,37 +27,37 @@ use serde_json::{Value, json};
 
 use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::support::{Folder, PATIENCE, SOMEBODY, Tip, mine, setting, tip};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, TIMEOUT, Tip, mine, setting, tip};
 
 /// Default duration in seconds; override with `QUARRY_TEST_SOAK_SECONDS`.
 const SECONDS: u64 = 12;
 /// Seconds per round of blocks and reorgs, in a paced run.
 const ROUND: u64 = 2;
 /// Minimum duration in seconds of a paced run. Shorter runs do not pause between rounds.
-const UNHURRIED: u64 = 600;
+const MIN_PACED_SECONDS: u64 = 600;
 /// Minimum lifetime of a short-lived peer, in rounds. It also stays until it is seen connected.
 const ROUNDS_OF_A_PEER: u64 = 5;
 /// In a run by rounds, each query waits this multiple of its response time before repeating.
 /// Otherwise `getchaintips` would saturate all cores.
-const REST: u32 = 50;
+const QUERY_BACKOFF: u32 = 50;
 /// Minimum duration in seconds for checking memory growth. Before that, the heap is still warming
 /// up.
 const LONG: u64 = 4 * 3_600;
 /// Allowed memory growth in MB per hour, for 9,000 block headers and 10,800 wallet transactions. It
 /// excludes RocksDB, whose cache takes about a day to fill and has its own limit.
-const MOST_GROWTH: f64 = 10.0;
+const MAX_GROWTH: f64 = 10.0;
 /// Limit on RocksDB's memory: two sets of memtables (64 MiB each; one is flushed while the other
 /// fills) plus the block cache (64 MiB).
-const MOST_DATABASE_KIB: u64 = (2 * 64 + 64) << 10;
+const MAX_DATABASE_KIB: u64 = (2 * 64 + 64) << 10;
 /// Limit on open SST files. About nine are added every 90 minutes, until a compaction.
-const MOST_TABLES: usize = 256;
+const MAX_SST_FILES: usize = 256;
 /// Limit on resident memory in short runs: startup usage (48 MiB) plus twice the memtables and the
 /// block cache.
-const MOST_KIB: u64 = (48 + 2 * (64 + 64)) << 10;
+const MAX_RESIDENT_KIB: u64 = (48 + 2 * (64 + 64)) << 10;
 
 /// Limit on the final size of the wallet journal: twice the size at which deeply confirmed
 /// transactions are pruned from it.
-const MOST_LOG_BYTES: u64 = 2 << 20;
+const MAX_JOURNAL_BYTES: u64 = 2 << 20;
 
 /// Length of a soak run.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +101,7 @@ impl Length {
     /// Returns the minimum duration of a round.
     const fn pause(self) -> Duration {
         match self {
-            Self::Seconds(UNHURRIED..) => Duration::from_secs(ROUND),
+            Self::Seconds(MIN_PACED_SECONDS..) => Duration::from_secs(ROUND),
             Self::Seconds(_) | Self::Rounds(_) => Duration::ZERO,
         }
     }
@@ -110,7 +110,7 @@ impl Length {
     const fn rest(self) -> u32 {
         match self {
             Self::Seconds(_) => 0,
-            Self::Rounds(_) => REST,
+            Self::Rounds(_) => QUERY_BACKOFF,
         }
     }
 }
@@ -132,33 +132,37 @@ struct Sample {
 }
 
 #[test]
-fn s04_working_for_long_it_does_not_grow() {
+fn s04_resource_usage_stays_bounded_under_sustained_load() {
     let length = Length::asked_for();
     let speed = setting("QUARRY_TEST_SOAK_SPEED", 1);
-    let clock = (speed > 1).then(|| FakeClock::fast("fast clocks", speed).expect("a C compiler is installed"));
-    let up = |folder: &Folder, wrapper: &[&str], more: &[&str]| match &clock {
-        Some(clock) => clock.up_behind(folder, wrapper, more),
-        None => folder.up_behind(wrapper, more),
+    let clock = (speed > 1)
+        .then(|| FakeClock::fast("fast clocks", speed).expect("a C compiler is installed"));
+    let up = |datadir: &DataDir, wrapper: &[&str], more: &[&str]| match &clock {
+        Some(clock) => clock.up_wrapped(datadir, wrapper, more),
+        None => datadir.up_wrapped(wrapper, more),
     };
-    let folder = Folder::copy_of(&wallet_template().folder.path);
-    let mut node = up(&folder, &[], &[]);
+    let datadir = DataDir::copy_of(&wallet_template().datadir.path);
+    let mut node = up(&datadir, &[], &[]);
     let mut work = node.client();
-    let file = NodeFile::read(&folder.network()).expect("node.json");
+    let file = NodeFile::read(&datadir.network()).expect("node.json");
     let file = file.expect("the node runs");
-    let (address, explorer) = (file.p2p[0].clone(), file.explorer.expect("it is served"));
-    let companion_folder = Folder::new();
-    let mut companion = up(&companion_folder, &[], &["--peer", &address]);
+    let (address, explorer) = (
+        file.p2p[0].clone(),
+        file.explorer.expect("the explorer is enabled"),
+    );
+    let companion_datadir = DataDir::new();
+    let mut companion = up(&companion_datadir, &[], &["--peer", &address]);
     let follower = companion.client();
     await_tip(&follower, &tip(&work));
     let stop = Arc::new(AtomicBool::new(false));
-    let asked = Arc::new(AtomicU64::new(0));
-    let askers: Vec<_> = (0..2)
+    let queries_sent = Arc::new(AtomicU64::new(0));
+    let query_threads: Vec<_> = (0..2)
         .map(|_| {
-            ask(
-                Client::find(&folder.network()).expect("it runs"),
+            spawn_queries(
+                Client::find(&datadir.network()).expect("the service is running"),
                 length.rest(),
                 &stop,
-                &asked,
+                &queries_sent,
             )
         })
         .collect();
@@ -169,7 +173,7 @@ fn s04_working_for_long_it_does_not_grow() {
             record,
             "seconds,resident_kib,database_kib,tables,files,threads,tasks,height,questions"
         )
-        .expect("written");
+        .expect("the write succeeds");
     }
     let (start, mut samples, mut rounds, mut peers) = (Instant::now(), Vec::new(), 0, 0);
     let (mut peer, mut stays_until, mut last_seen, mut came) = (None, 0, newest_peer(&work), start);
@@ -183,11 +187,11 @@ fn s04_working_for_long_it_does_not_grow() {
                 (peer, last_seen) = (None, newest);
                 peers += 1;
             } else {
-                assert!(came.elapsed() < PATIENCE, "a peer cannot connect");
+                assert!(came.elapsed() < TIMEOUT, "a peer cannot connect");
             }
         }
         if peer.is_none() {
-            let guest = Folder::new();
+            let guest = DataDir::new();
             // Use `nice`: the peer's initial block download would otherwise take half of the
             // machine.
             peer = Some((up(&guest, &["nice"], &["--peer", &address]), guest));
@@ -198,13 +202,13 @@ fn s04_working_for_long_it_does_not_grow() {
             // six blocks per second.
             let time = began - (all - rounds) * ROUND;
             work.call("setmocktime", json!([time]))
-                .expect("the node answers");
+                .expect("the RPC call succeeds");
         }
         round(&mut work);
         rounds += 1;
         sleep(length.pause().saturating_sub(begun.elapsed()));
-        assert!(node.has_ended().is_none(), "{}", node.said());
-        let sample = look(node.pid(), explorer, length.done(start, rounds));
+        assert!(node.exit_status().is_none(), "{}", node.output_text());
+        let sample = take_sample(node.pid(), explorer, length.done(start, rounds));
         samples.push(sample);
         if let Some(record) = &mut record {
             let Sample {
@@ -216,21 +220,23 @@ fn s04_working_for_long_it_does_not_grow() {
                 threads,
                 tasks,
             } = sample;
-            let (height, asked) = (tip(&work).height, asked.load(Ordering::Relaxed));
+            let (height, queries_sent) = (tip(&work).height, queries_sent.load(Ordering::Relaxed));
             writeln!(
                 record,
-                "{seconds:.0},{resident_kib},{database_kib},{tables},{files},{threads},{tasks},{height},{asked}"
+                "{seconds:.0},{resident_kib},{database_kib},{tables},{files},{threads},{tasks},{height},{queries_sent}"
             )
-            .expect("written");
+            .expect("the write succeeds");
         }
     }
     stop.store(true, Ordering::Relaxed);
-    for asker in askers {
-        asker.join().expect("the query thread stops");
+    for query_thread in query_threads {
+        query_thread.join().expect("the query thread stops");
     }
     let known = tip(&work);
     await_tip(&follower, &known);
-    let uptime: u64 = work.get("uptime", json!([])).expect("the node answers");
+    let uptime: u64 = work
+        .get("uptime", json!([]))
+        .expect("the RPC call succeeds");
     assert!(uptime >= length.least_true_seconds() * speed, "{uptime} s");
     drop((work, follower, peer, companion));
     match clock {
@@ -238,24 +244,31 @@ fn s04_working_for_long_it_does_not_grow() {
         Some(_) => assert!(node.kill(), "the node exited early"),
         None => node.stop(),
     }
-    assert_eq!(folder.assert_sound("after the soak"), known);
+    assert_eq!(datadir.assert_consistent("after the soak"), known);
     eprintln!(
         "soak: {rounds} rounds with a reorg each, {peers} peers, {} queries, height {}, {uptime} s by the node's clock",
-        asked.load(Ordering::Relaxed),
+        queries_sent.load(Ordering::Relaxed),
         known.height
     );
-    judge(&samples, length.seconds());
-    let log = fs::metadata(folder.path.join("wallet.json.sent"));
-    let log = log.expect("payments were made").len();
-    assert!(log < MOST_LOG_BYTES, "the wallet journal has {log} bytes");
+    assert_bounded(&samples, length.seconds());
+    let log = fs::metadata(datadir.path.join("wallet.json.sent"));
+    let log = log.expect("the wallet journal exists").len();
+    assert!(
+        log < MAX_JOURNAL_BYTES,
+        "the wallet journal has {log} bytes"
+    );
 }
 
 /// Waits until the permanent peer has the node's tip.
 fn await_tip(follower: &Client, wanted: &Tip) {
     let start = Instant::now();
     while tip(follower) != *wanted {
-        let is_early = start.elapsed() < PATIENCE;
-        assert!(is_early, "the peer's tip is {:?}, expected {wanted:?}", tip(follower));
+        let is_early = start.elapsed() < TIMEOUT;
+        assert!(
+            is_early,
+            "the peer's tip is {:?}, expected {wanted:?}",
+            tip(follower)
+        );
         sleep(Duration::from_millis(50));
     }
 }
@@ -264,7 +277,7 @@ fn await_tip(follower: &Client, wanted: &Tip) {
 fn newest_peer(client: &Client) -> Option<u64> {
     let peers = client
         .call("getpeerinfo", json!([]))
-        .expect("the node answers");
+        .expect("the RPC call succeeds");
     let peers = peers.as_array().expect("a list").iter();
     peers
         .map(|peer| peer["id"].as_u64().expect("a number"))
@@ -274,34 +287,34 @@ fn newest_peer(client: &Client) -> Option<u64> {
 /// Sends three transactions, mines two blocks, and replaces them with three in a reorg.
 fn round(client: &mut Client) {
     for _ in 0..3 {
-        let paid = client.call("sendtoaddress", json!([SOMEBODY, "0.001"]));
+        let paid = client.call("sendtoaddress", json!([EXTERNAL_ADDRESS, "0.001"]));
         paid.expect("the wallet has coins");
     }
     let address = &wallet_template().address;
     let mined: Vec<_> = (0..2)
-        .map(|_| mine(client, address).expect("the node answers"))
+        .map(|_| mine(client, address).expect("the RPC call succeeds"))
         .collect();
     client
         .call("invalidateblock", json!([mined[0]]))
-        .expect("the node answers");
+        .expect("the RPC call succeeds");
     for _ in 0..3 {
-        mine(client, address).expect("the node answers");
+        mine(client, address).expect("the RPC call succeeds");
     }
     client
         .call("reconsiderblock", json!([mined[0]]))
-        .expect("the node answers");
+        .expect("the RPC call succeeds");
 }
 
 /// Spawns a thread that sends about a hundred RPC queries per second until `stop` is set.
-fn ask(
+fn spawn_queries(
     client: Client,
     rest: u32,
     stop: &Arc<AtomicBool>,
-    asked: &Arc<AtomicU64>,
+    queries_sent: &Arc<AtomicU64>,
 ) -> JoinHandle<()> {
-    let (stop, asked) = (Arc::clone(stop), Arc::clone(asked));
+    let (stop, queries_sent) = (Arc::clone(stop), Arc::clone(queries_sent));
     std::thread::spawn(move || {
-        let questions = [
+        let queries = [
             ("getblockchaininfo", json!([])),
             ("getmempoolinfo", json!([])),
             ("getpeerinfo", json!([])),
@@ -310,9 +323,9 @@ fn ask(
             ("getblockhash", json!([100])),
             ("getblockhash", json!([-1])),
         ];
-        let mut questions = questions.map(|question| (question, Instant::now()));
+        let mut queries = queries.map(|query| (query, Instant::now()));
         while !stop.load(Ordering::Relaxed) {
-            for ((method, params), due) in &mut questions {
+            for ((method, params), due) in &mut queries {
                 let begun = Instant::now();
                 if begun < *due {
                     continue;
@@ -320,7 +333,7 @@ fn ask(
                 // Error responses count too.
                 let _: Result<Value, _> = client.call(method, params.clone());
                 *due = begun + begun.elapsed() * rest;
-                asked.fetch_add(1, Ordering::Relaxed);
+                queries_sent.fetch_add(1, Ordering::Relaxed);
             }
             sleep(Duration::from_millis(50));
         }
@@ -331,18 +344,18 @@ fn ask(
 fn metrics<const N: usize>(explorer: SocketAddr, names: [&str; N]) -> [usize; N] {
     let request = ureq::get(format!("http://{explorer}/metrics"));
     // Ignore any proxy configured in the environment.
-    let request = request.config().proxy(None).timeout_global(Some(PATIENCE));
-    let mut answer = request.build().call().expect("the explorer answers");
-    let answer = answer.body_mut().read_to_string().expect("text");
+    let request = request.config().proxy(None).timeout_global(Some(TIMEOUT));
+    let mut response = request.build().call().expect("the explorer responds");
+    let response = response.body_mut().read_to_string().expect("text");
     names.map(|name| {
-        let found = answer.lines().find_map(|line| line.strip_prefix(name));
-        let found = found.unwrap_or_else(|| panic!("no {name}: {answer}"));
+        let found = response.lines().find_map(|line| line.strip_prefix(name));
+        let found = found.unwrap_or_else(|| panic!("no {name}: {response}"));
         found.trim().parse().expect("a number")
     })
 }
 
-fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
-    let list = |name: &str| fs::read_dir(format!("/proc/{pid}/{name}")).expect("the kernel tells");
+fn take_sample(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
+    let list = |name: &str| fs::read_dir(format!("/proc/{pid}/{name}")).expect("/proc is readable");
     // A file may be closed while the directory is being listed.
     let open = list("fd").filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
     let (tables, files): (Vec<_>, Vec<_>) =
@@ -356,7 +369,7 @@ fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
     let resident = resident.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
     Sample {
         seconds: done.as_secs_f64(),
-        resident_kib: resident.expect("the kernel tells"),
+        resident_kib: resident.expect("/proc is readable"),
         database_kib: (database >> 10) as u64,
         tables: tables.len(),
         files: files.len(),
@@ -366,7 +379,7 @@ fn look(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
 }
 
 /// Asserts that resource usage is bounded, comparing the run's second half with its first.
-fn judge(samples: &[Sample], seconds: u64) {
+fn assert_bounded(samples: &[Sample], seconds: u64) {
     let half = samples.len() / 2;
     let most = |part: &[Sample], what: fn(&Sample) -> usize| part.iter().map(what).max();
     let (first, second) = samples.split_at(half);
@@ -382,7 +395,7 @@ fn judge(samples: &[Sample], seconds: u64) {
         samples.last().map_or(0, |it| it.resident_kib),
     );
     for sample in samples {
-        let is_bounded = sample.tables <= MOST_TABLES && sample.database_kib <= MOST_DATABASE_KIB;
+        let is_bounded = sample.tables <= MAX_SST_FILES && sample.database_kib <= MAX_DATABASE_KIB;
         assert!(is_bounded, "the database outgrows its limits: {sample:?}");
     }
     // The slack allows for an extra peer and for files that are being written.
@@ -395,14 +408,14 @@ fn judge(samples: &[Sample], seconds: u64) {
         "threads leak"
     );
     // Each short-lived peer accounts for a few tasks.
-    assert!(
-        tasks.1 <= tasks.0.map(|count| count + 30),
-        "tasks leak"
-    );
+    assert!(tasks.1 <= tasks.0.map(|count| count + 30), "tasks leak");
     let most = samples.iter().map(|it| it.resident_kib).max();
-    assert!(seconds >= LONG || most < Some(MOST_KIB), "{most:?} KiB");
+    assert!(
+        seconds >= LONG || most < Some(MAX_RESIDENT_KIB),
+        "{most:?} KiB"
+    );
     if seconds >= LONG {
-        assert!(slope < MOST_GROWTH, "memory grows by {slope} MB an hour");
+        assert!(slope < MAX_GROWTH, "memory grows by {slope} MB an hour");
     }
 }
 
@@ -415,7 +428,7 @@ fn slope(samples: &[Sample], kib: fn(&Sample) -> u64) -> f64 {
             (it.seconds / 3_600.0, f64::from(kib) * 1_024.0 / 1e6)
         })
         .collect();
-    let count = f64::from(u32::try_from(points.len()).expect("few"));
+    let count = f64::from(u32::try_from(points.len()).expect("the value is small"));
     let mean = |of: fn(&(f64, f64)) -> f64| points.iter().map(of).sum::<f64>() / count;
     let (x, y) = (mean(|it| it.0), mean(|it| it.1));
     let above: f64 = points.iter().map(|it| (it.0 - x) * (it.1 - y)).sum();

@@ -17,10 +17,10 @@ use crate::watchdog::Watchdog;
 pub use crate::watchdog::output_of;
 
 /// Timeout for a node's RPC server to start, and for a command to exit.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments for an isolated node: loopback only, with no peer discovery.
-const ALONE: [&str; 8] = [
+const ISOLATED_ARGS: [&str; 8] = [
     "up",
     "--no-mdns",
     "--listen=127.0.0.1:0",
@@ -32,7 +32,7 @@ const ALONE: [&str; 8] = [
 ];
 
 /// A regtest address outside the test wallets. Nothing is ever spent from it.
-pub const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
+pub const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 
 /// Reads an integer from the environment variable `name`, defaulting to `otherwise`.
 pub fn setting(name: &str, otherwise: u64) -> u64 {
@@ -53,7 +53,7 @@ pub fn has_program(name: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .chain(["/usr/sbin".into(), "/sbin".into()])
-        .any(|folder| folder.join(name).exists())
+        .any(|datadir| datadir.join(name).exists())
 }
 
 /// Runs a system command, asserts that it succeeds, and returns its standard output.
@@ -116,16 +116,16 @@ pub struct Tip {
 }
 
 /// A data directory for `regtest`.
-pub struct Folder {
+pub struct DataDir {
     pub path: PathBuf,
     /// Deletes the directory on drop.
     _temporary: Option<TempDir>,
 }
 
-impl Folder {
+impl DataDir {
     /// Creates an empty temporary data directory.
     pub fn new() -> Self {
-        let temporary = TempDir::new().expect("a temporary folder");
+        let temporary = TempDir::new().expect("a temporary directory can be created");
         Self {
             path: temporary.path().join("data"),
             _temporary: Some(temporary),
@@ -142,9 +142,9 @@ impl Folder {
 
     /// Creates a temporary copy of `template`.
     pub fn copy_of(template: &Path) -> Self {
-        let folder = Self::new();
-        copy_folder(template, &folder.path);
-        folder
+        let datadir = Self::new();
+        copy_dir(template, &datadir.path);
+        datadir
     }
 
     /// Copies this data directory and starts a node on the copy.
@@ -156,10 +156,10 @@ impl Folder {
     }
 
     /// Deletes the directory's contents, then copies in `template`, if given.
-    pub fn begin_again(&self, template: Option<&Path>) {
+    pub fn reset(&self, template: Option<&Path>) {
         fs::remove_dir_all(&self.path).expect("the data directory is removed");
         if let Some(template) = template {
-            copy_folder(template, &self.path);
+            copy_dir(template, &self.path);
         }
     }
 
@@ -212,28 +212,28 @@ impl Folder {
 
     /// Runs `verify-chain`, which recomputes the UTXO set from the blocks, and returns the tip.
     /// Panics with `context` on a mismatch. No node may be running.
-    pub fn assert_sound(&self, context: &str) -> Tip {
+    pub fn assert_consistent(&self, context: &str) -> Tip {
         let output = self.run(&["verify-chain", "--json"]);
-        let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        let response: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         assert!(
-            output.status.success() && answer["sound"] == true,
+            output.status.success() && response["sound"] == true,
             "{context}: the chain is inconsistent: {}",
             text_of(&output)
         );
         Tip {
-            height: answer["height"].as_u64().expect("a height"),
-            hash: answer["tip"].as_str().expect("a hash").to_owned(),
+            height: response["height"].as_u64().expect("a height"),
+            hash: response["tip"].as_str().expect("a hash").to_owned(),
         }
     }
 
     /// Starts a node. It mines only if `more` contains `--mine`.
     pub fn up(&self, more: &[&str]) -> Process {
-        self.up_behind(&[], more)
+        self.up_wrapped(&[], more)
     }
 
     /// Like [`Self::up`], under the command prefix `wrapper`.
-    pub fn up_behind(&self, wrapper: &[&str], more: &[&str]) -> Process {
-        let mut words = ALONE.to_vec();
+    pub fn up_wrapped(&self, wrapper: &[&str], more: &[&str]) -> Process {
+        let mut words = ISOLATED_ARGS.to_vec();
         if !more.contains(&"--mine") {
             words.push("--no-mine");
         }
@@ -249,27 +249,27 @@ impl Folder {
     }
 
     /// Returns the total size of RocksDB's write-ahead log files.
-    pub fn log_bytes(&self) -> u64 {
+    pub fn wal_bytes(&self) -> u64 {
         files(&self.database(), ".log")
             .map(|(_, bytes)| bytes)
             .sum()
     }
 
     /// Returns the number of SST files.
-    pub fn sorted_files(&self) -> usize {
+    pub fn sst_files(&self) -> usize {
         files(&self.database(), ".sst").count()
     }
 
     /// Returns the inode of RocksDB's `LOG` file, which changes each time the database is opened.
-    pub fn opening(&self) -> Option<u64> {
+    pub fn open_id(&self) -> Option<u64> {
         let log = fs::metadata(self.database().join("LOG")).ok()?;
         Some(std::os::unix::fs::MetadataExt::ino(&log))
     }
 }
 
 /// Returns the names and sizes of the files in a directory that end in `suffix`.
-fn files<'a>(folder: &Path, suffix: &'a str) -> impl Iterator<Item = (String, u64)> + use<'a> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn files<'a>(datadir: &Path, suffix: &'a str) -> impl Iterator<Item = (String, u64)> + use<'a> {
+    let entries = fs::read_dir(datadir).into_iter().flatten().flatten();
     entries.filter_map(move |entry| {
         let name = entry.file_name().into_string().ok()?;
         // The file may have been deleted since it was listed.
@@ -279,9 +279,9 @@ fn files<'a>(folder: &Path, suffix: &'a str) -> impl Iterator<Item = (String, u6
 }
 
 /// Copies a directory recursively.
-pub fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_dir(from: &Path, to: &Path) {
     let from = format!("{}/.", from.display());
-    fs::create_dir_all(to).expect("a folder");
+    fs::create_dir_all(to).expect("a directory can be created");
     system("cp", &["--archive", &from, &to.display().to_string()]);
 }
 
@@ -295,7 +295,7 @@ pub struct Process {
 
 impl Process {
     fn start(mut command: Command, network: PathBuf) -> Self {
-        let output = TempDir::new().expect("a temporary folder");
+        let output = TempDir::new().expect("a temporary directory can be created");
         let log = fs::File::create(output.path().join("log")).expect("a log");
         let child = command
             .stdout(log.try_clone().expect("a second handle of the log"))
@@ -315,7 +315,7 @@ impl Process {
     }
 
     /// Returns the process's output so far.
-    pub fn said(&self) -> String {
+    pub fn output_text(&self) -> String {
         fs::read_to_string(self.output.path().join("log")).unwrap_or_default()
     }
 
@@ -329,7 +329,7 @@ impl Process {
     pub fn client(&mut self) -> Client {
         match self.try_client() {
             Ok(client) => client,
-            Err(why) => panic!("the node did not start: {why}\n{}", self.said()),
+            Err(why) => panic!("the node did not start: {why}\n{}", self.output_text()),
         }
     }
 
@@ -337,32 +337,32 @@ impl Process {
     pub fn try_client(&mut self) -> Result<Client, String> {
         let start = Instant::now();
         while !self.is_up() {
-            if let Some(status) = self.has_ended() {
+            if let Some(status) = self.exit_status() {
                 return Err(format!("exited with {status}"));
             }
-            if start.elapsed() > PATIENCE {
-                return Err(format!("timed out after {PATIENCE:?}"));
+            if start.elapsed() > TIMEOUT {
+                return Err(format!("timed out after {TIMEOUT:?}"));
             }
             sleep(Duration::from_millis(2));
         }
         Client::find(&self.network).map_err(|error| error.to_string())
     }
 
-    pub fn has_ended(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child")
     }
 
     /// Waits for the process to exit. Panics if that takes longer than `limit`.
-    pub fn end_within(&mut self, limit: Duration) -> ExitStatus {
+    pub fn wait_for_exit(&mut self, limit: Duration) -> ExitStatus {
         let start = Instant::now();
         loop {
-            if let Some(status) = self.has_ended() {
+            if let Some(status) = self.exit_status() {
                 return status;
             }
             assert!(
                 start.elapsed() < limit,
                 "did not exit within {limit:?}:\n{}",
-                self.said()
+                self.output_text()
             );
             sleep(Duration::from_millis(2));
         }
@@ -370,7 +370,7 @@ impl Process {
 
     /// Sends SIGKILL. Returns whether the process was still running.
     pub fn kill(mut self) -> bool {
-        let alive = self.has_ended().is_none();
+        let alive = self.exit_status().is_none();
         let _ = self.child.kill();
         let _ = self.child.wait();
         alive
@@ -384,8 +384,12 @@ impl Process {
     /// Sends SIGTERM and asserts a successful exit within the documented ten seconds.
     pub fn stop(mut self) {
         self.signal("TERM");
-        let status = self.end_within(Duration::from_secs(10));
-        assert!(status.success(), "ended with {status}:\n{}", self.said());
+        let status = self.wait_for_exit(Duration::from_secs(10));
+        assert!(
+            status.success(),
+            "ended with {status}:\n{}",
+            self.output_text()
+        );
     }
 }
 
@@ -394,11 +398,11 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            let said = self.said();
-            let start = said.len().saturating_sub(3_000);
+            let output_text = self.output_text();
+            let start = output_text.len().saturating_sub(3_000);
             eprintln!(
                 "--- process output:\n{}",
-                &said[said.ceil_char_boundary(start)..]
+                &output_text[output_text.ceil_char_boundary(start)..]
             );
         }
     }
@@ -408,7 +412,7 @@ impl Drop for Process {
 pub fn tip(client: &Client) -> Tip {
     let info = client
         .call("getblockchaininfo", json!([]))
-        .expect("the node answers");
+        .expect("the RPC call succeeds");
     Tip {
         height: info["blocks"].as_u64().expect("a height"),
         hash: info["bestblockhash"].as_str().expect("a hash").to_owned(),
@@ -417,8 +421,8 @@ pub fn tip(client: &Client) -> Tip {
 
 /// Returns the hash of the active chain's block at `height`, if there is one.
 pub fn hash_at(client: &Client, height: u64) -> Option<String> {
-    let answer = client.call("getblockhash", json!([height])).ok()?;
-    answer.as_str().map(str::to_owned)
+    let response = client.call("getblockhash", json!([height])).ok()?;
+    response.as_str().map(str::to_owned)
 }
 
 /// Mines a block to `address`. The returned hash is the node's acknowledgement of the block.

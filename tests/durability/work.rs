@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use quarry::rpc::{Client, ClientError};
 use serde_json::json;
 
-use crate::support::{Folder, SOMEBODY, Tip, mine, tip};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, tip};
 
 /// The kind of workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,18 +25,18 @@ pub struct Progress {
     /// The tip after the last acknowledged change.
     pub acknowledged: Tip,
     /// Every acknowledged tip in order, starting with the tip before the workload.
-    pub told: Vec<Tip>,
+    pub acknowledged_tips: Vec<Tip>,
     /// The request that has been sent but has no response yet.
-    pub under_way: Option<UnderWay>,
+    pub in_flight: Option<InFlight>,
     /// Addresses returned by `getnewaddress`.
     pub addresses: Vec<String>,
 }
 
-pub struct UnderWay {
+pub struct InFlight {
     /// The tip that the request will produce; `None` if it mines a new block on the current tip.
     to: Option<Tip>,
     /// Size of the write-ahead log before the request.
-    pub log_bytes: u64,
+    pub wal_bytes: u64,
 }
 
 type Shared = Arc<Mutex<Progress>>;
@@ -52,36 +52,39 @@ impl Progress {
         if found == known {
             return;
         }
-        let request = self.under_way.as_ref().unwrap_or_else(|| {
+        let request = self.in_flight.as_ref().unwrap_or_else(|| {
             panic!("found {found:?}, but {known:?} was acknowledged and no request was in flight")
         });
         match &request.to {
-            Some(to) => assert_eq!(found, to, "the tip is neither the old one ({known:?}) nor the requested one"),
+            Some(to) => assert_eq!(
+                found, to,
+                "the tip is neither the old one ({known:?}) nor the requested one"
+            ),
             None => assert_eq!(found.height, known.height + 1, "{known:?} {found:?}"),
         }
     }
 }
 
 /// A workload that runs until the node exits.
-pub struct Work {
-    folder: Folder,
+pub struct Workload {
+    datadir: DataDir,
     progress: Shared,
     thread: JoinHandle<()>,
 }
 
-impl Work {
+impl Workload {
     /// Mines the blocks that the job needs, then starts it on a new thread.
-    pub fn begin(client: Client, folder: &Folder, job: Job) -> Self {
+    pub fn begin(client: Client, datadir: &DataDir, job: Job) -> Self {
         let before = tip(&client);
         let progress = Arc::new(Mutex::new(Progress {
-            told: vec![before.clone()],
+            acknowledged_tips: vec![before.clone()],
             acknowledged: before,
-            under_way: None,
+            in_flight: None,
             addresses: Vec::new(),
         }));
         let worker = Worker {
             client,
-            folder: Folder::at(folder.path.clone()),
+            datadir: DataDir::at(datadir.path.clone()),
             progress: Arc::clone(&progress),
         };
         let prepared = match job {
@@ -98,7 +101,7 @@ impl Work {
             };
         });
         Self {
-            folder: Folder::at(folder.path.clone()),
+            datadir: DataDir::at(datadir.path.clone()),
             progress,
             thread,
         }
@@ -107,10 +110,10 @@ impl Work {
     /// Returns whether the in-flight request has written to the write-ahead log.
     pub fn is_writing(&self) -> bool {
         let before = lock(&self.progress)
-            .under_way
+            .in_flight
             .as_ref()
-            .map(|it| it.log_bytes);
-        before.is_some_and(|before| self.folder.log_bytes() > before)
+            .map(|it| it.wal_bytes);
+        before.is_some_and(|before| self.datadir.wal_bytes() > before)
     }
 
     /// Returns the acknowledgements so far.
@@ -120,7 +123,9 @@ impl Work {
 
     /// Joins the client thread and returns all acknowledgements. The node must have exited.
     pub fn end(self) -> Progress {
-        self.thread.join().expect("the client thread exits with the node");
+        self.thread
+            .join()
+            .expect("the client thread exits with the node");
         let progress = Arc::into_inner(self.progress).expect("the client thread has exited");
         progress
             .into_inner()
@@ -131,7 +136,7 @@ impl Work {
 /// The client that runs on the workload's thread.
 struct Worker {
     client: Client,
-    folder: Folder,
+    datadir: DataDir,
     progress: Shared,
 }
 
@@ -142,18 +147,18 @@ impl Worker {
         to: Option<Tip>,
         send: impl FnOnce(&Client) -> Result<Option<String>, ClientError>,
     ) -> Result<(), ClientError> {
-        lock(&self.progress).under_way = Some(UnderWay {
+        lock(&self.progress).in_flight = Some(InFlight {
             to: to.clone(),
-            log_bytes: self.folder.log_bytes(),
+            wal_bytes: self.datadir.wal_bytes(),
         });
-        let answer = send(&self.client)?;
+        let response = send(&self.client)?;
         let mut progress = lock(&self.progress);
-        progress.under_way = None;
+        progress.in_flight = None;
         let now = to.unwrap_or_else(|| Tip {
             height: progress.acknowledged.height + 1,
-            hash: answer.expect("a new block has a hash"),
+            hash: response.expect("a new block has a hash"),
         });
-        progress.told.push(now.clone());
+        progress.acknowledged_tips.push(now.clone());
         progress.acknowledged = now;
         Ok(())
     }
@@ -167,7 +172,7 @@ impl Worker {
                     lock(&self.progress).addresses.push(address.clone());
                     address
                 }
-                Err(ClientError::Rpc(_)) => SOMEBODY.to_owned(),
+                Err(ClientError::Rpc(_)) => EXTERNAL_ADDRESS.to_owned(),
                 Err(error) => return Err(error),
             };
             if payments {
@@ -182,7 +187,7 @@ impl Worker {
                 }
             }
             payments = !payments;
-            self.request(None, |client| mine(client, SOMEBODY).map(Some))?;
+            self.request(None, |client| mine(client, EXTERNAL_ADDRESS).map(Some))?;
         }
     }
 
@@ -190,8 +195,8 @@ impl Worker {
     fn extend(&self, count: u64) -> Vec<Tip> {
         let mut tips = vec![lock(&self.progress).acknowledged.clone()];
         for _ in 0..count {
-            let mined = self.request(None, |client| mine(client, SOMEBODY).map(Some));
-            mined.expect("the node answers");
+            let mined = self.request(None, |client| mine(client, EXTERNAL_ADDRESS).map(Some));
+            mined.expect("the RPC call succeeds");
             tips.push(lock(&self.progress).acknowledged.clone());
         }
         tips
@@ -211,15 +216,15 @@ impl Worker {
 
     fn invalidate(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let answer = client.call("invalidateblock", json!([block.hash]));
-            answer.map(|_| None)
+            let response = client.call("invalidateblock", json!([block.hash]));
+            response.map(|_| None)
         })
     }
 
     fn reconsider(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let answer = client.call("reconsiderblock", json!([block.hash]));
-            answer.map(|_| None)
+            let response = client.call("reconsiderblock", json!([block.hash]));
+            response.map(|_| None)
         })
     }
 
@@ -230,10 +235,12 @@ impl Worker {
     /// Builds both branches. Returns their tips and block `b1`.
     fn branches(&self, length: u64) -> Vec<Tip> {
         let one = self.extend(length);
-        self.invalidate(&one[1], &one[0]).expect("the node answers");
+        self.invalidate(&one[1], &one[0])
+            .expect("the RPC call succeeds");
         let other = self.extend(length + 1);
         let end = other[other.len() - 1].clone();
-        self.reconsider(&one[1], &end).expect("the node answers");
+        self.reconsider(&one[1], &end)
+            .expect("the RPC call succeeds");
         vec![one[one.len() - 1].clone(), end, other[1].clone()]
     }
 

@@ -13,159 +13,188 @@ use quarry::{
 };
 
 use crate::{
-    alone::alone,
-    field::{Field, a_while},
-    hostile::{
-        Control, Graft, Hostile, Message, Prune, Rpc, Subscription, choose, protocol_id, secure,
+    fixture::{Fixture, settle},
+    isolated::isolated,
+    mock_peer::{
+        Control, Graft, Message, MockPeer, Prune, Rpc, Subscription, negotiate, protocol_id, secure,
     },
     node::{LIMIT, agree, all_hold, pay, solve, to_us, until},
 };
 
 /// Three requests that are undecodable or have an illegal length get their sender banned.
 #[test]
-fn p01_p02_requests_that_cannot_be_read_are_held_against_their_sender() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let protocol = protocol_id(&field.network(), Protocol::Headers);
+fn p01_p02_malformed_requests_are_penalized() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let protocol = protocol_id(&fixture.network(), Protocol::Headers);
         let mut streams = Vec::new();
         for request in [&[0, 0, 0, 2, 0xff, 0xff][..], &[0xff; 4], &[0, 0, 0, 1, 7]] {
-            let mut stream = attacker.stream().await.expect("it is open");
-            choose(&mut stream, &protocol).await.expect("it is spoken");
-            stream.write_all(request).await.expect("it is taken");
-            stream.flush().await.expect("it is taken");
+            let mut stream = attacker.stream().await.expect("the connection is open");
+            negotiate(&mut stream, &protocol)
+                .await
+                .expect("the protocol is supported");
+            stream
+                .write_all(request)
+                .await
+                .expect("the node accepts the data");
+            stream.flush().await.expect("the node accepts the data");
             streams.push(stream);
         }
-        if field.ground.is_public() {
+        if fixture.test_env.is_public() {
             attacker.closed("three malformed requests").await;
         } else {
             let id = attacker.id;
-            until("it is named", || !field.ground.lines_about(id).is_empty()).await;
+            until("the attacker is logged", || {
+                !fixture.test_env.lines_about(id).is_empty()
+            })
+            .await;
         }
-        field.end(Some(&attacker)).await;
+        fixture.end(Some(&attacker)).await;
     });
 }
 
 #[test]
-fn p06_invalid_block_gossip_is_not_relayed_and_its_sender_is_cut() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let tip = field.victim.tip();
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
+fn p06_invalid_block_is_not_relayed_and_its_sender_is_banned() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let tip = fixture.victim.tip();
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
         // Invalid proof of work: a peer that relays this block cannot have checked its header.
-        let mut block = field.block(1, false);
-        let target = block.header.bits.to_target().expect("our own");
+        let mut block = fixture.block(1, false);
+        let target = block.header.bits.to_target().expect("the target is valid");
         while target.is_met_by(&block.header.hash()) {
             block.header.nonce += 1;
         }
-        let blocks = field.topic("blocks");
+        let blocks = fixture.topic("blocks");
         assert!(
             attacker
                 .gossip(&Rpc::block(&blocks, &BlockGossip::Whole(block)))
                 .await
         );
-        if field.ground.is_public() {
+        if fixture.test_env.is_public() {
             attacker.closed("a block with invalid proof of work").await;
         } else {
             // Local peers are logged instead of banned, but their gossipsub score still drops.
             let id = attacker.id;
-            until("it is named", || !field.ground.lines_about(id).is_empty()).await;
-            let info = field.info(&attacker).await.expect("it stays connected");
+            until("the attacker is logged", || {
+                !fixture.test_env.lines_about(id).is_empty()
+            })
+            .await;
+            let info = fixture
+                .info(&attacker)
+                .await
+                .expect("the peer stays connected");
             assert!(info.gossip_score <= -90.0, "{info:?}");
         }
-        a_while().await;
+        settle().await;
         assert_eq!(observer.published(), [], "the invalid block was relayed");
-        assert_eq!(field.victim.tip(), tip);
-        field.end(Some(&attacker)).await;
+        assert_eq!(fixture.victim.tip(), tip);
+        fixture.end(Some(&attacker)).await;
     });
 }
 
 /// A mutated body must not block the genuine block with the same header. The gossipsub message ID
 /// therefore cannot be the block hash.
 #[test]
-fn trap09_an_altered_body_does_not_keep_the_honest_one_away() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let mut observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let blocks = field.topic("blocks");
-        let good = field.block(1, false);
+fn trap09_mutated_body_does_not_block_the_genuine_one() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let mut observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let blocks = fixture.topic("blocks");
+        let good = fixture.block(1, false);
         let mut altered = good.clone();
         altered.transactions[0].lock_time = 7;
         attacker
             .gossip(&Rpc::block(&blocks, &BlockGossip::Whole(altered)))
             .await;
         let id = attacker.id;
-        until("it is named", || !field.ground.lines_about(id).is_empty()).await;
-        // A well-behaved mock peer sends the genuine block.
-        let news = Rpc::block(&blocks, &BlockGossip::Whole(good.clone()));
-        assert!(observer.gossip(&news).await);
-        until("the genuine body is accepted", || {
-            field.victim.tip().1 == good.hash()
+        until("the attacker is logged", || {
+            !fixture.test_env.lines_about(id).is_empty()
         })
         .await;
-        agree("the block is relayed", &[&field.victim, &field.witness]).await;
-        field.end(Some(&attacker)).await;
+        // A well-behaved mock peer sends the genuine block.
+        let announcement = Rpc::block(&blocks, &BlockGossip::Whole(good.clone()));
+        assert!(observer.gossip(&announcement).await);
+        until("the genuine body is accepted", || {
+            fixture.victim.tip().1 == good.hash()
+        })
+        .await;
+        agree("the block is relayed", &[&fixture.victim, &fixture.witness]).await;
+        fixture.end(Some(&attacker)).await;
     });
 }
 
 #[test]
-fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_cut() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let txs = field.topic("txs");
-        for (number, coin) in field.coins.iter().take(3).enumerate() {
-            let mut payment = pay(*coin, 1_000);
+fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let txs = fixture.topic("txs");
+        for (number, coin) in fixture.coins.iter().take(3).enumerate() {
+            let mut tx = pay(*coin, 1_000);
             // Changing an output invalidates the signature.
-            payment.outputs[0].value.0 -= 1;
-            let batch = encode_transaction_batch(&[payment], 0);
+            tx.outputs[0].value.0 -= 1;
+            let batch = encode_transaction_batch(&[tx], 0);
             attacker.gossip(&Rpc::message(&txs, batch)).await;
             if number == 0 {
-                let judged = async {
+                let validated = async {
                     loop {
-                        let info = field.info(&attacker).await;
+                        let info = fixture.info(&attacker).await;
                         if let Some(info) = info.filter(|info| info.score > 0.0) {
                             return info;
                         }
                         tokio::time::sleep(Duration::from_millis(20)).await;
                     }
                 };
-                let info = tokio::time::timeout(LIMIT, judged)
+                let info = tokio::time::timeout(LIMIT, validated)
                     .await
                     .expect("the batch is validated");
                 assert!(info.score > 30.0 && info.gossip_score < 0.0, "{info:?}");
             }
         }
-        if field.ground.is_public() {
+        if fixture.test_env.is_public() {
             attacker.closed("three batches with bad signatures").await;
         } else {
             let id = attacker.id;
-            until("it is named", || !field.ground.lines_about(id).is_empty()).await;
+            until("the attacker is logged", || {
+                !fixture.test_env.lines_about(id).is_empty()
+            })
+            .await;
         }
-        a_while().await;
-        assert_eq!(observer.published(), [], "invalid transactions were relayed");
-        let waiting = field.victim.mempool.info().await.expect("it runs");
+        settle().await;
+        assert_eq!(
+            observer.published(),
+            [],
+            "invalid transactions were relayed"
+        );
+        let waiting = fixture
+            .victim
+            .mempool
+            .info()
+            .await
+            .expect("the service is running");
         assert_eq!(waiting.count, 0);
-        field.end(Some(&attacker)).await;
+        fixture.end(Some(&attacker)).await;
     });
 }
 
 /// Nodes relay a block after validating only its header, so a relaying peer cannot know that the
 /// body is invalid.
 #[test]
-fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let tip = field.victim.tip();
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut relay = field.join(&Keypair::generate_ed25519()).await;
-        let blocks = field.topic("blocks");
+fn p07_relaying_a_valid_header_with_an_invalid_body_is_not_penalized() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let tip = fixture.victim.tip();
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut relay = fixture.join(&Keypair::generate_ed25519()).await;
+        let blocks = fixture.topic("blocks");
         let mut sent = Vec::new();
         for (salt, large) in [(1, false), (2, true), (3, false)] {
-            let mut block = field.block(salt, large);
+            let mut block = fixture.block(salt, large);
             let coinbase = &mut block.transactions[0];
             if salt < 3 {
                 // Claim one satoshi too much.
@@ -183,7 +212,10 @@ fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
             assert!(relay.gossip(&Rpc::block(&blocks, &gossip)).await);
             sent.push(gossip.encode());
         }
-        until("all are relayed", || observer.published().len() == 3).await;
+        until("all messages are relayed", || {
+            observer.published().len() == 3
+        })
+        .await;
         let mut relayed: Vec<_> = observer
             .published()
             .into_iter()
@@ -192,33 +224,36 @@ fn p07_an_honest_relay_of_a_bad_body_is_not_punished() {
         relayed.sort();
         sent.sort();
         assert_eq!(relayed, sent);
-        a_while().await;
-        let info = field.info(&relay).await.expect("it stays connected");
+        settle().await;
+        let info = fixture
+            .info(&relay)
+            .await
+            .expect("the peer stays connected");
         assert!(info.score < 1.0 && info.gossip_score >= 0.0, "{info:?}");
-        assert_eq!(field.victim.tip(), tip);
+        assert_eq!(fixture.victim.tip(), tip);
         assert!(!relay.is_closed());
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }
 
 /// Sends a gossipsub RPC, reconnecting if the node has stopped reading from the attacker.
-async fn send(field: &Field, attacker: &mut Hostile, rpc: &Rpc) {
+async fn send(fixture: &Fixture, attacker: &mut MockPeer, rpc: &Rpc) {
     for _ in 0..3 {
         if attacker.gossip(rpc).await {
             return;
         }
-        *attacker = field.join(&Keypair::generate_ed25519()).await;
+        *attacker = fixture.join(&Keypair::generate_ed25519()).await;
     }
     panic!("the node accepted the RPC on none of three connections");
 }
 
 /// CVE-2026-33040 and CVE-2026-34219: PRUNE backoffs that overflow when added to the current time.
 #[test]
-fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let blocks = field.topic("blocks");
+fn p09_overflowing_backoffs_and_topic_floods_are_harmless() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let blocks = fixture.topic("blocks");
         let uptime = 60;
         let ends = [
             u64::MAX,
@@ -236,7 +271,7 @@ fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
                 prune: vec![prune],
                 ..Control::default()
             };
-            send(&field, &mut attacker, &Rpc::control(control)).await;
+            send(&fixture, &mut attacker, &Rpc::control(control)).await;
         }
         let topics = |range: std::ops::Range<u32>| range.map(|number| Some(format!("t{number}")));
         // Batch sizes within gossipsub's per-RPC limits, and far beyond them.
@@ -250,7 +285,7 @@ fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
                     subscriptions: subscriptions.collect(),
                     ..Rpc::default()
                 };
-                send(&field, &mut attacker, &rpc).await;
+                send(&fixture, &mut attacker, &rpc).await;
             }
         }
         for first in (0..1_000_000).step_by(4_000) {
@@ -259,15 +294,15 @@ fn p09_endless_backoffs_and_a_million_topics_cost_nothing() {
                 graft: graft.collect(),
                 ..Control::default()
             };
-            send(&field, &mut attacker, &Rpc::control(control)).await;
+            send(&fixture, &mut attacker, &Rpc::control(control)).await;
         }
-        a_while().await;
-        field.end(None).await;
+        settle().await;
+        fixture.end(None).await;
     });
 }
 
 /// Returns whether the Yamux frames contain a GoAway with code 1 (protocol error).
-fn told_protocol_error(mut frames: &[u8]) -> bool {
+fn has_protocol_error(mut frames: &[u8]) -> bool {
     const HEADER: usize = 12;
     const DATA: u8 = 0;
     const GO_AWAY: u8 = 3;
@@ -287,10 +322,12 @@ fn told_protocol_error(mut frames: &[u8]) -> bool {
 }
 
 /// Sends raw Yamux frames. Returns whether the node closes the connection with a protocol error.
-async fn is_blamed(field: &Field, frames: &[u8]) -> bool {
+async fn is_penalized(fixture: &Fixture, frames: &[u8]) -> bool {
     let key = Keypair::generate_ed25519();
-    let mut io = secure(field.address(), &key).await.expect("it is taken");
-    let chosen = choose(&mut io, "/yamux/1.0.0").await;
+    let mut io = secure(fixture.address(), &key)
+        .await
+        .expect("the node accepts the data");
+    let chosen = negotiate(&mut io, "/yamux/1.0.0").await;
     chosen.expect("yamux is spoken");
     let (mut from, mut to) = io.split();
     let attack = async {
@@ -299,21 +336,21 @@ async fn is_blamed(field: &Field, frames: &[u8]) -> bool {
         let _ = to.flush().await;
     };
     let listening = async {
-        let (mut heard, mut some) = (Vec::new(), [0; 4_096]);
+        let (mut received, mut some) = (Vec::new(), [0; 4_096]);
         while let Ok(count @ 1..) = from.read(&mut some).await {
-            heard.extend_from_slice(&some[..count]);
+            received.extend_from_slice(&some[..count]);
         }
-        heard
+        received
     };
-    let (heard, ()) = futures::future::join(listening, attack).await;
-    told_protocol_error(&heard)
+    let (received, ()) = futures::future::join(listening, attack).await;
+    has_protocol_error(&received)
 }
 
 /// Raw Yamux frames that exceed or overflow the window (CVE-2026-32314, CVE-2026-31814), or open
 /// too many streams.
 #[test]
-fn p10_frames_that_break_yamux_close_the_connection() {
-    alone(|ground| async {
+fn p10_invalid_yamux_frames_close_the_connection() {
+    isolated(|test_env| async {
         const DATA: u8 = 0;
         const WINDOW: u8 = 1;
         const SYN: u16 = 1;
@@ -335,7 +372,7 @@ fn p10_frames_that_break_yamux_close_the_connection() {
         let streams: Vec<u8> = (0..10_000)
             .flat_map(|n| frame(WINDOW, SYN, 2 * n + 1, 0))
             .collect();
-        let field = Field::new(ground).await;
+        let fixture = Fixture::new(test_env).await;
         for (what, bytes) in [
             ("a first frame beyond the window", oversize),
             ("a window that overflows", overflow),
@@ -343,11 +380,11 @@ fn p10_frames_that_break_yamux_close_the_connection() {
         ] {
             // A slow node may hit its status handshake timeout first, and close without an error
             // code. Retry in that case.
-            let blamed = async { while !is_blamed(&field, &bytes).await {} };
-            let blamed = tokio::time::timeout(LIMIT, blamed).await;
-            assert!(blamed.is_ok(), "no protocol error for {what}");
+            let penalized = async { while !is_penalized(&fixture, &bytes).await {} };
+            let penalized = tokio::time::timeout(LIMIT, penalized).await;
+            assert!(penalized.is_ok(), "no protocol error for {what}");
         }
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }
 
@@ -355,12 +392,12 @@ fn p10_frames_that_break_yamux_close_the_connection() {
 /// forbids, and as compact blocks with different nonces.
 #[test]
 fn p11_a_block_in_many_messages_is_relayed_once() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let blocks = field.topic("blocks");
-        let numbered = field.block(1, false);
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let blocks = fixture.topic("blocks");
+        let numbered = fixture.block(1, false);
         for number in 0..50_u64 {
             let mut rpc = Rpc::block(&blocks, &BlockGossip::Whole(numbered.clone()));
             rpc.publish[0].seqno = Some(number.to_be_bytes().to_vec());
@@ -368,21 +405,29 @@ fn p11_a_block_in_many_messages_is_relayed_once() {
         }
         // Messages with sequence numbers are rejected and lower the sender's score, so use a new
         // peer.
-        let mut relay = field.join(&Keypair::generate_ed25519()).await;
-        let large = field.block(2, true);
+        let mut relay = fixture.join(&Keypair::generate_ed25519()).await;
+        let large = fixture.block(2, true);
         for nonce in 0..50 {
             let gossip = BlockGossip::announce(&large, Some(nonce));
             relay.gossip(&Rpc::block(&blocks, &gossip)).await;
         }
         until("the large block is accepted", || {
-            field.victim.tip().1 == large.hash()
+            fixture.victim.tip().1 == large.hash()
         })
         .await;
-        agree("by all", &[&field.victim, &field.witness]).await;
-        a_while().await;
+        agree(
+            "both honest nodes have the block",
+            &[&fixture.victim, &fixture.witness],
+        )
+        .await;
+        settle().await;
         let relayed = observer.published();
-        assert_eq!(relayed.len(), 1, "expected exactly one relayed announcement");
-        field.end(None).await;
+        assert_eq!(
+            relayed.len(),
+            1,
+            "expected exactly one relayed announcement"
+        );
+        fixture.end(None).await;
     });
 }
 
@@ -391,17 +436,17 @@ fn p11_a_block_in_many_messages_is_relayed_once() {
 /// peers relay duplicates by sending each a different message, and they would ban each other. Nor
 /// may the sender's gossip be muted, because that would drop its blocks.
 #[test]
-fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
-        let payment = pay(field.coins[0], 1_000);
+fn p11_duplicate_transaction_flood_disconnects_without_penalty() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
+        let tx = pay(fixture.coins[0], 1_000);
         let messages = |first: u32| {
             let message = |round| Message {
-                data: Some(encode_transaction_batch([&payment], round)),
+                data: Some(encode_transaction_batch([&tx], round)),
                 seqno: None,
-                topic: field.topic("txs"),
+                topic: fixture.topic("txs"),
             };
             Rpc {
                 publish: (first..first + 64).map(message).collect(),
@@ -412,15 +457,18 @@ fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
         // accepted.
         let mut sent = 0;
         while sent < 64 * 20 {
-            assert!(attacker.gossip(&messages(sent)).await, "the peer was disconnected too early");
+            assert!(
+                attacker.gossip(&messages(sent)).await,
+                "the peer was disconnected too early"
+            );
             sent += 64;
         }
-        a_while().await;
-        let block = field.block(1, false);
-        let news = Rpc::block(&field.topic("blocks"), &BlockGossip::Whole(block.clone()));
-        assert!(attacker.gossip(&news).await);
+        settle().await;
+        let block = fixture.block(1, false);
+        let announcement = Rpc::block(&fixture.topic("blocks"), &BlockGossip::Whole(block.clone()));
+        assert!(attacker.gossip(&announcement).await);
         until("the peer's block is accepted", || {
-            field.victim.tip().1 == block.hash()
+            fixture.victim.tip().1 == block.hash()
         })
         .await;
         while !attacker.is_closed() {
@@ -430,70 +478,78 @@ fn p11_old_news_in_thousands_of_messages_end_a_connection_and_cost_no_block() {
         }
         println!("{sent} messages");
         // Honest peers' transactions still propagate, and no peer was penalized for relaying.
-        let other = pay(field.coins[1], 1_000);
-        let taken = field.witness.mempool.submit(other, TxSource::Local).await;
-        taken.expect("it is valid");
-        all_hold("the honest transaction propagates", 2, &[&field.victim, &field.witness]).await;
-        until("all are relayed", || observer.published().len() >= 3).await;
-        for info in field.victim.network.peers().await {
-            let is_witness = info.peer_id == field.witness.network.local_peer_id();
+        let other = pay(fixture.coins[1], 1_000);
+        let taken = fixture.witness.mempool.submit(other, TxSource::Local).await;
+        taken.expect("the transaction is valid");
+        all_hold(
+            "the honest transaction propagates",
+            2,
+            &[&fixture.victim, &fixture.witness],
+        )
+        .await;
+        until("all messages are relayed", || {
+            observer.published().len() >= 3
+        })
+        .await;
+        for info in fixture.victim.network.peers().await {
+            let is_witness = info.peer_id == fixture.witness.network.local_peer_id();
             assert!(info.score < 1.0, "{info:?}");
             assert!(!is_witness || info.gossip_score >= 0.0, "{info:?}");
         }
-        assert!(field.ground.banned().is_empty());
-        field.end(None).await;
+        assert!(fixture.test_env.banned().is_empty());
+        fixture.end(None).await;
     });
 }
 
 /// P5: a peer that announces a compact block and withholds the missing transactions delays the
 /// block by seconds at most.
 #[test]
-fn p05_an_announced_block_that_is_withheld_comes_from_another_peer() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let mut attacker = field.join(&Keypair::generate_ed25519()).await;
+fn p05_withheld_block_is_fetched_from_another_peer() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
         // No mempool has these transactions, so the node must request them.
         let count = 400;
-        let coins = field.witness.mine_coins(9, count).await;
-        agree("coins", &[&field.victim, &field.witness]).await;
+        let coins = fixture.witness.mine_coins(9, count).await;
+        agree("coins", &[&fixture.victim, &fixture.witness]).await;
         let payments = coins.iter().map(|coin| pay(*coin, 1_000)).collect();
-        let outputs = vec![to_us(field.witness.subsidy())];
-        let block = field.witness.next_block(5, outputs, payments);
+        let outputs = vec![to_us(fixture.witness.subsidy())];
+        let block = fixture.witness.next_block(5, outputs, payments);
         let gossip = BlockGossip::announce(&block, Some(1));
         assert!(matches!(&gossip, BlockGossip::Compact(c) if c.short_ids.len() == count));
-        let news = Rpc::block(&field.topic("blocks"), &gossip);
-        assert!(attacker.gossip(&news).await);
+        let announcement = Rpc::block(&fixture.topic("blocks"), &gossip);
+        assert!(attacker.gossip(&announcement).await);
         let is_asked = || {
-            attacker.heard(|heard| {
-                let mut requests = heard.requests.iter();
+            attacker.received(|received| {
+                let mut requests = received.requests.iter();
                 requests
                     .any(|request| matches!(request, quarry::wire::Request::BlockTransactions(_)))
             })
         };
         until("the node requests the missing transactions", is_asked).await;
-        field.witness.submit(&block).await;
+        fixture.witness.submit(&block).await;
         agree(
             "the block arrives from the honest peer",
-            &[&field.victim, &field.witness],
+            &[&fixture.victim, &fixture.witness],
         )
         .await;
         let id = attacker.id;
-        assert!(field.ground.lines_about(id).len() <= 1);
-        field.end(None).await;
+        assert!(fixture.test_env.lines_about(id).len() <= 1);
+        fixture.end(None).await;
     });
 }
 
 /// P5: an attacker is first to announce a new header, with a forged compact block body. The node
 /// relays the forgery once, then the correct announcement.
 #[test]
-fn p05_a_made_up_announcement_is_put_right() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let observer = field.join(&Keypair::generate_ed25519()).await;
-        let mut forger = field.join(&Keypair::generate_ed25519()).await;
-        let mut relay = field.join(&Keypair::generate_ed25519()).await;
-        let topic = field.topic("blocks");
-        let block = field.block(3, true);
+fn p05_forged_compact_block_is_followed_by_the_correct_one() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let observer = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut forger = fixture.join(&Keypair::generate_ed25519()).await;
+        let mut relay = fixture.join(&Keypair::generate_ed25519()).await;
+        let topic = fixture.topic("blocks");
+        let block = fixture.block(3, true);
         let right = BlockGossip::announce(&block, Some(1));
         let BlockGossip::Compact(mut copied) = right.clone() else {
             panic!("the block is large enough for compact relay");
@@ -503,17 +559,35 @@ fn p05_a_made_up_announcement_is_put_right() {
         copied.coinbase.lock_time += 1;
         let made_up = Rpc::block(&topic, &BlockGossip::Compact(copied));
         assert!(forger.gossip(&made_up).await);
-        until("the forged announcement is relayed", || observer.published().len() == 1).await;
+        until("the forged announcement is relayed", || {
+            observer.published().len() == 1
+        })
+        .await;
         assert!(relay.gossip(&Rpc::block(&topic, &right)).await);
-        until("the block arrives", || field.victim.tip().1 == block.hash()).await;
-        agree("by all", &[&field.victim, &field.witness]).await;
-        until("the correct announcement is relayed", || observer.published().len() == 2).await;
-        let told = observer.published();
-        let told = told[1].data.as_deref().expect("a message has data");
-        match BlockGossip::decode(told) {
-            Ok(BlockGossip::Compact(told)) => assert_eq!(told.coinbase, block.transactions[0]),
+        until("the block arrives", || {
+            fixture.victim.tip().1 == block.hash()
+        })
+        .await;
+        agree(
+            "both honest nodes have the block",
+            &[&fixture.victim, &fixture.witness],
+        )
+        .await;
+        until("the correct announcement is relayed", || {
+            observer.published().len() == 2
+        })
+        .await;
+        let relayed_message = observer.published();
+        let relayed_message = relayed_message[1]
+            .data
+            .as_deref()
+            .expect("a message has data");
+        match BlockGossip::decode(relayed_message) {
+            Ok(BlockGossip::Compact(relayed_message)) => {
+                assert_eq!(relayed_message.coinbase, block.transactions[0])
+            }
             other => panic!("not {other:?}"),
         }
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }

@@ -18,25 +18,26 @@ use quarry::{
 use tokio::time::timeout;
 
 use crate::{
-    alone::{alone, resident},
-    field::{Field, a_while},
-    hostile::{
-        Hostile, Message, Rpc, Stream, choose, honest, protocol_id, read_frame, status, write_frame,
+    fixture::{Fixture, settle},
+    isolated::{isolated, resident},
+    mock_peer::{
+        Message, MockPeer, Rpc, Stream, honest, negotiate, protocol_id, read_frame, status,
+        write_frame,
     },
     node::{LIMIT, Node, agree, spec, until},
 };
 
 /// Opens a stream and sends a request without reading the response. Returns `None` if the node does
 /// not accept the request.
-async fn ask_silently(
-    peer: &Hostile,
+async fn send_request(
+    peer: &MockPeer,
     network: &str,
     protocol: Protocol,
     frame: &[u8],
 ) -> Option<Stream> {
     let asked = async {
         let mut stream = peer.stream().await?;
-        choose(&mut stream, &protocol_id(network, protocol))
+        negotiate(&mut stream, &protocol_id(network, protocol))
             .await
             .ok()?;
         write_frame(&mut stream, frame).await.ok()?;
@@ -47,18 +48,18 @@ async fn ask_silently(
 
 /// P13: a request with 50,000 hashes is rejected by its length prefix, before its body is read.
 #[test]
-fn p13_a_request_for_50_000_things_gets_no_answer() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
+fn p13_oversized_request_gets_no_response() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
         // Protobuf encoding of one hash in a blocks request: tag, length and 32 bytes.
         let item = [&[0x0a, 32][..], &[7; 32]].concat();
         let frame = item.repeat(50_000);
         for protocol in Protocol::ALL {
-            let attacker = field.join(&Keypair::generate_ed25519()).await;
+            let attacker = fixture.join(&Keypair::generate_ed25519()).await;
             let asked = async {
                 let stream = attacker.stream().await;
                 let mut stream = stream.expect("the connection is open");
-                choose(&mut stream, &protocol_id(&field.network(), protocol))
+                negotiate(&mut stream, &protocol_id(&fixture.network(), protocol))
                     .await
                     .expect("the node speaks it");
                 let (mut reader, mut writer) = stream.split();
@@ -70,7 +71,7 @@ fn p13_a_request_for_50_000_things_gets_no_answer() {
                 };
                 tokio::select! {
                     answer = read_frame(&mut reader) => answer,
-                    () = write => unreachable!("it never ends"),
+                    () = write => unreachable!("this future never completes"),
                 }
             };
             let answer = timeout(LIMIT, asked).await;
@@ -80,7 +81,7 @@ fn p13_a_request_for_50_000_things_gets_no_answer() {
                 protocol.name()
             );
         }
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }
 
@@ -89,10 +90,10 @@ const OPEN: usize = 8;
 
 /// Requests blocks endlessly and reads only each response's length prefix. Counts the large
 /// responses in `large`, and reconnects when disconnected.
-async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
+async fn request_without_reading(node: &Node, request: &[u8], large: &Cell<usize>) {
     let network = node.spec.chain_id().short();
     let key = Keypair::generate_ed25519();
-    let connect = || Hostile::connect(node.socket(), &key, honest(node.chain.reader()));
+    let connect = || MockPeer::connect(node.socket(), &key, honest(node.chain.reader()));
     let mut attacker = connect().await;
     let mut held: VecDeque<(Instant, Stream)> = VecDeque::new();
     loop {
@@ -104,7 +105,7 @@ async fn hoard(node: &Node, request: &[u8], large: &Cell<usize>) {
         held.retain(|(since, _)| since.elapsed() < Duration::from_secs(31));
         if held.len() < OPEN
             && let Some(mut stream) =
-                ask_silently(&attacker, &network, Protocol::Blocks, request).await
+                send_request(&attacker, &network, Protocol::Blocks, request).await
         {
             let mut length = [0; 4];
             let read = timeout(Duration::from_millis(100), stream.read_exact(&mut length)).await;
@@ -129,37 +130,38 @@ async fn watch_memory(most: &Cell<u64>) {
 
 /// Allowed memory growth with unread responses, in MiB: the node's response budget, plus as much
 /// again for the allocator and for the attackers, which share this process.
-const UNREAD: u64 = 120;
+const MAX_UNREAD_MIB: u64 = 120;
 
 /// P13: sixteen peers request blocks at the maximum rate and never read them. Their memory use is
 /// bounded, and an honest peer is served at once without any peer being disconnected.
 #[test]
-fn p13_answers_that_nobody_reads_leave_room_for_others() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
+fn p13_unread_responses_do_not_starve_other_peers() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
         let mut hashes = Vec::new();
         for salt in 100..124 {
-            hashes.push(field.victim.mine(salt, 8_000).await.hash());
+            hashes.push(fixture.victim.mine(salt, 8_000).await.hash());
         }
-        agree("the blocks are there", &[&field.victim, &field.witness]).await;
+        agree("the blocks are there", &[&fixture.victim, &fixture.witness]).await;
         let request = Request::Blocks(hashes[..16].to_vec()).encode();
-        let link = field.witness.network.peers().await[0].number;
+        let link = fixture.witness.network.peers().await[0].number;
         let before = resident();
         let (large, most) = (Cell::new(0), Cell::new(0));
-        let flood = join_all((0..16).map(|_| hoard(&field.victim, &request, &large)));
+        let flood =
+            join_all((0..16).map(|_| request_without_reading(&fixture.victim, &request, &large)));
         let sync = async {
-            until("the attackers connect", || field.victim.peers() == 17).await;
+            until("the attackers connect", || fixture.victim.peers() == 17).await;
             until("the attackers hold unread responses", || large.get() >= 8).await;
-            a_while().await;
+            settle().await;
             let under_flood = most.get();
             let start = Instant::now();
-            let newcomer = Node::new(&[&field.victim]).await;
-            agree("the new peer syncs", &[&field.victim, &newcomer]).await;
-            (newcomer, under_flood, start.elapsed())
+            let new_peer = Node::new(&[&fixture.victim]).await;
+            agree("the new peer syncs", &[&fixture.victim, &new_peer]).await;
+            (new_peer, under_flood, start.elapsed())
         };
-        let (newcomer, under_flood, time) = tokio::select! {
-            _ = flood => panic!("they never end"),
-            () = watch_memory(&most) => panic!("it never ends"),
+        let (new_peer, under_flood, time) = tokio::select! {
+            _ = flood => panic!("the flood never completes"),
+            () = watch_memory(&most) => panic!("this future never completes"),
             served = sync => served,
         };
         println!(
@@ -169,22 +171,25 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
         );
         if let Some(before) = before {
             assert!(
-                under_flood < before + UNREAD,
+                under_flood < before + MAX_UNREAD_MIB,
                 "memory grew from {before} to {under_flood} MiB"
             );
         }
-        let cut = field.ground.lines_with("others wait for the room");
-        assert!(cut.is_empty(), "peers were disconnected despite free budget: {cut:#?}");
-        let links = newcomer.network.peers().await;
-        assert_eq!(links.len(), 1);
-        assert_eq!(links[0].number, 1, "it was disconnected");
-        assert_eq!(
-            field.witness.network.peers().await[0].number,
-            link,
-            "it was disconnected"
+        let cut = fixture.test_env.lines_with("others wait for the room");
+        assert!(
+            cut.is_empty(),
+            "peers were disconnected despite free budget: {cut:#?}"
         );
-        assert_eq!(field.victim.tip(), field.witness.tip());
-        for node in [newcomer, field.witness, field.victim] {
+        let links = new_peer.network.peers().await;
+        assert_eq!(links.len(), 1);
+        assert_eq!(links[0].number, 1, "an honest peer was disconnected");
+        assert_eq!(
+            fixture.witness.network.peers().await[0].number,
+            link,
+            "an honest peer was disconnected"
+        );
+        assert_eq!(fixture.victim.tip(), fixture.witness.tip());
+        for node in [new_peer, fixture.witness, fixture.victim] {
             node.stop().await;
         }
     });
@@ -193,8 +198,8 @@ fn p13_answers_that_nobody_reads_leave_room_for_others() {
 /// P13: with blocks so large that five responses fill the shared half of the response budget, peers
 /// that do not read are disconnected.
 #[test]
-fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
-    alone(|ground| async move {
+fn p13_non_reading_peers_are_disconnected_when_the_budget_is_full() {
+    isolated(|test_env| async move {
         let large_blocks = ChainSpec {
             max_block_size: 4_000_000,
             max_block_sigops: 200_000,
@@ -207,24 +212,27 @@ fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
         }
         let request = Request::Blocks(hashes).encode();
         let large = Cell::new(0);
-        let flood = join_all((0..6).map(|_| hoard(&victim, &request, &large)));
+        let flood = join_all((0..6).map(|_| request_without_reading(&victim, &request, &large)));
         let sync = async {
             until("the attackers hold unread responses", || large.get() >= 5).await;
-            let newcomer = Node::start(large_blocks, None, &[&victim]).await;
-            let time = agree("the new peer syncs", &[&victim, &newcomer]).await;
-            (newcomer, time)
+            let new_peer = Node::start(large_blocks, None, &[&victim]).await;
+            let time = agree("the new peer syncs", &[&victim, &new_peer]).await;
+            (new_peer, time)
         };
-        let (newcomer, time) = tokio::select! {
-            _ = flood => panic!("they never end"),
+        let (new_peer, time) = tokio::select! {
+            _ = flood => panic!("the flood never completes"),
             served = sync => served,
         };
-        let cut = ground.lines_with("others wait for the room");
-        println!("{} peers were disconnected; the new peer synced in {time:?}", cut.len());
+        let cut = test_env.lines_with("others wait for the room");
+        println!(
+            "{} peers were disconnected; the new peer synced in {time:?}",
+            cut.len()
+        );
         assert!(!cut.is_empty(), "no attacker was disconnected");
-        let id = newcomer.network.local_peer_id();
+        let id = new_peer.network.local_peer_id();
         assert!(cut.iter().all(|line| !line.contains(id)), "{cut:#?}");
-        assert_eq!(newcomer.network.peers().await[0].number, 1);
-        newcomer.stop().await;
+        assert_eq!(new_peer.network.peers().await[0].number, 1);
+        new_peer.stop().await;
         victim.stop().await;
     });
 }
@@ -232,17 +240,17 @@ fn p13_who_reads_nothing_is_cut_for_those_who_wait() {
 /// P10: stalled streams occupy the negotiation slots, followed by streams full of unread data. If
 /// the node queued those, each would hold 256 KiB, or 30 MiB per connection.
 #[test]
-fn p10_streams_in_a_queue_hold_no_memory() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
+fn p10_excess_streams_use_bounded_memory() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
         let before = resident();
         // Starts a multistream-select negotiation that never completes.
         let bytes = vec![19; 256 << 10];
         let mut attackers = Vec::new();
         for _ in 0..6 {
             let key = Keypair::generate_ed25519();
-            let habits = honest(field.victim.chain.reader());
-            let attacker = Hostile::connect(field.victim.socket(), &key, habits).await;
+            let responder = honest(fixture.victim.chain.reader());
+            let attacker = MockPeer::connect(fixture.victim.socket(), &key, responder).await;
             let mut streams = Vec::new();
             for number in 0..250 {
                 let Some(mut stream) = attacker.stream().await else {
@@ -260,7 +268,7 @@ fn p10_streams_in_a_queue_hold_no_memory() {
             }
             attackers.push((attacker, streams));
         }
-        a_while().await;
+        settle().await;
         let after = resident();
         let streams: Vec<_> = attackers.iter().map(|(_, streams)| streams.len()).collect();
         println!("MiB before and after: {before:?}, {after:?}; streams: {streams:?}");
@@ -270,7 +278,7 @@ fn p10_streams_in_a_queue_hold_no_memory() {
         for (mut attacker, _streams) in attackers {
             attacker.closed("too many streams").await;
         }
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }
 
@@ -283,19 +291,19 @@ const LINES: usize = 150;
 /// P19: garbage gossip and requests, connections with a foreign protocol, and a stream of new peer
 /// IDs.
 #[test]
-fn p19_a_million_bad_messages_write_a_few_lines() {
-    alone(|ground| async {
-        let field = Field::new(ground).await;
-        let before = field.ground.lines_with("").len();
+fn p19_message_flood_produces_bounded_log_output() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let before = fixture.test_env.lines_with("").len();
         let count = env::var("QUARRY_TEST_MESSAGES")
             .map_or(MESSAGES, |text| text.parse().expect("a number"));
 
         // Connect over loopback: local peers are never banned, so the flood can continue.
-        let socket = field.victim.socket();
+        let socket = fixture.victim.socket();
         let key = Keypair::generate_ed25519();
-        let connect = || Hostile::connect(socket, &key, honest(field.victim.chain.reader()));
+        let connect = || MockPeer::connect(socket, &key, honest(fixture.victim.chain.reader()));
         let mut attacker = connect().await;
-        let topics = ["blocks", "txs"].map(|name| field.topic(name));
+        let topics = ["blocks", "txs"].map(|name| fixture.topic(name));
         let (mut sent, mut connections) = (0, 1);
         while sent < count {
             let message = |number: u64| Message {
@@ -321,35 +329,36 @@ fn p19_a_million_bad_messages_write_a_few_lines() {
                 attacker = connect().await;
             }
             for protocol in Protocol::ALL {
-                drop(ask_silently(&attacker, &field.network(), protocol, &[0xff; 16]).await);
+                drop(send_request(&attacker, &fixture.network(), protocol, &[0xff; 16]).await);
             }
         }
         for _ in 0..1_000 {
             let mut other = tokio::net::TcpStream::connect(socket)
                 .await
-                .expect("it listens");
+                .expect("the socket is listening");
             let _ =
                 tokio::io::AsyncWriteExt::write_all(&mut other, b"GET / HTTP/1.1\r\n\r\n").await;
         }
         for _ in 0..300 {
-            let stranger = Status {
+            let other_chain = Status {
                 genesis: Default::default(),
-                ..status(field.victim.chain.reader())
+                ..status(fixture.victim.chain.reader())
             };
-            let habits = move |request: &Request| match request {
-                Request::Status(_) => Some(Response::Status(stranger.clone())),
+            let responder = move |request: &Request| match request {
+                Request::Status(_) => Some(Response::Status(other_chain.clone())),
                 _ => None,
             };
             let key = Keypair::generate_ed25519();
-            let mut stranger = Hostile::connect(socket, &key, std::sync::Arc::new(habits)).await;
-            stranger.closed("the peer is on another chain").await;
+            let mut other_chain =
+                MockPeer::connect(socket, &key, std::sync::Arc::new(responder)).await;
+            other_chain.closed("the peer is on another chain").await;
         }
-        a_while().await;
-        let lines = field.ground.lines_with("").len() - before;
+        settle().await;
+        let lines = fixture.test_env.lines_with("").len() - before;
         println!("{lines} lines");
         assert!(lines <= LINES, "{lines} lines");
         assert!(lines > 0, "nothing was logged");
         drop(attacker);
-        field.end(None).await;
+        fixture.end(None).await;
     });
 }

@@ -1,21 +1,24 @@
 //! P2P tests with in-process nodes on real sockets.
 
-mod alone;
-mod answers;
 mod attacks;
-mod closed;
-mod compact;
-mod field;
+mod compact_blocks;
+mod fixture;
 mod floods;
-mod hostile;
+mod isolated;
+mod libp2p_pitfalls;
+mod mock_peer;
 mod namespace;
 mod node;
 mod peers;
+mod private_network;
+mod relay;
+mod responses;
 #[path = "../shared/skipped.rs"]
 mod skipped;
-mod together;
 mod transports;
-mod traps;
-#[allow(dead_code, reason = "output goes to the terminal, so `output_of` is unused")]
+#[allow(
+    dead_code,
+    reason = "output goes to the terminal, so `output_of` is unused"
+)]
 #[path = "../shared/watchdog.rs"]
 mod watchdog;

@@ -72,7 +72,7 @@ impl Node {
         change: impl FnOnce(&mut NetworkConfig),
     ) -> Self {
         let mut folder = folder.unwrap_or_else(|| Folder {
-            dir: TempDir::new().expect("a temporary folder can be made"),
+            dir: TempDir::new().expect("a temporary directory can be created"),
             port: 0,
         });
         let path: PathBuf = folder.dir.path().join("db");
@@ -243,7 +243,7 @@ impl Node {
         self.task
             .await
             .expect("the task does not panic")
-            .expect("the task ends well");
+            .expect("the network task stops cleanly");
         Self::end(self.chain, self.writer, self.mempool, self.mempool_task).await;
         self.folder
     }
@@ -265,7 +265,7 @@ impl Node {
         tokio::task::spawn_blocking(move || writer.join())
             .await
             .expect("the chain does not panic")
-            .expect("the chain ends well");
+            .expect("the chain engine stops cleanly");
     }
 }
 
@@ -276,7 +276,7 @@ pub const LIMIT: Duration = Duration::from_secs(60);
 pub async fn until(what: &str, condition: impl Fn() -> bool) -> Duration {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < LIMIT, "in vain: {what}");
+        assert!(start.elapsed() < LIMIT, "timed out waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     start.elapsed()
@@ -298,7 +298,7 @@ fn on_loopback(network: &NetworkHandle) -> String {
 
 /// Finds a nonce that meets the header's target.
 pub fn solve(header: &mut BlockHeader) {
-    let target = header.bits.to_target().expect("our own target");
+    let target = header.bits.to_target().expect("the target is valid");
     while !target.is_met_by(&header.hash()) {
         header.nonce += 1;
     }
@@ -363,7 +363,7 @@ pub async fn all_hold(what: &str, count: usize, nodes: &[&Node]) {
             .await
             .is_none_or(|info| info.count != count)
         {
-            assert!(start.elapsed() < LIMIT, "in vain: {what}");
+            assert!(start.elapsed() < LIMIT, "timed out waiting for: {what}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -13,13 +13,13 @@ use tempfile::TempDir;
 use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
 use crate::{
-    alone::{Ground, alone},
-    hostile::{Hostile, honest},
+    isolated::{TestEnv, isolated},
+    mock_peer::{MockPeer, honest},
     node::{Folder, LIMIT, Node, agree, spec, until},
 };
 
 /// Starts a node with address exchange enabled and `peers` as its bootnodes.
-async fn curious(peers: &[&Node]) -> Node {
+async fn discovering_node(peers: &[&Node]) -> Node {
     let bootnodes = peers.iter().map(|peer| peer.address()).collect();
     Node::start_with(spec(), None, |config| {
         config.ask_addresses = true;
@@ -32,11 +32,11 @@ async fn curious(peers: &[&Node]) -> Node {
 /// a ── b ── c      c knows only b, and discovers a
 /// ```
 #[tokio::test(flavor = "multi_thread")]
-async fn peers_tell_of_peers() {
-    let a = curious(&[]).await;
-    let b = curious(&[&a]).await;
+async fn peers_are_discovered_by_address_exchange() {
+    let a = discovering_node(&[]).await;
+    let b = discovering_node(&[&a]).await;
     until("b connects to a", || b.peers() == 1).await;
-    let c = curious(&[&b]).await;
+    let c = discovering_node(&[&b]).await;
     until("all nodes are connected to each other", || {
         [&a, &b, &c].iter().all(|node| node.peers() == 2)
     })
@@ -51,12 +51,13 @@ async fn peers_tell_of_peers() {
 /// P15: anchors persist across restarts, so a restart gives an attacker no chance to eclipse the
 /// node.
 #[tokio::test(flavor = "multi_thread")]
-async fn p15_after_a_restart_the_same_peers_are_dialled() {
+async fn p15_anchors_are_dialled_after_a_restart() {
     let a = Node::new(&[]).await;
-    let b = curious(&[&a]).await;
+    let b = discovering_node(&[&a]).await;
     until("they are connected", || b.peers() == 1).await;
     let folder = b.stop().await;
-    let file = std::fs::read_to_string(folder.dir.path().join("peers.json")).expect("a file");
+    let file = std::fs::read_to_string(folder.dir.path().join("peers.json"))
+        .expect("the file is accessible");
     let file: serde_json::Value = serde_json::from_str(&file).expect("JSON");
     let id = a.network.local_peer_id();
     assert_eq!(file["anchors"], serde_json::json!([id]));
@@ -73,8 +74,8 @@ async fn p15_after_a_restart_the_same_peers_are_dialled() {
 /// A TCP-only node must count a QUIC-only address as a failed dial and back off. Otherwise it would
 /// retry twice a second and never expire the entry.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_cannot_be_dialled_rests_in_the_book() {
-    let dir = TempDir::new().expect("a folder");
+async fn undialable_address_is_backed_off() {
+    let dir = TempDir::new().expect("a directory can be created");
     let path = dir.path().join("peers.json");
     let peer = PeerId::random().to_string();
     let id = peer.as_str();
@@ -83,11 +84,12 @@ async fn who_cannot_be_dialled_rests_in_the_book() {
         "last_seen": unix_now(),
     });
     let file = json!({ "version": 1, "peers": { id: known } });
-    std::fs::write(&path, file.to_string()).expect("a file");
+    std::fs::write(&path, file.to_string()).expect("the file is accessible");
     let node = Node::start(spec(), Some(Folder { dir, port: 0 }), &[]).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let folder = node.stop().await;
-    let file = std::fs::read_to_string(folder.dir.path().join("peers.json")).expect("a file");
+    let file = std::fs::read_to_string(folder.dir.path().join("peers.json"))
+        .expect("the file is accessible");
     let file: serde_json::Value = serde_json::from_str(&file).expect("JSON");
     assert_eq!(file["peers"][id]["failures"], 1, "{file}");
 }
@@ -95,23 +97,23 @@ async fn who_cannot_be_dialled_rests_in_the_book() {
 /// A DNS multiaddr with a peer ID grants manual-peer status, which bypasses limits and bans, only
 /// to a peer with that ID.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_with_an_id_leads_to_nobody_else() {
+async fn dns_address_grants_manual_status_only_to_its_peer_id() {
     let a = Node::new(&[]).await;
     let id = a.network.local_peer_id().to_owned();
-    for (expected, is_kept) in [(id, true), (PeerId::random().to_string(), false)] {
+    for (expected, is_manual) in [(id, true), (PeerId::random().to_string(), false)] {
         let name = format!("/dns4/localhost/tcp/{}/p2p/{expected}", a.folder.port);
         let b = Node::start_with(spec(), None, |config| config.peers = vec![name]).await;
         // A peer with another ID still connects, as an ordinary peer.
-        until("they meet", || b.peers() == 1).await;
-        assert_eq!(b.network.peers().await[0].reserved, is_kept);
+        until("the nodes connect", || b.peers() == 1).await;
+        assert_eq!(b.network.peers().await[0].reserved, is_manual);
         b.stop().await;
-        until("it has left", || a.peers() == 0).await;
+        until("the peer disconnects", || a.peers() == 0).await;
     }
     a.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_of_a_block_are_counted_on_both_sides() {
+async fn traffic_is_counted_on_both_sides() {
     let a = Node::new(&[]).await;
     a.mine(0, 3_000).await;
     let b = Node::new(&[&a]).await;
@@ -131,14 +133,17 @@ async fn bytes_of_a_block_are_counted_on_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_banned_by_hand_is_gone_until_the_ban_ends() {
+async fn manual_ban_persists_until_it_is_lifted() {
     let a = Node::new(&[]).await;
-    let b = curious(&[&a]).await;
+    let b = discovering_node(&[&a]).await;
     until("they are connected", || a.peers() == 1).await;
     let id = b.network.local_peer_id().to_owned();
     let target: BanTarget = id.parse().expect("an id");
     assert!(a.network.ban(target, unix_now() + 3_600).await);
-    until("the banned peer is disconnected", || a.peers() == 0 && b.peers() == 0).await;
+    until("the banned peer is disconnected", || {
+        a.peers() == 0 && b.peers() == 0
+    })
+    .await;
     assert_eq!(a.network.bans().await[0].target, id);
     // Bans persist across restarts.
     let folder = a.stop().await;
@@ -163,25 +168,25 @@ async fn who_is_banned_by_hand_is_gone_until_the_ban_ends() {
 /// P14: a peer gets addresses once per five minutes. Further requests are rate limited and
 /// penalized.
 #[test]
-fn p14_who_asks_for_addresses_again_and_again_gets_none() {
-    alone(|ground: Ground| async move {
-        let attacked = SocketAddr::new(ground.ip, 0);
+fn p14_repeated_address_requests_are_rate_limited() {
+    isolated(|test_env: TestEnv| async move {
+        let attacked = SocketAddr::new(test_env.ip, 0);
         let node = Node::start_with(spec(), None, |config| {
-            if ground.is_public() {
+            if test_env.is_public() {
                 config.listen.push(attacked);
             }
         })
         .await;
         let network = node.spec.chain_id().short();
         let key = Keypair::generate_ed25519();
-        let habits = honest(node.chain.reader());
-        let attacker = Hostile::connect(attacked_at(&node, &ground), &key, habits).await;
+        let responder = honest(node.chain.reader());
+        let attacker = MockPeer::connect(attacked_at(&node, &test_env), &key, responder).await;
         until("the status handshake completes", || node.peers() == 1).await;
-        let ask = || attacker.ask(&network, &Request::Addresses(64));
-        let first = ask().await;
+        let send_and_receive = || attacker.send_and_receive(&network, &Request::Addresses(64));
+        let first = send_and_receive().await;
         assert!(matches!(first, Some(Response::Addresses(_))), "{first:?}");
         for _ in 0..120 {
-            let again = ask().await;
+            let again = send_and_receive().await;
             assert!(matches!(again, Some(Response::RateLimited)), "{again:?}");
         }
         let info = &node.network.peers().await[0];
@@ -191,13 +196,13 @@ fn p14_who_asks_for_addresses_again_and_again_gets_none() {
 }
 
 /// Returns the node's address for attackers.
-fn attacked_at(node: &Node, ground: &Ground) -> SocketAddr {
-    let ip = format!("/{}/tcp/", ground.ip);
+fn attacked_at(node: &Node, test_env: &TestEnv) -> SocketAddr {
+    let ip = format!("/{}/tcp/", test_env.ip);
     let all = node.network.listen_addresses();
     let found = all.iter().find_map(|address| address.split_once(&ip));
     let (_, rest) = found.expect("the node listens there");
     let port = rest.split('/').next().expect("a port");
-    SocketAddr::new(ground.ip, port.parse().expect("a number"))
+    SocketAddr::new(test_env.ip, port.parse().expect("a number"))
 }
 
 /// Default number of flood connections. `QUARRY_TEST_CONNECTIONS=10000` runs the full scenario.
@@ -206,27 +211,32 @@ const CONNECTIONS: usize = 500;
 /// P8: one IP address opens many connections and sends nothing. The node keeps only a few pending,
 /// for at most 5 s. It serves existing peers meanwhile, and accepts new peers afterwards.
 #[test]
-fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
-    alone(|ground: Ground| async move {
-        let attacked = SocketAddr::new(ground.ip, 0);
+fn p08_silent_connection_flood_does_not_block_other_peers() {
+    isolated(|test_env: TestEnv| async move {
+        let attacked = SocketAddr::new(test_env.ip, 0);
         let node = Node::start_with(spec(), None, |config| {
-            if ground.is_public() {
+            if test_env.is_public() {
                 config.listen.push(attacked);
             }
         })
         .await;
         let witness = Node::new(&[&node]).await;
         until("they are connected", || node.peers() == 1).await;
-        let address = attacked_at(&node, &ground);
+        let address = attacked_at(&node, &test_env);
         let count = env::var("QUARRY_TEST_CONNECTIONS")
             .map_or(CONNECTIONS, |text| text.parse().expect("a number"));
         // The limit is 4 per public IP address. Local addresses may use all pending slots.
-        let most = if ground.is_public() { 4 } else { 32 };
+        let most = if test_env.is_public() { 4 } else { 32 };
         let mut open = Vec::new();
         for number in 0..count {
-            open.push(TcpStream::connect(address).await.expect("it listens"));
+            open.push(
+                TcpStream::connect(address)
+                    .await
+                    .expect("the socket is listening"),
+            );
             if number % 100 == 99 {
-                node.mine(u32::try_from(number).expect("small"), 0).await;
+                node.mine(u32::try_from(number).expect("the value is small"), 0)
+                    .await;
                 agree("a peer is served meanwhile", &[&node, &witness]).await;
                 open = still_open(open).await;
                 assert!(open.len() <= most, "{} are open", open.len());
@@ -243,7 +253,7 @@ fn p08_a_flood_of_silent_connections_keeps_nobody_out() {
             "silent connections were not closed"
         );
         let key = Keypair::generate_ed25519();
-        let _friend = Hostile::connect(address, &key, honest(node.chain.reader())).await;
+        let _friend = MockPeer::connect(address, &key, honest(node.chain.reader())).await;
         until("a new peer can connect", || node.peers() == 2).await;
         node.stop().await;
         witness.stop().await;
@@ -269,12 +279,12 @@ async fn still_open(connections: Vec<TcpStream>) -> Vec<TcpStream> {
 /// P15: a quarter of the connections is reserved for outbound peers. A node without outbound peers
 /// counts as having the default eight, so it accepts 24 inbound.
 #[tokio::test(flavor = "multi_thread")]
-async fn p15_no_more_come_in_than_three_for_each_that_was_chosen() {
+async fn p15_inbound_peers_are_limited_to_three_per_outbound_slot() {
     let node = Node::new(&[]).await;
     let mut peers = Vec::new();
     for _ in 0..30 {
         let key = Keypair::generate_ed25519();
-        let peer = Hostile::connect(node.socket(), &key, honest(node.chain.reader()));
+        let peer = MockPeer::connect(node.socket(), &key, honest(node.chain.reader()));
         peers.push(peer.await);
     }
     let closed = || peers.iter().filter(|peer| peer.is_closed()).count();
@@ -290,7 +300,7 @@ async fn p15_no_more_come_in_than_three_for_each_that_was_chosen() {
 ///   └ b ─ b
 /// ```
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_taken_off_the_network_goes_on_alone() {
+async fn inactive_network_isolates_the_node_until_reactivated() {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
     a.mine(0, 0).await;
@@ -308,7 +318,7 @@ async fn a_node_that_is_taken_off_the_network_goes_on_alone() {
     assert_eq!((a.peers(), b.peers()), (0, 0));
     assert_eq!((a.tip().0, b.tip().0), (2, 3));
     b.network.set_active(true).await;
-    agree("they meet again", &[&a, &b]).await;
+    agree("the nodes reconnect", &[&a, &b]).await;
     assert_eq!(a.tip(), (3, last.hash()));
     for node in [a, b] {
         node.stop().await;

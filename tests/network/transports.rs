@@ -12,7 +12,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::{
-    hostile::{Hostile, honest},
+    mock_peer::{MockPeer, honest},
     node::{Folder, Node, agree, spec, until},
     skipped::skipped,
 };
@@ -33,17 +33,17 @@ async fn transport(node: &Node) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_nodes_speak_quic_and_one_without_it_speaks_tcp() {
+async fn quic_nodes_use_quic_and_others_use_tcp() {
     let a = with_quic(|_| {}).await;
     let by_quic = a.address_like("/ip4/127.0.0.1/udp/", "/quic-v1");
     let b = with_quic(|config| config.peers = vec![by_quic.clone()]).await;
-    until("they meet", || a.peers() == 1 && b.peers() == 1).await;
+    until("the nodes connect", || a.peers() == 1 && b.peers() == 1).await;
     assert_eq!(transport(&a).await, "quic-v1");
     assert_eq!(transport(&b).await, "quic-v1");
     a.mine(0, 3_000).await;
     agree("a large block passes", &[&a, &b]).await;
     b.mine(1, 0).await;
-    agree("and one the other way", &[&a, &b]).await;
+    agree("a block propagates in the other direction", &[&a, &b]).await;
     let block = 3_000 * 34;
     assert!(a.network.traffic().sent > block && b.network.traffic().received > block);
 
@@ -56,20 +56,21 @@ async fn two_nodes_speak_quic_and_one_without_it_speaks_tcp() {
     })
     .await;
     assert_eq!(transport(&c).await, "tcp");
-    agree("it has the chain", &[&a, &c]).await;
+    agree("the new node syncs", &[&a, &c]).await;
     for node in [a, b, c] {
         node.stop().await;
     }
 }
 
 /// Creates a data directory whose address book lists `peer` at these addresses.
-fn folder_that_knows(peer: &Node, addresses: &[String]) -> Folder {
-    let dir = TempDir::new().expect("a folder");
+fn datadir_with_peer(peer: &Node, addresses: &[String]) -> Folder {
+    let dir = TempDir::new().expect("a directory can be created");
     let id = peer.network.local_peer_id();
     let now = unix_now();
     let known = json!({ "addresses": addresses, "last_seen": now, "reached": now });
     let file = json!({ "version": 1, "peers": { id: known } });
-    std::fs::write(dir.path().join("peers.json"), file.to_string()).expect("a file");
+    std::fs::write(dir.path().join("peers.json"), file.to_string())
+        .expect("the file is accessible");
     Folder { dir, port: 0 }
 }
 
@@ -80,7 +81,7 @@ fn without_id(address: &str) -> String {
 
 /// If a peer has both addresses, QUIC is tried first, with TCP as the fallback when UDP is blocked.
 #[tokio::test(flavor = "multi_thread")]
-async fn quic_is_tried_first_and_tcp_where_it_fails() {
+async fn quic_is_preferred_with_tcp_fallback() {
     let a = with_quic(|_| {}).await;
     let by_tcp = without_id(&a.address());
     let by_quic = without_id(&a.address_like("/ip4/127.0.0.1/udp/", "/quic-v1"));
@@ -93,19 +94,19 @@ async fn quic_is_tried_first_and_tcp_where_it_fails() {
         (true, [by_tcp.clone(), dead], "tcp"),
         (false, [by_quic, by_tcp], "tcp"),
     ] {
-        let folder = folder_that_knows(&a, &addresses);
+        let folder = datadir_with_peer(&a, &addresses);
         let b = Node::start_with(spec(), Some(folder), |config| config.quic = quic).await;
-        let took = until("they meet", || b.peers() == 1).await;
+        let took = until("the nodes connect", || b.peers() == 1).await;
         println!("{expected} after {took:?}");
         assert_eq!(transport(&b).await, expected, "{addresses:?}");
         b.stop().await;
-        until("it has left", || a.peers() == 0).await;
+        until("the peer disconnects", || a.peers() == 0).await;
     }
     a.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_meet_by_ipv6_with_tcp_and_quic() {
+async fn nodes_connect_over_ipv6_with_tcp_and_quic() {
     let Ok(probe) = TcpListener::bind("[::1]:0") else {
         return skipped(
             "QUIC and TCP by IPv6",
@@ -122,38 +123,38 @@ async fn nodes_meet_by_ipv6_with_tcp_and_quic() {
             config.peers = vec![there];
         })
         .await;
-        until("they meet", || b.peers() == 1).await;
+        until("the nodes connect", || b.peers() == 1).await;
         let peer = &b.network.peers().await[0];
         assert!(peer.address.starts_with("/ip6/::1/"), "{peer:?}");
         assert_eq!(peer.transport, expected);
         a.mine(u32::from(expected == "tcp"), 0).await;
         agree("blocks pass", &[&a, &b]).await;
         b.stop().await;
-        until("it has left", || a.peers() == 0).await;
+        until("the peer disconnects", || a.peers() == 0).await;
     }
     a.stop().await;
 }
 
 /// A configured external address comes first in address responses.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_set_by_hand_is_told() {
+async fn configured_external_address_is_advertised() {
     let node = Node::start_with(spec(), None, |config| {
         config.external = vec!["203.0.113.5:7667".into()];
     })
     .await;
-    let told = format!(
+    let advertised = format!(
         "/ip4/203.0.113.5/tcp/7667/p2p/{}",
         node.network.local_peer_id()
     );
     until("the external address appears in the status", || {
-        node.network.status().borrow().external == [told.clone()]
+        node.network.status().borrow().external == [advertised.clone()]
     })
     .await;
     let key = Keypair::generate_ed25519();
-    let peer = Hostile::connect(node.socket(), &key, honest(node.chain.reader())).await;
-    until("they meet", || node.peers() == 1).await;
+    let peer = MockPeer::connect(node.socket(), &key, honest(node.chain.reader())).await;
+    until("the nodes connect", || node.peers() == 1).await;
     let answer = peer
-        .ask(&node.spec.chain_id().short(), &Request::Addresses(64))
+        .send_and_receive(&node.spec.chain_id().short(), &Request::Addresses(64))
         .await;
     let Some(Response::Addresses(list)) = answer else {
         panic!("{answer:?}");

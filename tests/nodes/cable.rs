@@ -13,11 +13,11 @@ use tokio::{sync::oneshot, time::Instant};
 use tokio_tun::Tun;
 
 /// Maximum frames in flight per direction. Further frames are dropped, as by a full router queue.
-const MAX_UNDER_WAY: usize = 20_000;
+const MAX_IN_FLIGHT: usize = 20_000;
 
 /// Link conditions, applied equally in both directions.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Weather {
+pub struct LinkConditions {
     /// Silently drop all frames.
     pub cut: bool,
     /// One-way delay of every frame.
@@ -25,32 +25,32 @@ pub struct Weather {
     /// Frames dropped, per thousand.
     pub lost: u32,
     /// Frames duplicated, per thousand.
-    pub twice: u32,
+    pub duplicated: u32,
     /// Frames delayed by an extra 50 %, and so reordered, per thousand.
     pub late: u32,
 }
 
-impl Weather {
+impl LinkConditions {
     /// Returns the delay of each delivered copy of a frame; empty if the frame is dropped.
-    fn fate(self, dice: &mut Dice) -> Vec<Duration> {
-        if self.cut || dice.falls(self.lost) {
+    fn delays(self, rng: &mut XorShift) -> Vec<Duration> {
+        if self.cut || rng.per_mille(self.lost) {
             return Vec::new();
         }
-        let time = if dice.falls(self.late) {
+        let time = if rng.per_mille(self.late) {
             self.delay * 3 / 2
         } else {
             self.delay
         };
-        vec![time; 1 + usize::from(dice.falls(self.twice))]
+        vec![time; 1 + usize::from(rng.per_mille(self.duplicated))]
     }
 }
 
 /// A seeded xorshift generator, so that the n-th frame is treated the same in every run.
-struct Dice(u64);
+struct XorShift(u64);
 
-impl Dice {
+impl XorShift {
     /// Returns true with probability `of / 1000`.
-    fn falls(&mut self, of: u32) -> bool {
+    fn per_mille(&mut self, of: u32) -> bool {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
@@ -60,16 +60,16 @@ impl Dice {
 
 /// The emulated link. It forwards frames until it is dropped.
 pub struct Cable {
-    weather: Arc<Mutex<Weather>>,
-    carried: Arc<Mutex<Carried>>,
+    conditions: Arc<Mutex<LinkConditions>>,
+    carried: Arc<Mutex<FrameCounts>>,
     /// Dropping this sender stops the forwarding thread.
     end: Option<oneshot::Sender<()>>,
-    carrier: Option<JoinHandle<()>>,
+    forwarder: Option<JoinHandle<()>>,
 }
 
 /// Frame counters, summed over both directions.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Carried {
+pub struct FrameCounts {
     pub frames: u64,
     pub lost: u64,
 }
@@ -77,56 +77,56 @@ pub struct Carried {
 impl Cable {
     /// Creates two TAP devices with these names in this process's network namespace. They may then
     /// be moved to another namespace.
-    pub fn lay(ends: [String; 2]) -> Result<Self, String> {
-        let weather = Arc::new(Mutex::new(Weather::default()));
-        let carried = Arc::new(Mutex::new(Carried::default()));
+    pub fn create(ends: [String; 2]) -> Result<Self, String> {
+        let conditions = Arc::new(Mutex::new(LinkConditions::default()));
+        let carried = Arc::new(Mutex::new(FrameCounts::default()));
         let (end, ended) = oneshot::channel();
-        let (tell, told) = mpsc::channel();
-        let (seen, counted) = (Arc::clone(&weather), Arc::clone(&carried));
-        let carrier = std::thread::spawn(move || {
+        let (ready_tx, ready_rx) = mpsc::channel();
+        let (seen, counted) = (Arc::clone(&conditions), Arc::clone(&carried));
+        let forwarder = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()
-                .expect("a runtime can be had");
+                .expect("the runtime starts");
             runtime.block_on(async {
                 let devices = ends.map(|name| tap(&name));
                 let [Ok(left), Ok(right)] = &devices else {
                     let failed = devices.iter().find_map(|device| device.as_ref().err());
-                    let _ = tell.send(Err(failed.cloned().unwrap_or_default()));
+                    let _ = ready_tx.send(Err(failed.cloned().unwrap_or_default()));
                     return;
                 };
-                let _ = tell.send(Ok(()));
+                let _ = ready_tx.send(Ok(()));
                 tokio::select! {
-                    () = carry(left, right, &seen, &counted, Dice(0x5eed)) => {}
-                    () = carry(right, left, &seen, &counted, Dice(0xbeef)) => {}
+                    () = forward(left, right, &seen, &counted, XorShift(0x5eed)) => {}
+                    () = forward(right, left, &seen, &counted, XorShift(0xbeef)) => {}
                     _ = ended => {}
                 }
             });
         });
-        let ready = told.recv().map_err(|error| error.to_string());
+        let ready = ready_rx.recv().map_err(|error| error.to_string());
         ready.and_then(|ready| ready)?;
         Ok(Self {
-            weather,
+            conditions,
             carried,
             end: Some(end),
-            carrier: Some(carrier),
+            forwarder: Some(forwarder),
         })
     }
 
-    pub fn set(&self, weather: Weather) {
-        *self.weather.lock().expect("nobody panics with it") = weather;
+    pub fn set(&self, conditions: LinkConditions) {
+        *self.conditions.lock().expect("the mutex is not poisoned") = conditions;
     }
 
-    pub fn carried(&self) -> Carried {
-        *self.carried.lock().expect("nobody panics with it")
+    pub fn carried(&self) -> FrameCounts {
+        *self.carried.lock().expect("the mutex is not poisoned")
     }
 }
 
 impl Drop for Cable {
     fn drop(&mut self) {
         drop(self.end.take());
-        if let Some(carrier) = self.carrier.take() {
-            let _ = carrier.join();
+        if let Some(forwarder) = self.forwarder.take() {
+            let _ = forwarder.join();
         }
     }
 }
@@ -138,21 +138,21 @@ fn tap(name: &str) -> Result<Tun, String> {
 }
 
 /// A frame in flight: delivery time, sequence number and bytes.
-type UnderWay = Reverse<(Instant, u64, Vec<u8>)>;
+type InFlight = Reverse<(Instant, u64, Vec<u8>)>;
 
 /// Forwards frames in one direction until cancelled.
-async fn carry(
+async fn forward(
     from: &Tun,
     to: &Tun,
-    weather: &Mutex<Weather>,
-    carried: &Mutex<Carried>,
-    mut dice: Dice,
+    conditions: &Mutex<LinkConditions>,
+    carried: &Mutex<FrameCounts>,
+    mut rng: XorShift,
 ) {
     let mut frame = vec![0; 65_536];
-    let mut under_way: BinaryHeap<UnderWay> = BinaryHeap::new();
+    let mut in_flight: BinaryHeap<InFlight> = BinaryHeap::new();
     let mut number = 0;
     loop {
-        let next = under_way.peek().map(|Reverse((due, ..))| *due);
+        let next = in_flight.peek().map(|Reverse((due, ..))| *due);
         let arrival = async {
             match next {
                 Some(due) => tokio::time::sleep_until(due).await,
@@ -167,21 +167,21 @@ async fn carry(
                     continue;
                 };
                 let now = Instant::now();
-                let weather = *weather.lock().expect("nobody panics with it");
-                let mut fate = weather.fate(&mut dice);
-                if under_way.len() >= MAX_UNDER_WAY {
-                    fate.clear();
+                let conditions = *conditions.lock().expect("the mutex is not poisoned");
+                let mut delays = conditions.delays(&mut rng);
+                if in_flight.len() >= MAX_IN_FLIGHT {
+                    delays.clear();
                 }
-                let mut carried = carried.lock().expect("nobody panics with it");
+                let mut carried = carried.lock().expect("the mutex is not poisoned");
                 carried.frames += 1;
-                carried.lost += u64::from(fate.is_empty());
-                for time in fate {
+                carried.lost += u64::from(delays.is_empty());
+                for time in delays {
                     number += 1;
-                    under_way.push(Reverse((now + time, number, frame[..length].to_vec())));
+                    in_flight.push(Reverse((now + time, number, frame[..length].to_vec())));
                 }
             }
             () = arrival => {
-                if let Some(Reverse((_, _, frame))) = under_way.pop() {
+                if let Some(Reverse((_, _, frame))) = in_flight.pop() {
                     // A frame that the device rejects is lost.
                     let _ = to.send(&frame).await;
                 }

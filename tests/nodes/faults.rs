@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::cable::Weather;
+use crate::cable::LinkConditions;
 use crate::group::{
-    Spec, agree, assert_links_live, assert_memory, assert_payments_arrive, connected, connections,
-    end, highest, number,
+    Spec, agree, assert_links_live, assert_memory, assert_transaction_propagates, connected,
+    connections, end, highest, number,
 };
 use crate::lan::Lan;
 use crate::support::{Node, eventually};
@@ -48,7 +48,7 @@ const LONG: Times = Times {
 /// 0 … n/2 ══ cable ══ n/2+1 … n      every node mines; the last one joins late
 /// ```
 #[test]
-fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
+fn p17_network_converges_after_joins_restarts_partitions_and_freezes() {
     let (count, rounds) = (
         number("QUARRY_TEST_NODES", NODES),
         number("QUARRY_TEST_ROUNDS", ROUNDS),
@@ -66,15 +66,15 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
     let node = |host| lan.node(host, &spec.path(), &flags);
     let mut nodes: Vec<Node> = (0..count - 1).map(node).collect();
     // Networks of up to 10 nodes are fully connected.
-    let least = u64::try_from(count - 1).expect("small").min(8);
-    let tell = |what: String| println!("{count} nodes: {what}");
+    let least = u64::try_from(count - 1).expect("the value is small").min(8);
+    let report = |what: String| println!("{count} nodes: {what}");
 
     let start = Instant::now();
     nodes.iter_mut().for_each(|node| node.spawn(&[]));
     nodes.iter().for_each(Node::await_ready);
     connected(120, "they find each other", &nodes, least.min(least - 1));
-    let told = start.elapsed().as_secs_f64();
-    tell(format!("connected {told:.1} s after the start"));
+    let elapsed_seconds = start.elapsed().as_secs_f64();
+    report(format!("connected {elapsed_seconds:.1} s after the start"));
     eventually(300, "blocks for the late joiner", || {
         nodes[0].height() >= times.late
     });
@@ -88,35 +88,35 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
     eventually(60, "the late joiner has the chain", || {
         late.height() >= height
     });
-    let told = start.elapsed().as_secs_f64();
-    tell(format!(
-        "a late joiner had {height} blocks {told:.1} s after its start"
+    let elapsed_seconds = start.elapsed().as_secs_f64();
+    report(format!(
+        "a late joiner had {height} blocks {elapsed_seconds:.1} s after its start"
     ));
     nodes.push(late);
     agree(60, "one tip with the late joiner", &nodes);
 
-    restart_all(&mut nodes, least, &tell);
+    restart_all(&mut nodes, least, &report);
     for round in 0..rounds {
         let lasts = times.cuts[round % times.cuts.len()];
-        cut(&lan, &nodes, lasts, &tell);
+        cut(&lan, &nodes, lasts, &report);
         connected(60, "connected again after a cut", &nodes, least);
     }
-    freeze(&nodes, times.freeze, least, &tell);
+    freeze(&nodes, times.freeze, least, &report);
 
     // --- Final checks.
     let took = agree(60, "one tip at the end", &nodes);
     let height = highest(&nodes);
-    tell(format!("one tip at height {height} ({took:.1} s)"));
+    report(format!("one tip at height {height} ({took:.1} s)"));
     let polls = Duration::from_secs(u64::from(times.spacing.max(5)) * 2 + 2);
     let links = assert_links_live(&nodes, polls);
-    tell(format!("all {links} links live"));
-    assert_payments_arrive(&nodes);
-    tell(format!("memory: {}", assert_memory(&nodes)));
+    report(format!("all {links} links live"));
+    assert_transaction_propagates(&nodes);
+    report(format!("memory: {}", assert_memory(&nodes)));
     end(&mut nodes);
 }
 
 /// Restarts each node in turn, alternating between graceful shutdown and SIGKILL.
-fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
+fn restart_all(nodes: &mut [Node], least: u64, report: &impl Fn(String)) {
     let mut slowest: f64 = 0.0;
     for host in 0..nodes.len() {
         if host % 2 == 0 {
@@ -134,7 +134,7 @@ fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
         slowest = slowest.max(start.elapsed().as_secs_f64());
     }
     let took = agree(60, "one tip after the restarts", nodes);
-    tell(format!(
+    report(format!(
         "all restarted, each back after {slowest:.1} s at most; one tip {took:.1} s later"
     ));
 }
@@ -145,13 +145,13 @@ fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
 /// ── a1 … am      the near half
 ///  └ b1 … bn      the far half; the one with the most work stays
 /// ```
-fn cut(lan: &Lan, nodes: &[Node], lasts: u64, tell: &impl Fn(String)) {
+fn cut(lan: &Lan, nodes: &[Node], lasts: u64, report: &impl Fn(String)) {
     let (near, far) = (&nodes[0], &nodes[nodes.len() - 1]);
     agree(60, "one tip before a cut", nodes);
     let start = Instant::now();
-    lan.cable().set(Weather {
+    lan.cable().set(LinkConditions {
         cut: true,
-        ..Weather::default()
+        ..LinkConditions::default()
     });
     let before = near.height().max(far.height());
     eventually(180, "both halves mine on", || {
@@ -166,15 +166,15 @@ fn cut(lan: &Lan, nodes: &[Node], lasts: u64, tell: &impl Fn(String)) {
         );
     }
     let lasted = start.elapsed().as_secs_f64();
-    lan.cable().set(Weather::default());
+    lan.cable().set(LinkConditions::default());
     let took = agree(120, "one tip after a cut", nodes);
-    tell(format!(
+    report(format!(
         "partitioned for {lasted:.0} s; converged {took:.1} s after the heal"
     ));
 }
 
 /// Suspends one node with SIGSTOP for `lasts` seconds, leaving its connections open.
-fn freeze(nodes: &[Node], lasts: u64, least: u64, tell: &impl Fn(String)) {
+fn freeze(nodes: &[Node], lasts: u64, least: u64, report: &impl Fn(String)) {
     let frozen = &nodes[1];
     let before = nodes[0].height();
     let start = Instant::now();
@@ -193,7 +193,7 @@ fn freeze(nodes: &[Node], lasts: u64, least: u64, tell: &impl Fn(String)) {
     });
     let took = thawed.elapsed().as_secs_f64();
     connected(60, "all are connected after the freeze", nodes, least);
-    tell(format!(
+    report(format!(
         "frozen for {lasted:.0} s; had the chain {took:.1} s after it was thawed"
     ));
 }

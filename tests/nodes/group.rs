@@ -15,12 +15,12 @@ const MAX_RESIDENT: u64 = 120_000;
 
 /// A chain spec file: a built-in chain with a different target spacing.
 pub struct Spec {
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Spec {
     pub fn with_spacing(chain: &str, spacing: u32) -> Self {
-        let folder = TempDir::new().expect("a folder");
+        let dir = TempDir::new().expect("a directory can be created");
         let shown = Command::new(env!("CARGO_BIN_EXE_quarry"))
             .args(["--chain", chain, "chain", "show"])
             .output()
@@ -34,26 +34,27 @@ impl Spec {
             _ => line.to_owned(),
         };
         let text: Vec<_> = text.lines().map(line).collect();
-        std::fs::write(folder.path().join("spec.toml"), text.join("\n")).expect("a file");
-        Self { folder }
+        std::fs::write(dir.path().join("spec.toml"), text.join("\n"))
+            .expect("the file is accessible");
+        Self { dir }
     }
 
     /// Returns the file's path, for `--chain`.
     pub fn path(&self) -> String {
-        let path: PathBuf = self.folder.path().join("spec.toml");
+        let path: PathBuf = self.dir.path().join("spec.toml");
         path.to_str().expect("a plain path").to_owned()
     }
 }
 
 /// Queries all nodes concurrently, so that a new block is unlikely to arrive between the queries.
-fn ask<T: Send>(nodes: &[Node], question: impl Fn(&Node) -> T + Sync) -> Vec<T> {
-    let question = &question;
+fn request<T: Send>(nodes: &[Node], query: impl Fn(&Node) -> T + Sync) -> Vec<T> {
+    let query = &query;
     scope(|scope| {
-        let asked = nodes.iter().map(|node| scope.spawn(move || question(node)));
+        let asked = nodes.iter().map(|node| scope.spawn(move || query(node)));
         let asked: Vec<_> = asked.collect();
         asked
             .into_iter()
-            .map(|answer| answer.join().expect("the query does not panic"))
+            .map(|response| response.join().expect("the query does not panic"))
             .collect()
     })
 }
@@ -62,7 +63,7 @@ fn ask<T: Send>(nodes: &[Node], question: impl Fn(&Node) -> T + Sync) -> Vec<T> 
 pub fn agree(seconds: u64, what: &str, nodes: &[Node]) -> f64 {
     let start = Instant::now();
     eventually(seconds, what, || {
-        let tips = ask(nodes, |node| node.rpc("getbestblockhash", &[]).ok());
+        let tips = request(nodes, |node| node.rpc("getbestblockhash", &[]).ok());
         tips[0].is_some() && tips.iter().all(|tip| *tip == tips[0])
     });
     start.elapsed().as_secs_f64()
@@ -77,14 +78,17 @@ pub fn connections(node: &Node) -> u64 {
 /// Waits until every node has at least `least` connections.
 pub fn connected(seconds: u64, what: &str, nodes: &[Node], least: u64) {
     eventually(seconds, what, || {
-        let counts = ask(nodes, connections);
+        let counts = request(nodes, connections);
         counts.iter().all(|count| *count >= least)
     });
 }
 
 /// Returns the greatest height of any node.
 pub fn highest(nodes: &[Node]) -> u64 {
-    ask(nodes, Node::height).into_iter().max().expect("nodes")
+    request(nodes, Node::height)
+        .into_iter()
+        .max()
+        .expect("nodes")
 }
 
 /// Messages received per connection, keyed by `(local peer ID, remote peer ID)`.
@@ -105,7 +109,7 @@ fn links(nodes: &[Node]) -> Links {
         };
         peers.into_iter().map(link).collect::<Vec<_>>()
     };
-    ask(nodes, of_one).into_iter().flatten().collect()
+    request(nodes, of_one).into_iter().flatten().collect()
 }
 
 /// Asserts that both ends list every connection, and that each receives messages on it within
@@ -138,7 +142,7 @@ pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
 
 /// Asserts that a transaction reaches all nodes. Transactions are relayed by gossip only, so this
 /// checks that gossip works.
-pub fn assert_payments_arrive(nodes: &[Node]) {
+pub fn assert_transaction_propagates(nodes: &[Node]) {
     let address = |node: &Node| node.rpc("getnewaddress", &[]).ok();
     let payee = nodes.iter().rev().find_map(address);
     let payee = payee.expect("some node has a wallet");
@@ -148,7 +152,7 @@ pub fn assert_payments_arrive(nodes: &[Node]) {
     let txid = txid.expect("some node has funds");
     let txid = txid.as_str().expect("a txid");
     eventually(60, "all nodes have the transaction", || {
-        let known = ask(nodes, |node| {
+        let known = request(nodes, |node| {
             node.rpc("getrawtransaction", &[txid, "1"]).is_ok()
         });
         known.iter().all(|known| *known)
@@ -161,20 +165,20 @@ pub fn assert_memory(nodes: &[Node]) -> String {
     let (mut now, mut most): (Vec<_>, Vec<_>) = nodes.iter().map(Node::resident).unzip();
     now.sort_unstable();
     most.sort_unstable();
-    let told = |sizes: &[u64]| {
+    let summary = |sizes: &[u64]| {
         let last = sizes.len() - 1;
         format!("{} to {}", sizes[last / 2] / 1_000, sizes[last] / 1_000)
     };
-    let told = format!("current {} MB, peak {} MB", told(&now), told(&most));
-    assert!(most.iter().all(|size| *size < MAX_RESIDENT), "{told}");
-    told
+    let summary = format!("current {} MB, peak {} MB", summary(&now), summary(&most));
+    assert!(most.iter().all(|size| *size < MAX_RESIDENT), "{summary}");
+    summary
 }
 
 /// Stops all nodes and verifies each UTXO set against its blocks.
 pub fn end(nodes: &mut [Node]) {
     for node in nodes {
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 

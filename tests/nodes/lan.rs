@@ -37,15 +37,15 @@ impl Lan {
     /// Creates `hosts` namespaces with addresses 10.77.0.1, 10.77.0.2, … that reach only each
     /// other. If that is impossible, reports the test as skipped and returns `None`.
     pub fn new(hosts: usize) -> Option<Self> {
-        Self::build_or_tell(hosts, false)
+        Self::build_or_skip(hosts, false)
     }
 
     /// Like [`Self::new`], but a [`Cable`] separates the second half of the hosts from the first.
     pub fn in_halves(hosts: usize) -> Option<Self> {
-        Self::build_or_tell(hosts, true)
+        Self::build_or_skip(hosts, true)
     }
 
-    fn build_or_tell(hosts: usize, in_halves: bool) -> Option<Self> {
+    fn build_or_skip(hosts: usize, in_halves: bool) -> Option<Self> {
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let mut lan = Self {
             prefix: format!("q{}n{number}", std::process::id()),
@@ -71,7 +71,7 @@ impl Lan {
         }
         if in_halves {
             let ends = [0, 1].map(|half| format!("{}t{half}", self.prefix));
-            self.cable = Some(Cable::lay(ends.clone())?);
+            self.cable = Some(Cable::create(ends.clone())?);
             for (half, end) in ends.iter().enumerate() {
                 ip(&format!("link set {end} netns {switches}"))?;
                 ip(&format!("-n {switches} link set {end} master br{half}"))?;

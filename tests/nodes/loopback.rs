@@ -4,7 +4,7 @@
 use crate::support::{Node, eventually};
 
 /// A regtest address outside the test wallets. Nothing is ever spent from it.
-const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
+const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 
 fn node() -> Node {
     Node::on_loopback("regtest", &["--no-mine"])
@@ -17,20 +17,22 @@ fn started() -> Node {
 }
 
 #[test]
-fn a_late_joiner_catches_up_and_then_follows() {
+fn late_joiner_syncs_and_then_relays() {
     let first = started();
-    first.generate(150, SOMEBODY);
+    first.generate(150, EXTERNAL_ADDRESS);
     let mut late = node();
     late.up(&["--peer", &first.peer_address()]);
     eventually(60, "the late joiner has the tip", || {
         late.tip() == first.tip()
     });
-    first.generate(1, SOMEBODY);
-    eventually(60, "it follows the next block", || {
+    first.generate(1, EXTERNAL_ADDRESS);
+    eventually(60, "the late joiner receives the next block", || {
         late.tip() == first.tip()
     });
-    late.generate(1, SOMEBODY);
-    eventually(60, "and the other way round", || late.tip() == first.tip());
+    late.generate(1, EXTERNAL_ADDRESS);
+    eventually(60, "a block propagates in the other direction", || {
+        late.tip() == first.tip()
+    });
 }
 
 /// ```text
@@ -38,10 +40,10 @@ fn a_late_joiner_catches_up_and_then_follows() {
 ///  └── b1 ……… b8        mined by `other`: more work, so both converge here
 /// ```
 #[test]
-fn two_partitions_that_meet_agree_on_the_most_work() {
+fn joined_partitions_converge_on_the_most_work() {
     let (mut one, mut other) = (started(), started());
-    one.generate(5, SOMEBODY);
-    other.generate(8, SOMEBODY);
+    one.generate(5, EXTERNAL_ADDRESS);
+    other.generate(8, EXTERNAL_ADDRESS);
     let most_work = other.tip();
     assert_ne!(one.tip(), most_work);
     one.call("addnode", &[&other.peer_address(), "add"]);
@@ -56,16 +58,16 @@ fn two_partitions_that_meet_agree_on_the_most_work() {
     );
     for node in [&mut one, &mut other] {
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
 #[test]
-fn a_restarted_node_comes_back_into_the_gossip() {
+fn restarted_node_rejoins_gossip() {
     let first = started();
     let mut second = node();
     second.up(&["--peer", &first.peer_address()]);
-    first.generate(3, SOMEBODY);
+    first.generate(3, EXTERNAL_ADDRESS);
     eventually(60, "the second follows", || second.tip() == first.tip());
     // The node restarts with the same peer ID before its peer notices the disconnect.
     second.kill();
@@ -73,16 +75,18 @@ fn a_restarted_node_comes_back_into_the_gossip() {
     eventually(60, "it is connected again", || {
         second.call("getconnectioncount", &[]) != 0
     });
-    first.generate(1, SOMEBODY);
+    first.generate(1, EXTERNAL_ADDRESS);
     eventually(60, "the restarted node receives the next block", || {
         second.tip() == first.tip()
     });
-    second.generate(1, SOMEBODY);
-    eventually(60, "the restarted node's block propagates", || second.tip() == first.tip());
+    second.generate(1, EXTERNAL_ADDRESS);
+    eventually(60, "the restarted node's block propagates", || {
+        second.tip() == first.tip()
+    });
 }
 
 #[test]
-fn a_payment_made_on_one_node_is_mined_by_the_other() {
+fn transaction_from_one_node_is_mined_by_another() {
     let first = started();
     let address = first.ok(&["create-wallet"]);
     let address = address.strip_prefix("New address: ").expect("the address");
@@ -91,32 +95,32 @@ fn a_payment_made_on_one_node_is_mined_by_the_other() {
     // Coinbases mature after 100 blocks.
     first.generate(101, address);
     eventually(60, "the second follows", || second.tip() == first.tip());
-    let txid = first.call("sendtoaddress", &[SOMEBODY, "12.5"]);
+    let txid = first.call("sendtoaddress", &[EXTERNAL_ADDRESS, "12.5"]);
     let txid = txid.as_str().expect("a txid");
     eventually(60, "the other node has the transaction", || {
         second.call("getrawmempool", &[]).to_string().contains(txid)
     });
-    second.generate(1, SOMEBODY);
-    eventually(60, "it confirms on the first", || {
+    second.generate(1, EXTERNAL_ADDRESS);
+    eventually(60, "the transaction confirms on the first node", || {
         first.call("getrawtransaction", &[txid, "1"])["confirmations"] == 1
     });
     assert_eq!(first.call("getrawmempool", &[]), serde_json::json!([]));
 }
 
 #[test]
-fn nodes_of_two_networks_do_not_mix() {
+fn nodes_of_different_chains_do_not_connect() {
     let first = started();
-    let mut stranger = Node::on_loopback("dev", &["--no-mine"]);
-    stranger.up(&["--peer", &first.peer_address()]);
-    first.generate(2, SOMEBODY);
+    let mut outsider = Node::on_loopback("dev", &["--no-mine"]);
+    outsider.up(&["--peer", &first.peer_address()]);
+    first.generate(2, EXTERNAL_ADDRESS);
     std::thread::sleep(std::time::Duration::from_secs(3));
-    assert_eq!(stranger.height(), 0);
-    assert_eq!(stranger.call("getconnectioncount", &[]), 0);
+    assert_eq!(outsider.height(), 0);
+    assert_eq!(outsider.call("getconnectioncount", &[]), 0);
     assert_eq!(first.call("getconnectioncount", &[]), 0);
 }
 
 #[test]
-fn known_peers_are_listed_and_bans_take_a_mask() {
+fn known_peers_are_listed_and_bans_accept_a_netmask() {
     let first = started();
     let mut second = node();
     second.up(&[
@@ -157,7 +161,7 @@ fn known_peers_are_listed_and_bans_take_a_mask() {
 }
 
 #[test]
-fn quic_in_a_closed_network_is_refused() {
+fn quic_is_rejected_in_a_private_network() {
     let node = Node::on_loopback("regtest", &[]);
     let made = node.ok(&["network-key", "new"]);
     let refused = node.run_up(&["--no-mine", "--quic", "--network-key-file", made.trim()]);

@@ -13,6 +13,8 @@ mod group;
 mod lan;
 mod loopback;
 #[cfg(target_os = "linux")]
+mod lossy_link;
+#[cfg(target_os = "linux")]
 mod namespaces;
 mod reorg;
 #[cfg(target_os = "linux")]
@@ -23,5 +25,3 @@ mod stratum_client;
 mod support;
 #[path = "../shared/watchdog.rs"]
 mod watchdog;
-#[cfg(target_os = "linux")]
-mod weather;

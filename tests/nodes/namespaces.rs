@@ -8,7 +8,7 @@ use crate::lan::Lan;
 use crate::support::{Node, eventually};
 
 #[test]
-fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
+fn unconfigured_nodes_discover_each_other_mine_and_transact() {
     let Some(lan) = Lan::new(2) else {
         return;
     };
@@ -39,7 +39,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         let seen = Instant::now();
         let hash = from.call("getblockhash", &[&(height + 1).to_string()]);
         let hash = hash.as_str().expect("a hash");
-        eventually(30, "the other node knows it", || {
+        eventually(30, "the other node has the block", || {
             to.rpc("getblockheader", &[hash]).is_ok()
         });
         delays.push(seen.elapsed().as_secs_f64());
@@ -54,7 +54,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         .to_owned();
     let txid = one.call("sendtoaddress", &[&payee, "0.25"]);
     let txid = txid.as_str().expect("a txid").to_owned();
-    eventually(120, "the payment confirms on the other node", || {
+    eventually(120, "the transaction confirms on the other node", || {
         other
             .rpc("getrawtransaction", &[&txid, "1"])
             .is_ok_and(|tx| tx["confirmations"].as_u64() >= Some(1))
@@ -71,14 +71,14 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
     eventually(90, "they agree again", || one.tip() == other.tip());
     for node in [&mut one, &mut other] {
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
 /// Two nodes with a copied data directory share a peer ID, so mDNS hides them from each other. The
 /// node must log why it finds no peer.
 #[test]
-fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
+fn trap10_duplicate_peer_id_on_the_lan_is_logged() {
     let Some(lan) = Lan::new(2) else {
         return;
     };
@@ -89,19 +89,21 @@ fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
         node.stop();
     }
     copy.copy_identity_of(&one);
-    let told = |node: &Node| {
+    let warnings = |node: &Node| {
         let log = node.log();
         log.matches("a node with our own identity answers").count()
     };
     one.up(&[]);
     // The node receives its own mDNS announcements, which must not trigger the warning.
     sleep(Duration::from_secs(8));
-    assert_eq!(told(&one), 0, "a lone node must not warn");
+    assert_eq!(warnings(&one), 0, "a lone node must not warn");
     copy.up(&[]);
-    eventually(30, "the copy logs the duplicate peer ID", || told(&copy) > 0);
+    eventually(30, "the copy logs the duplicate peer ID", || {
+        warnings(&copy) > 0
+    });
     sleep(Duration::from_secs(8));
-    assert_eq!(told(&copy), 1);
-    assert!(told(&one) <= 1);
+    assert_eq!(warnings(&copy), 1);
+    assert!(warnings(&one) <= 1);
     for node in [&mut one, &mut copy] {
         node.stop();
     }

@@ -16,24 +16,24 @@ use crate::block;
 use crate::support::Node;
 
 /// Transactions per branch. Each spends a coinbase from below the fork point.
-const PAYMENTS: u64 = 40;
+const TRANSACTIONS: u64 = 40;
 /// Reorg depths to test. The mempool and wallet unit tests cover shallower ones.
 const DEPTHS: [u64; 2] = [100, 1_088];
 /// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 /// An address outside the test wallet. Nothing is ever spent from it.
-const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
+const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 /// Allowed increase of the node's peak memory during a reorg, in KiB.
-const MOST_MORE_KIB: u64 = 48 << 10;
+const MAX_GROWTH_KIB: u64 = 48 << 10;
 /// Depth of the full-block reorg, and its allowed increase of peak memory, which does not depend on
 /// the depth. Applying the reorg as a single write batch would take twice as much.
 const FULL_BLOCKS: u32 = 60;
-const MOST_MORE_KIB_FULL: u64 = 768 << 10;
+const MAX_GROWTH_KIB_FULL: u64 = 768 << 10;
 /// Outputs per full block: the maximum that the sigop limit allows.
 const FULL_OUTPUTS: usize = 20_000;
 
 /// An RPC client for a node with a wallet.
-struct Scene {
+struct WalletNode {
     client: Client,
     address: String,
 }
@@ -45,13 +45,13 @@ struct State {
     coins: Value,
     balances: Value,
     unspent: BTreeSet<String>,
-    waiting: BTreeSet<String>,
+    mempool: BTreeSet<String>,
 }
 
-impl Scene {
+impl WalletNode {
     fn call(&self, method: &str, params: Value) -> Value {
-        let answer = self.client.call(method, params);
-        answer.unwrap_or_else(|error| panic!("{method}: {error}"))
+        let response = self.client.call(method, params);
+        response.unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
     fn text(&self, method: &str, params: Value) -> String {
@@ -69,7 +69,7 @@ impl Scene {
             .expect("a height")
     }
 
-    fn waiting(&self) -> BTreeSet<String> {
+    fn mempool(&self) -> BTreeSet<String> {
         texts(&self.call("getrawmempool", json!([])))
             .into_iter()
             .collect()
@@ -86,7 +86,7 @@ impl Scene {
         let rest = format!("{:.8}", value - 1.001);
         let raw = self.call(
             "createrawtransaction",
-            json!([[{"txid": block["tx"][0], "vout": 0}], {SOMEBODY: "1", change: rest}]),
+            json!([[{"txid": block["tx"][0], "vout": 0}], {EXTERNAL_ADDRESS: "1", change: rest}]),
         );
         let signed = self.call("signrawtransactionwithwallet", json!([raw]));
         assert_eq!(signed["complete"], true, "{signed}");
@@ -110,11 +110,7 @@ impl Scene {
         };
         let followed = look();
         self.call("rescanblockchain", json!([]));
-        assert_eq!(
-            followed,
-            look(),
-            "the wallet state differs from a rescan"
-        );
+        assert_eq!(followed, look(), "the wallet state differs from a rescan");
         let (balances, unspent) = followed;
         let mut coins = self.call("gettxoutsetinfo", json!([]));
         coins
@@ -126,7 +122,7 @@ impl Scene {
             coins,
             balances,
             unspent,
-            waiting: self.waiting(),
+            mempool: self.mempool(),
         }
     }
 }
@@ -144,68 +140,70 @@ fn texts(list: &Value) -> Vec<String> {
 ///             └──── b1 … bn ── b(n+1)  the pre-fork spends again, all in b1
 /// ```
 #[test]
-fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
+fn b21_mempool_and_wallet_follow_deep_reorgs() {
     for depth in DEPTHS {
         let mut node = Node::on_loopback("regtest", &["--no-mine"]);
         let said = node.ok(&["create-wallet"]);
         let address = said.strip_prefix("New address: ").expect("an address");
         node.up(&[]);
-        let scene = Scene {
+        let wallet_node = WalletNode {
             client: node.client(),
             address: address.to_owned(),
         };
-        scene.mine(MATURITY + PAYMENTS, &scene.address);
-        let fork = scene.height();
+        wallet_node.mine(MATURITY + TRANSACTIONS, &wallet_node.address);
+        let fork = wallet_node.height();
 
-        let (mut a, mut payments) = (Vec::new(), BTreeSet::new());
+        let (mut a, mut txids) = (Vec::new(), BTreeSet::new());
         for number in 0..depth {
-            if number % (depth / PAYMENTS) == 0 && number / (depth / PAYMENTS) < PAYMENTS {
-                payments.insert(scene.pay_from(1 + number / (depth / PAYMENTS)));
+            if number % (depth / TRANSACTIONS) == 0
+                && number / (depth / TRANSACTIONS) < TRANSACTIONS
+            {
+                txids.insert(wallet_node.pay_from(1 + number / (depth / TRANSACTIONS)));
             }
-            a.extend(scene.mine(1, &scene.address));
+            a.extend(wallet_node.mine(1, &wallet_node.address));
         }
-        assert_eq!(payments.len() as u64, PAYMENTS);
+        assert_eq!(txids.len() as u64, TRANSACTIONS);
         // This transaction spends a coinbase of branch a, so the reorg must drop it.
         let of_branch = (depth > MATURITY).then(|| {
-            let txid = scene.pay_from(fork + 1);
-            a.extend(scene.mine(1, &scene.address));
+            let txid = wallet_node.pay_from(fork + 1);
+            a.extend(wallet_node.mine(1, &wallet_node.address));
             txid
         });
         let length = a.len() as u64;
-        let on_a = scene.state();
-        assert!(on_a.waiting.is_empty());
+        let on_a = wallet_node.state();
+        assert!(on_a.mempool.is_empty());
 
         let (_, before) = node.resident();
-        scene.call("invalidateblock", json!([a[0]]));
-        assert_eq!(scene.height(), fork);
-        let between = scene.state();
-        assert_eq!(between.waiting, payments, "depth {depth}");
+        wallet_node.call("invalidateblock", json!([a[0]]));
+        assert_eq!(wallet_node.height(), fork);
+        let between = wallet_node.state();
+        assert_eq!(between.mempool, txids, "depth {depth}");
 
-        let b = scene.mine(length + 1, SOMEBODY);
-        let on_b = scene.state();
-        assert!(on_b.waiting.is_empty());
-        for txid in &payments {
-            let found = scene.call("gettransaction", json!([txid]));
+        let b = wallet_node.mine(length + 1, EXTERNAL_ADDRESS);
+        let on_b = wallet_node.state();
+        assert!(on_b.mempool.is_empty());
+        for txid in &txids {
+            let found = wallet_node.call("gettransaction", json!([txid]));
             assert_eq!(found["blockhash"], json!(b[0]), "{txid}");
         }
         if let Some(txid) = &of_branch {
-            let found = scene.client.call("getrawtransaction", json!([txid]));
+            let found = wallet_node.client.call("getrawtransaction", json!([txid]));
             assert!(found.is_err(), "{txid} spends a coin that is not there");
         }
-        scene.call("reconsiderblock", json!([a[0]]));
-        assert_eq!(scene.state(), on_b, "less work changes nothing");
+        wallet_node.call("reconsiderblock", json!([a[0]]));
+        assert_eq!(wallet_node.state(), on_b, "less work changes nothing");
 
         // Each call is a single reorg: disconnect n + 1 blocks and connect n, then the reverse.
-        scene.call("invalidateblock", json!([b[0]]));
-        assert_eq!(scene.state(), on_a, "depth {depth}");
-        scene.call("reconsiderblock", json!([b[0]]));
-        assert_eq!(scene.state(), on_b, "depth {depth}");
+        wallet_node.call("invalidateblock", json!([b[0]]));
+        assert_eq!(wallet_node.state(), on_a, "depth {depth}");
+        wallet_node.call("reconsiderblock", json!([b[0]]));
+        assert_eq!(wallet_node.state(), on_b, "depth {depth}");
         let more = node.resident().1.saturating_sub(before);
         eprintln!("depth {length}: peak memory rose by {more} KiB from {before} KiB");
-        assert!(more < MOST_MORE_KIB, "{more} KiB");
-        drop(scene);
+        assert!(more < MAX_GROWTH_KIB, "{more} KiB");
+        drop(wallet_node);
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
@@ -238,16 +236,16 @@ fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
 ///  └── b1 … b60 ── b61
 /// ```
 #[test]
-fn b21_a_reorganisation_of_full_blocks_takes_bounded_memory() {
+fn b21_reorg_of_full_blocks_uses_bounded_memory() {
     let mut node = Node::on_loopback("regtest", &["--no-mine"]);
     node.up(&[]);
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory can be created");
     let import = |blocks: &[Block]| {
-        let path = folder.path().join("blocks.dat");
-        let mut file = File::create(&path).expect("a file");
+        let path = dir.path().join("blocks.dat");
+        let mut file = File::create(&path).expect("the file is accessible");
         for block in blocks {
             let magic = ChainSpec::regtest().magic();
-            write_record(&mut file, magic, &block.to_bytes()).expect("written");
+            write_record(&mut file, magic, &block.to_bytes()).expect("the write succeeds");
         }
         node.ok(&["import-blocks", path.to_str().expect("text")]);
     };
@@ -262,7 +260,7 @@ fn b21_a_reorganisation_of_full_blocks_takes_bounded_memory() {
     assert_eq!(node.tip(), last.hash().to_string());
     let more = node.resident().1.saturating_sub(before);
     eprintln!("{FULL_BLOCKS} full blocks: peak memory rose by {more} KiB from {before} KiB");
-    assert!(more < MOST_MORE_KIB_FULL, "{more} KiB");
+    assert!(more < MAX_GROWTH_KIB_FULL, "{more} KiB");
     node.stop();
-    node.assert_sound();
+    node.assert_consistent();
 }

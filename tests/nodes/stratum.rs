@@ -34,7 +34,7 @@ fn coinbase_address(node: &Node) -> String {
 }
 
 #[test]
-fn a_miner_finds_blocks_that_another_node_takes() {
+fn stratum_blocks_are_accepted_by_another_node() {
     let (node, address) = serving("regtest", &["--mining-address", ON_REGTEST]);
     let other = follower(&node, "regtest");
     let payee = node.ok(&["create-wallet"]);
@@ -70,7 +70,7 @@ fn a_miner_finds_blocks_that_another_node_takes() {
     );
     let workers = info["workers"].as_array().expect("a list");
     let own = workers.iter().find(|worker| worker["name"] == json!(name));
-    let own = own.expect("it is listed");
+    let own = own.expect("the worker is listed");
     assert_eq!(
         (&own["address"], &own["blocks_found"]),
         (&json!(payee), &json!(20))
@@ -86,7 +86,7 @@ fn a_miner_finds_blocks_that_another_node_takes() {
 
 /// On `dev` the target changes with every block, and the share difficulty is below 1.
 #[test]
-fn blocks_of_a_chain_that_retargets_every_block() {
+fn mines_on_a_chain_that_retargets_every_block() {
     let (node, address) = serving("dev", &[]);
     let other = follower(&node, "dev");
     let mut miner = Miner::start(address, ON_DEV, "x");
@@ -109,13 +109,13 @@ fn blocks_of_a_chain_that_retargets_every_block() {
 }
 
 #[test]
-fn shares_that_are_duplicate_stale_low_or_wrong_are_told_by_their_numbers() {
+fn rejected_shares_get_standard_error_codes() {
     // Request a low share difficulty. At the default, every share on `dev` would be a block.
     let (node, address) = serving("dev", &[]);
     let mut miner = Miner::start(address, ON_DEV, "d=0.00001");
     let job = miner.job.clone().expect("a job");
     assert_eq!(job.difficulty, 0.00001);
-    let code = |answer: &Value| answer["error"][0].as_u64();
+    let code = |response: &Value| response["error"][0].as_u64();
     let share = miner.solve(&job);
     assert_eq!(miner.submit(&job, share)["result"], true);
     assert_eq!(code(&miner.submit(&job, share)), Some(22));
@@ -134,15 +134,15 @@ fn shares_that_are_duplicate_stale_low_or_wrong_are_told_by_their_numbers() {
     let figures = [&info["accepted"], &info["stale"], &info["rejected"]];
     assert_eq!(figures, [&json!(1), &json!(1), &json!(4)]);
 
-    let mut stranger = Miner::connect(address);
+    let mut outsider = Miner::connect(address);
     let nothing = crate::stratum_client::Share::default();
-    assert_eq!(code(&stranger.submit(&job, nothing)), Some(25));
-    stranger.subscribe();
-    assert_eq!(code(&stranger.submit(&job, nothing)), Some(24));
-    let foreign = stranger.authorize(ON_REGTEST, "x");
+    assert_eq!(code(&outsider.submit(&job, nothing)), Some(25));
+    outsider.subscribe();
+    assert_eq!(code(&outsider.submit(&job, nothing)), Some(24));
+    let foreign = outsider.authorize(ON_REGTEST, "x");
     assert_eq!(code(&foreign), Some(24));
     assert!(foreign["error"][1].to_string().contains("another network"));
-    let nobody = stranger.authorize("bitaxe", "x");
+    let nobody = outsider.authorize("bitaxe", "x");
     assert!(
         nobody["error"][1]
             .to_string()
@@ -151,11 +151,11 @@ fn shares_that_are_duplicate_stale_low_or_wrong_are_told_by_their_numbers() {
 }
 
 #[test]
-fn the_version_is_rolled_and_the_block_has_it() {
+fn rolled_version_bits_reach_the_block() {
     let (node, address) = serving("regtest", &[]);
     let mut miner = Miner::connect(address);
     let asked = json!([["version-rolling"], { "version-rolling.mask": "ffffffff" }]);
-    let agreed = miner.ask("mining.configure", asked);
+    let agreed = miner.request("mining.configure", asked);
     assert_eq!(agreed["result"]["version-rolling.mask"], "1fffe000");
     miner.subscribe();
     miner.authorize(ON_REGTEST, "x");
@@ -167,7 +167,7 @@ fn the_version_is_rolled_and_the_block_has_it() {
 }
 
 #[test]
-fn hundreds_of_miners_at_once_each_with_headers_of_its_own() {
+fn hundreds_of_miners_get_distinct_extranonces() {
     let (node, address) = serving("regtest", &[]);
     let mut miners: Vec<Miner> = (0..300)
         .map(|number| Miner::start(address, &format!("{ON_REGTEST}.{number}"), "x"))
@@ -198,7 +198,7 @@ fn hundreds_of_miners_at_once_each_with_headers_of_its_own() {
 }
 
 #[test]
-fn floods_and_nonsense_are_bounded_and_others_go_on() {
+fn floods_and_malformed_input_do_not_block_other_miners() {
     let (node, address) = serving("regtest", &[]);
     let mut honest = Miner::start(address, ON_REGTEST, "x");
     // An unterminated line.
@@ -208,24 +208,21 @@ fn floods_and_nonsense_are_bounded_and_others_go_on() {
     // Malformed lines get error responses until the server's limit closes the connection.
     let mut nonsense = Miner::connect(address);
     nonsense.send_raw("GET / HTTP/1.1\n".repeat(64).as_bytes());
-    let mut told = 0;
+    let mut errors = 0;
     while let Some(line) = nonsense.line() {
         assert_eq!(line["error"][0], 20);
-        told += 1;
+        errors += 1;
     }
-    assert_eq!(told, 64);
+    assert_eq!(errors, 64);
     // A client that floods requests without reading responses gets backpressure, and does not block
     // other clients.
     let mut flood = Miner::connect(address);
-    flood.never_wait();
+    flood.set_nonblocking();
     let pings = "{\"id\":1,\"method\":\"mining.ping\",\"params\":[]}\n".repeat(50_000);
     let filled = wait_for(Duration::from_secs(30), || {
         (!flood.send_raw(pings.as_bytes())).then_some(())
     });
-    assert!(
-        filled.is_some(),
-        "the server must apply backpressure"
-    );
+    assert!(filled.is_some(), "the server must apply backpressure");
     let job = honest.job.clone().expect("a job");
     let share = honest.solve_block(&job, 0);
     assert_eq!(honest.submit(&job, share)["result"], true);
@@ -233,19 +230,19 @@ fn floods_and_nonsense_are_bounded_and_others_go_on() {
 }
 
 #[test]
-fn it_is_off_unless_asked_for_and_a_busy_port_is_an_error() {
+fn stratum_is_off_by_default_and_a_port_in_use_is_an_error() {
     let mut plain = Node::on_loopback("regtest", &["--no-mine"]);
     plain.up(&[]);
     let info = plain.call("getstratuminfo", &[]);
     assert_eq!(info, json!({ "enabled": false, "workers": [] }));
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let place = taken.local_addr().expect("it is bound").to_string();
+    let listen = taken.local_addr().expect("it is bound").to_string();
     let busy = Node::on_loopback("regtest", &[]);
-    let ended = busy.run_up(&["--no-mine", "--stratum-listen", &place]);
-    let told = String::from_utf8_lossy(&ended.stderr);
+    let ended = busy.run_up(&["--no-mine", "--stratum-listen", &listen]);
+    let errors = String::from_utf8_lossy(&ended.stderr);
     assert!(
-        !ended.status.success() && told.contains(&place) && told.contains("--stratum-listen"),
-        "{told}"
+        !ended.status.success() && errors.contains(&listen) && errors.contains("--stratum-listen"),
+        "{errors}"
     );
 }
 

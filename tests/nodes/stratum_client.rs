@@ -9,7 +9,7 @@ use bitcoin::hashes::{Hash, sha256d};
 use serde_json::{Value, json};
 
 /// Timeout for a response or a job. Generous, to allow for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A job as received in `mining.notify`.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ impl Miner {
     pub fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the server listens");
         stream
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TIMEOUT))
             .expect("a timeout above 0");
         Self {
             stream: BufReader::new(stream),
@@ -66,14 +66,14 @@ impl Miner {
     }
 
     pub fn subscribe(&mut self) {
-        let answer = self.ask("mining.subscribe", json!(["test miner/1"]));
-        self.extra_nonce1 = text(&answer["result"][1]);
-        assert_eq!(answer["result"][2], 4, "{answer}");
+        let response = self.request("mining.subscribe", json!(["test miner/1"]));
+        self.extra_nonce1 = text(&response["result"][1]);
+        assert_eq!(response["result"][2], 4, "{response}");
     }
 
     pub fn authorize(&mut self, name: &str, password: &str) -> Value {
         name.clone_into(&mut self.name);
-        self.ask("mining.authorize", json!([name, password]))
+        self.request("mining.authorize", json!([name, password]))
     }
 
     pub fn extra_nonce1(&self) -> &str {
@@ -81,7 +81,7 @@ impl Miner {
     }
 
     /// Makes the socket non-blocking, so that a write fails if the send buffer is full.
-    pub fn never_wait(&self) {
+    pub fn set_nonblocking(&self) {
         self.stream
             .get_ref()
             .set_nonblocking(true)
@@ -106,7 +106,7 @@ impl Miner {
     }
 
     /// Applies a notification to the miner's state, or returns the message if it is a response.
-    fn learn(&mut self, message: Value) -> Option<Value> {
+    fn handle_message(&mut self, message: Value) -> Option<Value> {
         match message["method"].as_str() {
             Some("mining.set_difficulty") => {
                 self.difficulty = message["params"][0].as_f64().expect("a number");
@@ -128,17 +128,17 @@ impl Miner {
     }
 
     /// Sends a request and waits for its response.
-    pub fn ask(&mut self, method: &str, params: Value) -> Value {
+    pub fn request(&mut self, method: &str, params: Value) -> Value {
         self.next_id += 1;
         let id = self.next_id;
         let line = json!({ "id": id, "method": method, "params": params }).to_string() + "\n";
         assert!(self.send_raw(line.as_bytes()), "the connection is open");
         loop {
             let message = self.line().expect("the connection is open");
-            if let Some(answer) = self.learn(message)
-                && answer["id"] == id
+            if let Some(response) = self.handle_message(message)
+                && response["id"] == id
             {
-                return answer;
+                return response;
             }
         }
     }
@@ -153,7 +153,7 @@ impl Miner {
                 return job.clone();
             }
             let message = self.line().expect("the connection is open");
-            self.learn(message);
+            self.handle_message(message);
         }
     }
 
@@ -227,7 +227,7 @@ impl Miner {
         if share.version_bits != 0 {
             params.push(json!(hex(share.version_bits)));
         }
-        self.ask("mining.submit", Value::Array(params))
+        self.request("mining.submit", Value::Array(params))
     }
 }
 

@@ -44,7 +44,7 @@ impl Node {
         Self {
             prefix: prefix.iter().map(|&word| word.to_owned()).collect(),
             chain: chain.to_owned(),
-            dir: TempDir::new().expect("a folder for the node"),
+            dir: TempDir::new().expect("a data directory can be created"),
             flags: flags.iter().map(|&word| word.to_owned()).collect(),
             child: None,
             _watchdog: None,
@@ -165,7 +165,7 @@ impl Node {
     #[cfg(target_os = "linux")]
     pub fn resident(&self) -> (u64, u64) {
         let path = format!("/proc/{}/status", self.process_id());
-        let status = std::fs::read_to_string(path).expect("the system tells");
+        let status = std::fs::read_to_string(path).expect("/proc is readable");
         let field = |name: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(name));
             let number = line.and_then(|line| line.split_whitespace().next());
@@ -252,7 +252,7 @@ impl Node {
     /// Returns the contents of the running node's `node.json`.
     pub fn node_file(&self) -> Value {
         let found = std::fs::read_dir(self.dir.path())
-            .expect("the data folder")
+            .expect("the data directory is readable")
             .filter_map(|entry| std::fs::read_to_string(entry.ok()?.path().join("node.json")).ok())
             .next()
             .expect("a running node writes node.json");
@@ -266,7 +266,7 @@ impl Node {
 
     /// Runs `verify-chain`, which recomputes the UTXO set from the blocks. The node must be
     /// stopped.
-    pub fn assert_sound(&self) {
+    pub fn assert_consistent(&self) {
         self.ok(&["verify-chain"]);
     }
 }
@@ -301,5 +301,8 @@ pub fn wait_for<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> O
 /// Waits until `condition` holds. Panics with `what` after `seconds`.
 pub fn eventually(seconds: u64, what: &str, mut condition: impl FnMut() -> bool) {
     let met = wait_for(Duration::from_secs(seconds), || condition().then_some(()));
-    assert!(met.is_some(), "timed out after {seconds} s waiting for: {what}");
+    assert!(
+        met.is_some(),
+        "timed out after {seconds} s waiting for: {what}"
+    );
 }

@@ -25,9 +25,9 @@ impl Watchdog {
         let (called_off, listening) = channel::<()>();
         thread::spawn(move || {
             if listening.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
-                let told = format!("killing process {id}: it has run for {limit:?}\n");
+                let message = format!("killing process {id}: it has run for {limit:?}\n");
                 // Bypass the harness's output capture, because the test may never finish.
-                let _ = io::stderr().write_all(told.as_bytes());
+                let _ = io::stderr().write_all(message.as_bytes());
                 let _ = Command::new("kill").args(["-KILL", &id]).status();
             }
         });

@@ -19,7 +19,7 @@ const MAX_HEADERS: usize = 2_000;
 const GOSSIPED_WHOLE: u64 = 64 << 10;
 
 /// A block that some host has mined.
-pub struct Made {
+pub struct MinedBlock {
     pub header: BlockHeader,
     /// The header chain that ends at this block.
     pub chain: HeaderChain,
@@ -28,18 +28,18 @@ pub struct Made {
 }
 
 /// Every block in the simulation.
-pub struct Ledger {
+pub struct BlockStore {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
-    made: HashMap<BlockHash, Made>,
+    made: HashMap<BlockHash, MinedBlock>,
 }
 
-impl Ledger {
+impl BlockStore {
     pub fn new() -> Self {
         let spec = Arc::new(ChainSpec::regtest());
         let chain = HeaderChain::of_genesis(&spec);
         let genesis = chain.hash();
-        let first = Made {
+        let first = MinedBlock {
             header: spec.genesis_block().header,
             chain,
             bytes: 300,
@@ -51,7 +51,7 @@ impl Ledger {
         }
     }
 
-    pub fn get(&self, hash: &BlockHash) -> &Made {
+    pub fn get(&self, hash: &BlockHash) -> &MinedBlock {
         &self.made[hash]
     }
 
@@ -101,7 +101,7 @@ impl Ledger {
         }
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
-        let made = Made {
+        let made = MinedBlock {
             header,
             chain,
             bytes,
@@ -154,38 +154,43 @@ impl Chain {
     }
 
     /// Validates and stores a header. `now` is the host's clock.
-    pub fn take_header(
+    pub fn accept_header(
         &mut self,
-        ledger: &Ledger,
+        block_store: &BlockStore,
         hash: &BlockHash,
         now: u64,
     ) -> Result<(), HeadersVerdict> {
-        let made = ledger.get(hash);
+        let made = block_store.get(hash);
         if self.has_header(hash) {
             return Ok(());
         }
         if !self.has_header(&made.header.prev_block) {
             return Err(HeadersVerdict::Unconnected);
         }
-        if u64::from(made.header.time) > now + u64::from(ledger.spec.max_future_drift) {
+        if u64::from(made.header.time) > now + u64::from(block_store.spec.max_future_drift) {
             return Err(HeadersVerdict::Future);
         }
         self.headers.insert(*hash);
-        if made.chain.work() > ledger.work(&self.best) {
+        if made.chain.work() > block_store.work(&self.best) {
             self.best = *hash;
         }
         Ok(())
     }
 
     /// Stores a block body and activates the best chain. Use [`Chain::tip`] to detect a tip change.
-    pub fn take_body(&mut self, ledger: &Ledger, hash: &BlockHash, now: u64) -> BlockVerdict {
-        match self.take_header(ledger, hash, now) {
+    pub fn accept_body(
+        &mut self,
+        block_store: &BlockStore,
+        hash: &BlockHash,
+        now: u64,
+    ) -> BlockVerdict {
+        match self.accept_header(block_store, hash, now) {
             Ok(()) => {}
             Err(HeadersVerdict::Future) => return BlockVerdict::Future,
             Err(_) => return BlockVerdict::UnknownParent,
         }
         self.bodies.insert(*hash);
-        let parent = ledger.get(hash).header.prev_block;
+        let parent = block_store.get(hash).header.prev_block;
         if !self.linked.contains(&parent) {
             self.waiting.entry(parent).or_default().push(*hash);
             return BlockVerdict::Accepted;
@@ -194,18 +199,18 @@ impl Chain {
         while let Some(hash) = queue.pop() {
             self.linked.insert(hash);
             queue.extend(self.waiting.remove(&hash).unwrap_or_default());
-            if ledger.work(&hash) > ledger.work(&self.tip()) {
-                self.activate(ledger, hash);
+            if block_store.work(&hash) > block_store.work(&self.tip()) {
+                self.activate(block_store, hash);
             }
         }
         BlockVerdict::Accepted
     }
 
-    fn activate(&mut self, ledger: &Ledger, tip: BlockHash) {
+    fn activate(&mut self, block_store: &BlockStore, tip: BlockHash) {
         let mut path = vec![tip];
         loop {
-            let parent = ledger.get(&path[path.len() - 1]).header.prev_block;
-            let height = ledger.height(&parent) as usize;
+            let parent = block_store.get(&path[path.len() - 1]).header.prev_block;
+            let height = block_store.height(&parent) as usize;
             if self.active.get(height) == Some(&parent) {
                 self.active.truncate(height + 1);
                 break;
@@ -220,46 +225,46 @@ impl Chain {
         self.active[height as usize]
     }
 
-    pub fn is_active(&self, ledger: &Ledger, hash: &BlockHash) -> bool {
-        self.active.get(ledger.height(hash) as usize) == Some(hash)
+    pub fn is_active(&self, block_store: &BlockStore, hash: &BlockHash) -> bool {
+        self.active.get(block_store.height(hash) as usize) == Some(hash)
     }
 
-    pub fn facts(&self, ledger: &Ledger, ends: &Ends, stamp: u64) -> Facts {
+    pub fn facts(&self, block_store: &BlockStore, ends: &Ends, stamp: u64) -> Facts {
         let tip = self.tip();
-        let tip_work = ledger.work(&tip);
+        let tip_work = block_store.work(&tip);
         let goal = ends
             .had
             .iter()
-            .filter(|end| self.has_header(end) && ledger.work(end) > tip_work)
-            .filter(|end| !ends.is_stuck(|| self.missing(ledger, end).first().map(|at| at.1)))
-            .max_by_key(|end| (ledger.work(end), **end == self.best))
+            .filter(|end| self.has_header(end) && block_store.work(end) > tip_work)
+            .filter(|end| !ends.is_stuck(|| self.missing(block_store, end).first().map(|at| at.1)))
+            .max_by_key(|end| (block_store.work(end), **end == self.best))
             .copied()
             .unwrap_or(tip);
-        let mut missing = self.missing(ledger, &goal);
+        let mut missing = self.missing(block_store, &goal);
         missing.truncate(MISSING_WINDOW);
         Facts {
             stamp,
-            tip_height: ledger.height(&tip),
+            tip_height: block_store.height(&tip),
             best_header: self.best,
-            best_header_height: ledger.height(&self.best),
-            best_header_work: ledger.work(&self.best),
+            best_header_height: block_store.height(&self.best),
+            best_header_work: block_store.work(&self.best),
             goal,
-            goal_height: ledger.height(&goal),
-            goal_work: ledger.work(&goal),
+            goal_height: block_store.height(&goal),
+            goal_work: block_store.work(&goal),
             locator: self.locator(),
             missing,
         }
     }
 
     /// Returns the blocks up to `end` whose bodies are missing, lowest first.
-    fn missing(&self, ledger: &Ledger, end: &BlockHash) -> Vec<(u32, BlockHash)> {
+    fn missing(&self, block_store: &BlockStore, end: &BlockHash) -> Vec<(u32, BlockHash)> {
         let mut missing = Vec::new();
         let mut at = *end;
         while !self.linked.contains(&at) {
             if !self.has_body(&at) {
-                missing.push((ledger.height(&at), at));
+                missing.push((block_store.height(&at), at));
             }
-            at = ledger.get(&at).header.prev_block;
+            at = block_store.get(&at).header.prev_block;
         }
         missing.reverse();
         missing
@@ -283,9 +288,15 @@ impl Chain {
     }
 
     /// Returns the active chain's headers after the first `locator` hash that is on it.
-    pub fn headers_after(&self, ledger: &Ledger, locator: &[BlockHash]) -> Vec<BlockHeader> {
+    pub fn headers_after(
+        &self,
+        block_store: &BlockStore,
+        locator: &[BlockHash],
+    ) -> Vec<BlockHeader> {
         let place = |hash: &BlockHash| {
-            let known = self.has_header(hash).then(|| ledger.height(hash) as usize);
+            let known = self
+                .has_header(hash)
+                .then(|| block_store.height(hash) as usize);
             known.filter(|height| self.active.get(*height) == Some(hash))
         };
         let start = locator.iter().find_map(place).unwrap_or(0) + 1;
@@ -293,7 +304,7 @@ impl Chain {
             .iter()
             .skip(start)
             .take(MAX_HEADERS)
-            .map(|hash| ledger.get(hash).header)
+            .map(|hash| block_store.get(hash).header)
             .collect()
     }
 }

@@ -8,21 +8,21 @@ use quarry::network::Scores;
 use quarry::network::sync::{Ends, Event, Facts, PeerKey, PeerStatus, Sync};
 use quarry::primitives::{BlockHash, Work};
 
-use crate::chain::{Chain, Ledger};
-use crate::plan::Manner;
+use crate::chain::{BlockStore, Chain};
+use crate::plan::Behaviour;
 
 /// Unix time at the start of every simulation.
 const EPOCH: u64 = 1_700_000_000;
 
 pub struct Host {
     pub number: usize,
-    pub manner: Manner,
+    pub behaviour: Behaviour,
     pub share: u64,
     /// Offset of the host's clock, in seconds.
     pub clock_error: i64,
     pub up: bool,
     /// Incremented on every crash and start, so that events scheduled before a crash are discarded.
-    pub life: u64,
+    pub incarnation: u64,
     started: u64,
     pub chain: Chain,
     pub sync: Sync,
@@ -33,66 +33,72 @@ pub struct Host {
     /// Blocks sent or received by gossip, and whether in full.
     pub gossiped: HashSet<(BlockHash, bool)>,
     pub facts_due: bool,
-    pub catching_up: bool,
+    pub syncing: bool,
     pub scores: Scores,
     pub banned: BTreeSet<usize>,
     /// For a flooding host: the tips of its fabricated branches, and how many responses it has
     /// sent.
-    pub made_up: Vec<BlockHash>,
+    pub fake_tips: Vec<BlockHash>,
     pub floods: usize,
 }
 
 impl Host {
-    pub fn new(number: usize, manner: Manner, share: u64, ledger: &Ledger, chain: Chain) -> Self {
+    pub fn new(
+        number: usize,
+        behaviour: Behaviour,
+        share: u64,
+        block_store: &BlockStore,
+        chain: Chain,
+    ) -> Self {
         Self {
             number,
-            manner,
+            behaviour,
             share,
             clock_error: 0,
             up: true,
-            life: 0,
+            incarnation: 0,
             started: 0,
-            sync: Sync::new(chain.facts(ledger, &Ends::default(), 0)),
+            sync: Sync::new(chain.facts(block_store, &Ends::default(), 0)),
             chain,
             stamp: 0,
             ends: Ends::default(),
             peers: BTreeMap::new(),
             gossiped: HashSet::new(),
             facts_due: false,
-            catching_up: false,
+            syncing: false,
             scores: Scores::default(),
             banned: BTreeSet::new(),
-            made_up: Vec::new(),
+            fake_tips: Vec::new(),
             floods: 0,
         }
     }
 
     pub fn is_honest(&self) -> bool {
-        self.manner == Manner::Honest
+        self.behaviour == Behaviour::Honest
     }
 
     /// Crashes the host. Unless `keeps_disk` is set, its chain is lost too.
-    pub fn crash(&mut self, ledger: &Ledger, keeps_disk: bool) {
+    pub fn crash(&mut self, block_store: &BlockStore, keeps_disk: bool) {
         self.up = false;
-        self.life += 1;
+        self.incarnation += 1;
         self.peers.clear();
         if !keeps_disk {
-            self.chain = Chain::new(ledger.genesis);
+            self.chain = Chain::new(block_store.genesis);
         }
     }
 
-    pub fn start(&mut self, ledger: &Ledger, now: u64) {
+    pub fn start(&mut self, block_store: &BlockStore, now: u64) {
         self.up = true;
-        self.life += 1;
+        self.incarnation += 1;
         self.started = now;
         self.stamp = 0;
         self.ends = Ends::default();
         self.gossiped.clear();
         self.facts_due = false;
-        self.catching_up = false;
+        self.syncing = false;
         self.scores = Scores::default();
         self.banned.clear();
-        self.sync = Sync::new(self.chain.facts(ledger, &Ends::default(), 0));
+        self.sync = Sync::new(self.chain.facts(block_store, &Ends::default(), 0));
     }
 
     /// Returns the host's uptime in milliseconds.
@@ -107,26 +113,28 @@ impl Host {
 
     /// Takes a chain snapshot for the sync state machine. `end` is a tip that a peer has just
     /// proved to have.
-    pub fn facts(&mut self, ledger: &Ledger, end: Option<BlockHash>) -> Facts {
+    pub fn facts(&mut self, block_store: &BlockStore, end: Option<BlockHash>) -> Facts {
         self.stamp += 1;
         self.ends.had.extend(end);
-        self.chain.facts(ledger, &self.ends, self.stamp)
+        self.chain.facts(block_store, &self.ends, self.stamp)
     }
 
-    pub fn facts_event(&mut self, ledger: &Ledger) -> Event {
-        Event::Facts(self.facts(ledger, None))
+    pub fn facts_event(&mut self, block_store: &BlockStore) -> Event {
+        Event::Facts(self.facts(block_store, None))
     }
 
     /// Returns the status that the host advertises, which a malicious host may inflate.
-    pub fn claim(&self, ledger: &Ledger) -> PeerStatus {
-        let truth = ledger.status(&self.chain.tip());
-        match self.manner {
-            Manner::Boasts | Manner::Floods => PeerStatus {
+    pub fn claim(&self, block_store: &BlockStore) -> PeerStatus {
+        let truth = block_store.status(&self.chain.tip());
+        match self.behaviour {
+            Behaviour::InflatesWork | Behaviour::Floods => PeerStatus {
                 best_hash: BlockHash::from_bytes([self.number as u8; 32]),
                 best_height: truth.best_height + 3_000,
                 work: truth.work.checked_add(truth.work).unwrap_or(Work::ZERO),
             },
-            Manner::Honest | Manner::Silent | Manner::Withholds | Manner::Mutates => truth,
+            Behaviour::Honest | Behaviour::Silent | Behaviour::Withholds | Behaviour::Mutates => {
+                truth
+            }
         }
     }
 }

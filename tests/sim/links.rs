@@ -10,7 +10,7 @@ pub enum Message {
     Status { claim: PeerStatus, answer: bool },
     /// A gossiped block: in full, or only its header.
     Block { hash: BlockHash, whole: bool },
-    AskHeaders {
+    GetHeaders {
         request: RequestId,
         locator: Vec<BlockHash>,
     },
@@ -18,7 +18,7 @@ pub enum Message {
         request: RequestId,
         headers: Vec<BlockHeader>,
     },
-    AskBlocks {
+    GetBlocks {
         request: RequestId,
         hashes: Vec<BlockHash>,
     },

@@ -30,7 +30,7 @@ use world::{Report, World};
 const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 32);
 const FIRST: (&str, u64) = ("QUARRY_SIM_FIRST", 1);
 /// Interval of progress reports, in seeds, so that an interrupted run still shows results.
-const TOLD_EVERY: usize = 500;
+const REPORT_EVERY: usize = 500;
 
 fn setting((name, default): (&str, u64)) -> u64 {
     match std::env::var(name) {
@@ -46,7 +46,10 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     let mut world = World::new(seed, hosts);
     world.run();
     let tips = world.tips();
-    let heights: Vec<_> = tips.iter().map(|tip| world.ledger.height(tip)).collect();
+    let heights: Vec<_> = tips
+        .iter()
+        .map(|tip| world.block_store.height(tip))
+        .collect();
     let agree = tips.iter().all(|tip| *tip == tips[0]);
     assert!(
         agree,
@@ -55,14 +58,14 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     );
     for host in &world.hosts {
         assert!(host.up, "plans end with all hosts up");
-        assert!(host.chain.header_count() <= world.ledger.len());
+        assert!(host.chain.header_count() <= world.block_store.len());
     }
     world
 }
 
 /// P17: after any combination of failures, the network converges on one tip.
 #[test]
-fn p17_networks_agree_whatever_the_seed() {
+fn p17_networks_converge_for_every_seed() {
     let (first, count) = (setting(FIRST), setting(SEEDS));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
@@ -85,17 +88,20 @@ fn p17_networks_agree_whatever_the_seed() {
                             results.failed.push(seed);
                         }
                     }
-                    if results.count().is_multiple_of(TOLD_EVERY) {
-                        results.tell(started);
+                    if results.count().is_multiple_of(REPORT_EVERY) {
+                        results.print_summary(started);
                     }
                 }
             });
         }
     });
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    results.tell(started);
+    results.print_summary(started);
     let failed = results.failed;
-    assert!(failed.is_empty(), "seeds that violated an invariant: {failed:?}");
+    assert!(
+        failed.is_empty(),
+        "seeds that violated an invariant: {failed:?}"
+    );
 }
 
 /// Results of the seeds run so far.
@@ -110,7 +116,7 @@ struct Results {
 struct Outcome {
     hosts: usize,
     /// Seconds from the end of regular mining until convergence.
-    agreed_after: Option<u64>,
+    converged_after: Option<u64>,
     report: Report,
 }
 
@@ -119,7 +125,7 @@ impl Outcome {
         let after = |time: u64| time.saturating_sub(LAST_BLOCKS) / SECOND;
         Self {
             hosts: world.hosts.len(),
-            agreed_after: world.agreed_at.map(after),
+            converged_after: world.converged_at.map(after),
             report: world.report.clone(),
         }
     }
@@ -130,7 +136,7 @@ impl Results {
         self.outcomes.len() + self.failed.len()
     }
 
-    fn tell(&self, started: Instant) {
+    fn print_summary(&self, started: Instant) {
         let hosts: usize = self.outcomes.iter().map(|outcome| outcome.hosts).sum();
         let mut all = Report::default();
         for outcome in &self.outcomes {
@@ -145,7 +151,7 @@ impl Results {
         );
         let outcomes = self.outcomes.iter();
         let mut after: Vec<_> = outcomes
-            .filter_map(|outcome| outcome.agreed_after)
+            .filter_map(|outcome| outcome.converged_after)
             .collect();
         after.sort_unstable();
         let at = |percent: usize| after.get(after.len().saturating_sub(1) * percent / 100);
@@ -161,20 +167,20 @@ impl Results {
 /// Regression seeds: hosts must not keep waiting for withheld or nonexistent blocks while their
 /// peers offer a chain that can be downloaded.
 #[test]
-fn p17_seeds_that_broke_a_law_agree() {
+fn p17_regression_seeds_converge() {
     for seed in [72, 284, 762, 1239] {
         run(seed, None);
     }
 }
 
 #[test]
-fn two_hundred_hosts_agree() {
+fn two_hundred_hosts_converge() {
     let world = run(7, Some(200));
     assert_eq!(world.hosts.len(), 200);
 }
 
 #[test]
-fn the_same_seed_leaves_the_same_trace() {
+fn same_seed_produces_the_same_trace() {
     for seed in [1, 2, 3] {
         let (one, other) = (run(seed, Some(12)), run(seed, Some(12)));
         assert_eq!(one.trace, other.trace, "seed {seed}");
@@ -184,11 +190,11 @@ fn the_same_seed_leaves_the_same_trace() {
 
 /// Checks that the seeds actually exercise reorgs, headers presync and bans.
 #[test]
-fn seeds_bring_about_what_can_go_wrong() {
+fn seeds_exercise_reorgs_presync_and_bans() {
     let mut all = Report::default();
     for seed in 1..=12 {
         all.add(&run(seed, None).report);
     }
     assert!(all.reorgs >= 20 && all.deepest_reorg >= 3, "{all:?}");
-    assert!(all.weighed > 0 && all.bans > 0, "{all:?}");
+    assert!(all.presyncs > 0 && all.bans > 0, "{all:?}");
 }

@@ -6,20 +6,20 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 /// One second, in the simulation's unit of milliseconds.
 pub const SECOND: u64 = 1_000;
 /// Time by which all scheduled failures have ended.
-pub const CALM: u64 = 300 * SECOND;
+pub const FAILURES_END: u64 = 300 * SECOND;
 /// Time at which regular mining stops.
 pub const LAST_BLOCKS: u64 = 320 * SECOND;
 /// Time of one final block, which breaks ties between tips of equal work.
-pub const DECIDER: u64 = 480 * SECOND;
+pub const TIE_BREAKER: u64 = 480 * SECOND;
 /// Deadline for convergence. It allows for an unresponsive peer to be backed off for one minute and
 /// then for two.
 pub const END: u64 = 720 * SECOND;
 
 /// A seeded random number generator that gives the same sequence on every machine.
 #[derive(Clone)]
-pub struct Chance(ChaCha8Rng);
+pub struct SimRng(ChaCha8Rng);
 
-impl Chance {
+impl SimRng {
     pub fn new(seed: u64) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed))
     }
@@ -51,7 +51,7 @@ impl Chance {
 
 /// The behaviour of a host: honest, or one kind of attack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behaviour {
     Honest,
     /// Exchanges status messages but responds to nothing else.
     Silent,
@@ -60,7 +60,7 @@ pub enum Manner {
     /// Serves bodies that do not match their headers.
     Mutates,
     /// Advertises twice the work that it has.
-    Boasts,
+    InflatesWork,
     /// Advertises inflated work and responds with fabricated low-work headers.
     Floods,
 }
@@ -86,7 +86,7 @@ pub enum Fault {
 
 /// The scenario of one simulation.
 pub struct Plan {
-    pub manners: Vec<Manner>,
+    pub behaviours: Vec<Behaviour>,
     /// Relative hash rate of each host.
     pub shares: Vec<u64>,
     /// Links as `(hosts, latency, bandwidth, loss)`.
@@ -103,68 +103,68 @@ pub struct Plan {
 
 impl Plan {
     /// Generates a scenario with `hosts` hosts, or with a random number of them.
-    pub fn new(chance: &mut Chance, hosts: Option<usize>) -> Self {
-        let count = hosts.unwrap_or_else(|| match chance.below(20) {
-            0 => chance.between(21, 40) as usize,
-            _ => chance.between(5, 20) as usize,
+    pub fn new(rng: &mut SimRng, hosts: Option<usize>) -> Self {
+        let count = hosts.unwrap_or_else(|| match rng.below(20) {
+            0 => rng.between(21, 40) as usize,
+            _ => rng.between(5, 20) as usize,
         });
-        let manners: Vec<_> = (0..count)
-            .map(|host| match chance.below(24) {
+        let behaviours: Vec<_> = (0..count)
+            .map(|host| match rng.below(24) {
                 // There are at least four honest hosts.
-                _ if host < 4 => Manner::Honest,
-                0 => Manner::Silent,
-                1 => Manner::Withholds,
-                2 => Manner::Mutates,
-                3 => Manner::Boasts,
-                4 => Manner::Floods,
-                _ => Manner::Honest,
+                _ if host < 4 => Behaviour::Honest,
+                0 => Behaviour::Silent,
+                1 => Behaviour::Withholds,
+                2 => Behaviour::Mutates,
+                3 => Behaviour::InflatesWork,
+                4 => Behaviour::Floods,
+                _ => Behaviour::Honest,
             })
             .collect();
-        let shares = (0..count).map(|_| chance.below(10).pow(2)).collect();
+        let shares = (0..count).map(|_| rng.below(10).pow(2)).collect();
         let mut plan = Self {
-            links: links(chance, &manners),
-            manners,
+            links: links(rng, &behaviours),
+            behaviours,
             shares,
             faults: Vec::new(),
-            history: match chance.below(8) {
-                0 => chance.between(2_001, 4_500),
-                1..4 => chance.between(100, 600),
-                _ => chance.below(20),
+            history: match rng.below(8) {
+                0 => rng.between(2_001, 4_500),
+                1..4 => rng.between(100, 600),
+                _ => rng.below(20),
             },
             is_heavy: false,
-            spacing: chance.between(2, 12) * SECOND,
+            spacing: rng.between(2, 12) * SECOND,
         };
-        plan.add_faults(chance);
+        plan.add_faults(rng);
         // A longer chain of large blocks could not sync over the slowest links before the deadline.
-        plan.is_heavy = plan.history < 20 && chance.clone().one_in(2);
+        plan.is_heavy = plan.history < 20 && rng.clone().one_in(2);
         plan
     }
 
-    fn add_faults(&mut self, chance: &mut Chance) {
-        let count = self.manners.len() as u64;
-        for _ in 0..chance.below(3) {
-            let side = chance.between(2, 4);
-            let sides = (0..count).map(|_| chance.one_in(side)).collect();
-            let from = chance.between(20 * SECOND, CALM - 60 * SECOND);
+    fn add_faults(&mut self, rng: &mut SimRng) {
+        let count = self.behaviours.len() as u64;
+        for _ in 0..rng.below(3) {
+            let side = rng.between(2, 4);
+            let sides = (0..count).map(|_| rng.one_in(side)).collect();
+            let from = rng.between(20 * SECOND, FAILURES_END - 60 * SECOND);
             self.faults.push((from, Fault::Split(sides)));
-            let until = chance.between(from + SECOND, CALM);
+            let until = rng.between(from + SECOND, FAILURES_END);
             self.faults.push((until, Fault::Heal));
         }
         for host in 0..count as usize {
-            if chance.one_in(4) {
-                let from = chance.between(5 * SECOND, CALM - 60 * SECOND);
-                let keeps_disk = !chance.one_in(3);
+            if rng.one_in(4) {
+                let from = rng.between(5 * SECOND, FAILURES_END - 60 * SECOND);
+                let keeps_disk = !rng.one_in(3);
                 self.faults.push((from, Fault::Crash { host, keeps_disk }));
-                let until = chance.between(from + 100, CALM);
+                let until = rng.between(from + 100, FAILURES_END);
                 self.faults.push((until, Fault::Start(host)));
             }
-            if chance.one_in(8) {
-                let from = chance.between(1, CALM - 60 * SECOND);
+            if rng.one_in(8) {
+                let from = rng.between(1, FAILURES_END - 60 * SECOND);
                 // Limit the positive offset: blocks beyond the future drift limit would be rejected
                 // for hours, correctly.
-                let error = chance.between(0, 17_000) as i64 - 10_000;
+                let error = rng.between(0, 17_000) as i64 - 10_000;
                 self.faults.push((from, Fault::Clock { host, error }));
-                let until = chance.between(from, CALM);
+                let until = rng.between(from, FAILURES_END);
                 self.faults.push((until, Fault::Clock { host, error: 0 }));
             }
         }
@@ -175,16 +175,16 @@ impl Plan {
 
 /// Generates the topology: a ring of the honest hosts, which keeps them connected without relying
 /// on attackers, plus random links between any hosts.
-fn links(chance: &mut Chance, manners: &[Manner]) -> Vec<([usize; 2], u64, u64, u64)> {
-    let honest: Vec<usize> = (0..manners.len())
-        .filter(|host| manners[*host] == Manner::Honest)
+fn links(rng: &mut SimRng, behaviours: &[Behaviour]) -> Vec<([usize; 2], u64, u64, u64)> {
+    let honest: Vec<usize> = (0..behaviours.len())
+        .filter(|host| behaviours[*host] == Behaviour::Honest)
         .collect();
     let next = honest.iter().cycle().skip(1);
     let mut pairs: Vec<[usize; 2]> = honest.iter().zip(next).map(|(a, b)| [*a, *b]).collect();
-    let chords = manners.len() as u64 * chance.between(1, 3);
+    let chords = behaviours.len() as u64 * rng.between(1, 3);
     for _ in 0..chords {
-        let count = manners.len() as u64;
-        pairs.push([chance.below(count) as usize, chance.below(count) as usize]);
+        let count = behaviours.len() as u64;
+        pairs.push([rng.below(count) as usize, rng.below(count) as usize]);
     }
     for pair in &mut pairs {
         pair.sort_unstable();
@@ -195,16 +195,16 @@ fn links(chance: &mut Chance, manners: &[Manner]) -> Vec<([usize; 2], u64, u64, 
     pairs
         .into_iter()
         .map(|pair| {
-            let latency = match chance.below(4) {
-                0 => chance.between(100, 500),
-                _ => chance.between(1, 80),
+            let latency = match rng.below(4) {
+                0 => rng.between(100, 500),
+                _ => rng.between(1, 80),
             };
-            let rate = match chance.below(4) {
-                0 => chance.between(100, 1_000),
-                _ => chance.between(1_000, 100_000),
+            let rate = match rng.below(4) {
+                0 => rng.between(100, 1_000),
+                _ => rng.between(1_000, 100_000),
             };
-            let loss = match chance.below(4) {
-                0 => chance.between(1, 100),
+            let loss = match rng.below(4) {
+                0 => rng.between(1, 100),
                 _ => 0,
             };
             (pair, latency, rate, loss)

@@ -13,11 +13,11 @@ use quarry::wire::limits::BLOCKS_SOFT_LIMIT;
 use crate::chain::MISSING_WINDOW;
 use crate::host::peer_id;
 use crate::links::Message;
-use crate::plan::{Manner, SECOND};
-use crate::world::{Happening, World};
+use crate::plan::{Behaviour, SECOND};
+use crate::world::{SimEvent, World};
 
 /// Duration of a background validation task, in milliseconds.
-const HELPER: u64 = 5;
+const TASK_MILLIS: u64 = 5;
 /// A host stops mining while it is more than this many blocks behind.
 const MINES_BEHIND: u32 = 6;
 /// The salt of every headers presync.
@@ -54,7 +54,7 @@ impl World {
         self.follow(host, actions);
         self.check_sizes(host);
         if host == 0 {
-            self.look_for_agreement();
+            self.check_convergence();
         }
     }
 
@@ -69,12 +69,12 @@ impl World {
         }
         let behind = self.hosts[host].sync.blocks_behind();
         match behind {
-            0 if self.hosts[host].catching_up => {
-                self.hosts[host].catching_up = false;
-                self.tell_all(host);
+            0 if self.hosts[host].syncing => {
+                self.hosts[host].syncing = false;
+                self.broadcast_status(host);
             }
             0 | 1 => {}
-            _ => self.hosts[host].catching_up = true,
+            _ => self.hosts[host].syncing = true,
         }
     }
 
@@ -84,30 +84,30 @@ impl World {
                 peer,
                 request,
                 locator,
-            } => self.ask(
+            } => self.send_request(
                 host,
                 peer,
                 request,
                 15,
-                Message::AskHeaders { request, locator },
+                Message::GetHeaders { request, locator },
             ),
             Action::RequestBlocks {
                 peer,
                 request,
                 hashes,
-            } => self.ask(
+            } => self.send_request(
                 host,
                 peer,
                 request,
                 30,
-                Message::AskBlocks { request, hashes },
+                Message::GetBlocks { request, hashes },
             ),
             Action::JudgeHeaders {
                 peer,
                 headers,
                 least,
                 weighing,
-            } => self.help(
+            } => self.spawn_task(
                 host,
                 Work::Headers {
                     peer,
@@ -116,17 +116,17 @@ impl World {
                     weighing,
                 },
             ),
-            Action::JudgeBlocks { blocks, .. } => self.help(host, Work::Blocks(blocks)),
+            Action::JudgeBlocks { blocks, .. } => self.spawn_task(host, Work::Blocks(blocks)),
             Action::Misbehaved { peer, fault } => self.punish(host, peer, fault),
         }
     }
 
-    fn help(&mut self, host: usize, work: Work) {
-        let life = self.hosts[host].life;
-        self.after(HELPER, Happening::Done(host, life, work));
+    fn spawn_task(&mut self, host: usize, work: Work) {
+        let incarnation = self.hosts[host].incarnation;
+        self.after(TASK_MILLIS, SimEvent::Done(host, incarnation, work));
     }
 
-    fn ask(
+    fn send_request(
         &mut self,
         host: usize,
         peer: PeerKey,
@@ -138,12 +138,12 @@ impl World {
             return;
         };
         self.send(host, link, message);
-        let life = self.hosts[host].life;
+        let incarnation = self.hosts[host].incarnation;
         self.after(
             seconds * SECOND,
-            Happening::TimeOut {
+            SimEvent::TimeOut {
                 host,
-                life,
+                incarnation,
                 request,
             },
         );
@@ -152,8 +152,8 @@ impl World {
     fn refresh_facts(&mut self, host: usize) {
         if !self.hosts[host].facts_due {
             self.hosts[host].facts_due = true;
-            let life = self.hosts[host].life;
-            self.after(2, Happening::Facts(host, life));
+            let incarnation = self.hosts[host].incarnation;
+            self.after(2, SimEvent::Facts(host, incarnation));
         }
     }
 
@@ -163,7 +163,7 @@ impl World {
             return;
         };
         let other = self.links[link].other(host);
-        self.note(&[self.now, 5, host as u64, other as u64]);
+        self.record_trace(&[self.now, 5, host as u64, other as u64]);
         let time = self.hosts[host].own_time(self.now);
         let fault = Fault::Sync(fault);
         let verdict = self.hosts[host].scores.punish(time, peer_id(other), fault);
@@ -196,9 +196,9 @@ impl World {
             "{sizes:?}"
         );
         let report = &mut self.report;
-        report.most_requests = report.most_requests.max(sizes.requests);
-        report.most_held = report.most_held.max(sizes.held_bytes);
-        report.most_weighing = report.most_weighing.max(sizes.weighing_bytes);
+        report.max_requests = report.max_requests.max(sizes.requests);
+        report.max_held_bytes = report.max_held_bytes.max(sizes.held_bytes);
+        report.max_presync_bytes = report.max_presync_bytes.max(sizes.weighing_bytes);
     }
 
     /// Completes a background validation task.
@@ -209,13 +209,13 @@ impl World {
                 headers,
                 least,
                 weighing,
-            } => self.judge_headers(host, peer, headers, least, weighing),
-            Work::Blocks(blocks) => self.judge_blocks(host, &blocks),
-            Work::Gossip { peer, hash, whole } => self.take_gossip(host, peer, hash, whole),
+            } => self.validate_headers(host, peer, headers, least, weighing),
+            Work::Blocks(blocks) => self.validate_blocks(host, &blocks),
+            Work::Gossip { peer, hash, whole } => self.validate_gossip(host, peer, hash, whole),
         }
     }
 
-    fn judge_headers(
+    fn validate_headers(
         &mut self,
         host: usize,
         peer: PeerKey,
@@ -225,15 +225,15 @@ impl World {
     ) {
         let now = self.hosts[host].unix(self.now);
         let (mut verdict, mut end) = (HeadersVerdict::Accepted, None);
-        let mut kept = None;
+        let mut presync = None;
         match self.weigh(host, headers, least, weighing, now) {
             Ok(Weighed { store, weighing }) => {
-                self.report.weighed += u64::from(weighing.is_some());
-                kept = weighing;
+                self.report.presyncs += u64::from(weighing.is_some());
+                presync = weighing;
                 for header in store {
                     let hash = header.hash();
                     let chain = &mut self.hosts[host].chain;
-                    match chain.take_header(&self.ledger, &hash, now) {
+                    match chain.accept_header(&self.block_store, &hash, now) {
                         Ok(()) => end = Some(hash),
                         Err(error) => {
                             verdict = error;
@@ -252,9 +252,9 @@ impl World {
         let event = Event::HeadersJudged {
             peer,
             verdict,
-            weighing: kept,
-            has: end.map(|hash| self.ledger.status(&hash)),
-            facts: self.hosts[host].facts(&self.ledger, end),
+            weighing: presync,
+            has: end.map(|hash| self.block_store.status(&hash)),
+            facts: self.hosts[host].facts(&self.block_store, end),
         };
         self.sync_event(host, event);
     }
@@ -286,12 +286,12 @@ impl World {
         if !chain.has_header(&first.prev_block) {
             return Err(WeighingError::Unconnected);
         }
-        let start = self.ledger.get(&first.prev_block).chain.clone();
+        let start = self.block_store.get(&first.prev_block).chain.clone();
         let new = headers[known..].to_vec();
-        weigh(&self.ledger.spec, SALT, least, start, new, now)
+        weigh(&self.block_store.spec, SALT, least, start, new, now)
     }
 
-    fn judge_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
+    fn validate_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
         let now = self.hosts[host].unix(self.now);
         let mut verdicts = Vec::new();
         let before = self.hosts[host].chain.tip();
@@ -299,7 +299,7 @@ impl World {
             let hash = block.header.hash();
             let chain = &mut self.hosts[host].chain;
             let verdict = match block.transactions.is_empty() {
-                true => chain.take_body(&self.ledger, &hash, now),
+                true => chain.accept_body(&self.block_store, &hash, now),
                 false => BlockVerdict::Mutated,
             };
             verdicts.push((hash, verdict));
@@ -307,7 +307,7 @@ impl World {
                 break;
             }
         }
-        let facts = self.hosts[host].facts(&self.ledger, None);
+        let facts = self.hosts[host].facts(&self.block_store, None);
         self.sync_event(host, Event::BlocksJudged { verdicts, facts });
         self.after_blocks(host, before);
     }
@@ -319,39 +319,39 @@ impl World {
         if tip == before {
             return;
         }
-        self.note(&[
+        self.record_trace(&[
             self.now,
             6,
             host as u64,
-            u64::from(self.ledger.height(&tip)),
+            u64::from(self.block_store.height(&tip)),
         ]);
         let mut shared = before;
-        while !self.hosts[host].chain.is_active(&self.ledger, &shared) {
-            shared = self.ledger.get(&shared).header.prev_block;
+        while !self.hosts[host].chain.is_active(&self.block_store, &shared) {
+            shared = self.block_store.get(&shared).header.prev_block;
         }
-        let depth = self.ledger.height(&before) - self.ledger.height(&shared);
+        let depth = self.block_store.height(&before) - self.block_store.height(&shared);
         self.report.reorgs += u64::from(depth > 0);
         self.report.deepest_reorg = self.report.deepest_reorg.max(depth);
         self.refresh_facts(host);
         let facts = self.hosts[host]
             .chain
-            .facts(&self.ledger, &Ends::default(), 0);
+            .facts(&self.block_store, &Ends::default(), 0);
         let ahead = facts.best_header_height.saturating_sub(facts.tip_height) > 1;
         let gossiped = &self.hosts[host].gossiped;
-        let was_told = gossiped.contains(&(tip, true)) || gossiped.contains(&(tip, false));
+        let was_gossiped = gossiped.contains(&(tip, true)) || gossiped.contains(&(tip, false));
         let behind = ahead && self.hosts[host].sync.is_downloading();
-        if !behind && !was_told {
+        if !behind && !was_gossiped {
             self.announce(host, tip, None);
         }
     }
 
     /// Gossips a block to all peers, skipping the link `except`.
     fn announce(&mut self, host: usize, hash: BlockHash, except: Option<usize>) {
-        let manner = self.hosts[host].manner;
-        if manner == Manner::Silent {
+        let behaviour = self.hosts[host].behaviour;
+        if behaviour == Behaviour::Silent {
             return;
         }
-        let whole = self.ledger.is_whole_in_gossip(&hash) && manner != Manner::Withholds;
+        let whole = self.block_store.is_whole_in_gossip(&hash) && behaviour != Behaviour::Withholds;
         self.hosts[host].gossiped.insert((hash, whole));
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links.into_iter().filter(|link| Some(*link) != except) {
@@ -360,8 +360,8 @@ impl World {
     }
 
     /// Sends the host's status to all peers, which respond with theirs.
-    pub fn tell_all(&mut self, host: usize) {
-        let claim = self.hosts[host].claim(&self.ledger);
+    pub fn broadcast_status(&mut self, host: usize) {
+        let claim = self.hosts[host].claim(&self.block_store);
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links {
             let answer = false;
@@ -376,15 +376,17 @@ impl World {
             return false;
         }
         let (tip, now) = (miner.chain.tip(), miner.unix(self.now));
-        let salt = self.chance.next();
+        let salt = self.rng.next();
         let bytes = match salt % 10 {
             0 => 300 + salt / 10 % 300_000,
             _ => 300 + salt / 10 % 20_000,
         };
-        let hash = self.ledger.make(&tip, now, salt, bytes);
-        self.note(&[self.now, 7, host as u64]);
+        let hash = self.block_store.make(&tip, now, salt, bytes);
+        self.record_trace(&[self.now, 7, host as u64]);
         self.report.blocks += 1;
-        self.hosts[host].chain.take_body(&self.ledger, &hash, now);
+        self.hosts[host]
+            .chain
+            .accept_body(&self.block_store, &hash, now);
         self.after_blocks(host, tip);
         true
     }
@@ -394,26 +396,29 @@ impl World {
         match message {
             Message::Status { claim, answer } => {
                 if !answer {
-                    let claim = self.hosts[host].claim(&self.ledger);
+                    let claim = self.hosts[host].claim(&self.block_store);
                     let answer = true;
                     self.send(host, link, Message::Status { claim, answer });
                 }
                 if self.hosts[host].chain.has_header(&claim.best_hash) {
-                    let status = self.ledger.status(&claim.best_hash);
+                    let status = self.block_store.status(&claim.best_hash);
                     self.sync_event(host, Event::PeerHas { peer, status });
                 }
                 let status = claim;
                 self.sync_event(host, Event::PeerStatus { peer, status });
             }
-            Message::Block { hash, whole } => self.hear_block(host, peer, link, hash, whole),
-            Message::AskHeaders { request, locator } => {
+            Message::Block { hash, whole } => self.on_gossiped_block(host, peer, link, hash, whole),
+            Message::GetHeaders { request, locator } => {
                 if let Some(headers) = self.headers_for(host, &locator) {
                     self.send(host, link, Message::Headers { request, headers });
                 }
             }
-            Message::AskBlocks { request, hashes } => {
-                let manner = self.hosts[host].manner;
-                if matches!(manner, Manner::Silent | Manner::Withholds | Manner::Floods) {
+            Message::GetBlocks { request, hashes } => {
+                let behaviour = self.hosts[host].behaviour;
+                if matches!(
+                    behaviour,
+                    Behaviour::Silent | Behaviour::Withholds | Behaviour::Floods
+                ) {
                     return;
                 }
                 let chain = &self.hosts[host].chain;
@@ -421,13 +426,13 @@ impl World {
                 let hashes = hashes.into_iter().filter(|hash| chain.has_body(hash));
                 let hashes = hashes.take_while(|hash| {
                     let has_room = bytes <= BLOCKS_SOFT_LIMIT as u64;
-                    bytes += self.ledger.get(hash).bytes;
+                    bytes += self.block_store.get(hash).bytes;
                     has_room
                 });
                 let answer = Message::Blocks {
                     request,
                     hashes: hashes.collect(),
-                    mutated: manner == Manner::Mutates,
+                    mutated: behaviour == Behaviour::Mutates,
                 };
                 self.send(host, link, answer);
             }
@@ -440,8 +445,12 @@ impl World {
                 mutated,
             } => {
                 let block = |hash: &BlockHash| Block {
-                    header: self.ledger.get(hash).header,
-                    transactions: if mutated { vec![nothing()] } else { Vec::new() },
+                    header: self.block_store.get(hash).header,
+                    transactions: if mutated {
+                        vec![placeholder_transaction()]
+                    } else {
+                        Vec::new()
+                    },
                 };
                 let blocks = hashes.iter().map(|hash| Arc::new(block(hash))).collect();
                 self.sync_event(host, Event::BlocksAnswered { request, blocks });
@@ -450,31 +459,38 @@ impl World {
     }
 
     fn headers_for(&mut self, host: usize, locator: &[BlockHash]) -> Option<Vec<BlockHeader>> {
-        match self.hosts[host].manner {
-            Manner::Silent => None,
-            Manner::Floods => Some(self.made_up_headers(host)),
-            Manner::Honest | Manner::Withholds | Manner::Mutates | Manner::Boasts => {
-                Some(self.hosts[host].chain.headers_after(&self.ledger, locator))
-            }
+        match self.hosts[host].behaviour {
+            Behaviour::Silent => None,
+            Behaviour::Floods => Some(self.fake_headers(host)),
+            Behaviour::Honest
+            | Behaviour::Withholds
+            | Behaviour::Mutates
+            | Behaviour::InflatesWork => Some(
+                self.hosts[host]
+                    .chain
+                    .headers_after(&self.block_store, locator),
+            ),
         }
     }
 
     /// Returns the headers of one of five fabricated branches that fork at genesis.
-    fn made_up_headers(&mut self, host: usize) -> Vec<BlockHeader> {
-        if self.hosts[host].made_up.len() < 5 {
-            let mut end = self.ledger.genesis;
-            let salt = self.chance.next();
-            for height in 0..self.chance.between(50, 2_000) {
-                end = self.ledger.make(&end, 1_600_000_000 + height, salt, 300);
+    fn fake_headers(&mut self, host: usize) -> Vec<BlockHeader> {
+        if self.hosts[host].fake_tips.len() < 5 {
+            let mut end = self.block_store.genesis;
+            let salt = self.rng.next();
+            for height in 0..self.rng.between(50, 2_000) {
+                end = self
+                    .block_store
+                    .make(&end, 1_600_000_000 + height, salt, 300);
             }
-            self.hosts[host].made_up.push(end);
+            self.hosts[host].fake_tips.push(end);
         }
         let flooder = &mut self.hosts[host];
         flooder.floods += 1;
-        let mut at = flooder.made_up[flooder.floods % flooder.made_up.len()];
+        let mut at = flooder.fake_tips[flooder.floods % flooder.fake_tips.len()];
         let mut headers = Vec::new();
-        while at != self.ledger.genesis {
-            let header = self.ledger.get(&at).header;
+        while at != self.block_store.genesis {
+            let header = self.block_store.get(&at).header;
             headers.push(header);
             at = header.prev_block;
         }
@@ -483,7 +499,7 @@ impl World {
     }
 
     /// Handles a gossiped block: relays it once its header is valid, then validates it.
-    fn hear_block(
+    fn on_gossiped_block(
         &mut self,
         host: usize,
         peer: PeerKey,
@@ -494,9 +510,9 @@ impl World {
         if !self.hosts[host].gossiped.insert((hash, whole)) {
             return;
         }
-        let header = self.ledger.get(&hash).header;
+        let header = self.block_store.get(&hash).header;
         let listener = &self.hosts[host];
-        let limit = listener.unix(self.now) + u64::from(self.ledger.spec.max_future_drift);
+        let limit = listener.unix(self.now) + u64::from(self.block_store.spec.max_future_drift);
         if u64::from(header.time) > limit {
             return;
         }
@@ -504,9 +520,9 @@ impl World {
             self.sync_event(host, Event::UnknownParent { peer });
             return;
         }
-        let tip = self.ledger.height(&listener.chain.tip());
+        let tip = self.block_store.height(&listener.chain.tip());
         let oldest = listener.chain.active_at(oldest_news(tip));
-        if self.ledger.work(&header.prev_block) < self.ledger.work(&oldest) {
+        if self.block_store.work(&header.prev_block) < self.block_store.work(&oldest) {
             return;
         }
         if whole {
@@ -517,30 +533,30 @@ impl World {
                 self.send(host, other, Message::Block { hash, whole });
             }
         }
-        self.help(host, Work::Gossip { peer, hash, whole });
+        self.spawn_task(host, Work::Gossip { peer, hash, whole });
     }
 
-    fn take_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, whole: bool) {
+    fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, whole: bool) {
         let now = self.hosts[host].unix(self.now);
         let before = self.hosts[host].chain.tip();
         let chain = &mut self.hosts[host].chain;
         let taken = match whole {
-            true => chain.take_body(&self.ledger, &hash, now) == BlockVerdict::Accepted,
-            false => chain.take_header(&self.ledger, &hash, now).is_ok(),
+            true => chain.accept_body(&self.block_store, &hash, now) == BlockVerdict::Accepted,
+            false => chain.accept_header(&self.block_store, &hash, now).is_ok(),
         };
         let end = taken.then_some(hash);
         if taken && self.hosts[host].peers.contains_key(&peer) {
-            let status = self.ledger.status(&hash);
+            let status = self.block_store.status(&hash);
             self.sync_event(host, Event::PeerHas { peer, status });
         }
-        let facts = self.hosts[host].facts(&self.ledger, end);
+        let facts = self.hosts[host].facts(&self.block_store, end);
         self.sync_event(host, Event::Facts(facts));
         self.after_blocks(host, before);
     }
 }
 
 /// Returns a placeholder transaction that marks a block body as mutated.
-fn nothing() -> Transaction {
+fn placeholder_transaction() -> Transaction {
     Transaction {
         version: 1,
         inputs: Vec::new(),

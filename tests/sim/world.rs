@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quarry::network::sync::{Event as SyncEvent, PeerKey, RequestFailure, RequestId};
 use quarry::primitives::BlockHash;
 
-use crate::chain::{Chain, Ledger};
+use crate::chain::{BlockStore, Chain};
 use crate::host::Host;
 use crate::links::{Link, Message, Session};
-use crate::plan::{CALM, Chance, DECIDER, END, Fault, LAST_BLOCKS, Plan, SECOND};
+use crate::plan::{END, FAILURES_END, Fault, LAST_BLOCKS, Plan, SECOND, SimRng, TIE_BREAKER};
 use crate::work::Work;
 
 /// Interval of a host's timer tick, in milliseconds.
@@ -17,7 +17,7 @@ const TICK: u64 = 500;
 const POLL: u64 = 10 * SECOND;
 
 /// A scheduled simulation event.
-pub enum Happening {
+pub enum SimEvent {
     Deliver {
         link: usize,
         session: u64,
@@ -30,7 +30,7 @@ pub enum Happening {
         key: PeerKey,
     },
     /// A connection times out, if its link is still down.
-    Noticed {
+    LinkTimeout {
         link: usize,
         session: u64,
     },
@@ -41,29 +41,29 @@ pub enum Happening {
     Done(usize, u64, Work),
     TimeOut {
         host: usize,
-        life: u64,
+        incarnation: u64,
         request: RequestId,
     },
     Found,
-    Decider,
+    TieBreaker,
     Plan(Fault),
 }
 
 /// The state of a running simulation.
 pub struct World {
     pub now: u64,
-    pub ledger: Ledger,
+    pub block_store: BlockStore,
     pub hosts: Vec<Host>,
     pub links: Vec<Link>,
-    pub chance: Chance,
-    queue: BTreeMap<(u64, u64), Happening>,
+    pub rng: SimRng,
+    queue: BTreeMap<(u64, u64), SimEvent>,
     sequence: u64,
     sides: Option<Vec<bool>>,
     spacing: u64,
     next_name: u64,
     pub trace: u64,
     /// Time since which all honest hosts have had the same tip, after the failures ended.
-    pub agreed_at: Option<u64>,
+    pub converged_at: Option<u64>,
     pub report: Report,
 }
 
@@ -74,11 +74,11 @@ pub struct Report {
     pub blocks: u64,
     pub reorgs: u64,
     pub deepest_reorg: u32,
-    pub weighed: u64,
+    pub presyncs: u64,
     pub bans: u64,
-    pub most_requests: usize,
-    pub most_held: usize,
-    pub most_weighing: usize,
+    pub max_requests: usize,
+    pub max_held_bytes: usize,
+    pub max_presync_bytes: usize,
 }
 
 impl Report {
@@ -88,40 +88,40 @@ impl Report {
         self.blocks += other.blocks;
         self.reorgs += other.reorgs;
         self.deepest_reorg = self.deepest_reorg.max(other.deepest_reorg);
-        self.weighed += other.weighed;
+        self.presyncs += other.presyncs;
         self.bans += other.bans;
-        self.most_requests = self.most_requests.max(other.most_requests);
-        self.most_held = self.most_held.max(other.most_held);
-        self.most_weighing = self.most_weighing.max(other.most_weighing);
+        self.max_requests = self.max_requests.max(other.max_requests);
+        self.max_held_bytes = self.max_held_bytes.max(other.max_held_bytes);
+        self.max_presync_bytes = self.max_presync_bytes.max(other.max_presync_bytes);
     }
 }
 
 impl World {
     pub fn new(seed: u64, hosts: Option<usize>) -> Self {
-        let mut chance = Chance::new(seed);
-        let plan = Plan::new(&mut chance, hosts);
-        let mut ledger = Ledger::new();
-        let mut full = Chain::new(ledger.genesis);
+        let mut rng = SimRng::new(seed);
+        let plan = Plan::new(&mut rng, hosts);
+        let mut block_store = BlockStore::new();
+        let mut full = Chain::new(block_store.genesis);
         for height in 0..plan.history {
             let tip = full.tip();
             let bytes = match plan.is_heavy {
                 true => 100_000 + height * 7_919_000 % 900_000,
                 false => 300,
             };
-            let hash = ledger.make(&tip, 1_600_000_000 + height, 0, bytes);
-            full.take_body(&ledger, &hash, u64::MAX / 2);
+            let hash = block_store.make(&tip, 1_600_000_000 + height, 0, bytes);
+            full.accept_body(&block_store, &hash, u64::MAX / 2);
         }
-        let hosts: Vec<_> = (plan.manners.iter().zip(&plan.shares))
+        let hosts: Vec<_> = (plan.behaviours.iter().zip(&plan.shares))
             .enumerate()
-            .map(|(number, (manner, share))| {
+            .map(|(number, (behaviour, share))| {
                 // Some hosts start with only the genesis block.
-                let is_late = number > 0 && chance.one_in(5);
+                let is_late = number > 0 && rng.one_in(5);
                 let chain = if is_late {
-                    Chain::new(ledger.genesis)
+                    Chain::new(block_store.genesis)
                 } else {
                     full.clone()
                 };
-                Host::new(number, *manner, *share, &ledger, chain)
+                Host::new(number, *behaviour, *share, &block_store, chain)
             })
             .collect();
         let links = plan
@@ -139,151 +139,151 @@ impl World {
             .collect();
         let mut world = Self {
             now: 0,
-            ledger,
+            block_store,
             hosts,
             links,
-            chance,
+            rng,
             queue: BTreeMap::new(),
             sequence: 0,
             sides: None,
             spacing: plan.spacing,
             next_name: 0,
             trace: 0xcbf2_9ce4_8422_2325,
-            agreed_at: None,
+            converged_at: None,
             report: Report::default(),
         };
         for link in 0..world.links.len() {
             world.dial_soon(link);
         }
         for host in 0..world.hosts.len() {
-            world.wind_up(host);
+            world.start_timers(host);
         }
         for (time, fault) in plan.faults {
-            world.at(time, Happening::Plan(fault));
+            world.at(time, SimEvent::Plan(fault));
         }
-        world.at(0, Happening::Found);
-        world.at(DECIDER, Happening::Decider);
+        world.at(0, SimEvent::Found);
+        world.at(TIE_BREAKER, SimEvent::TieBreaker);
         world
     }
 
     /// Processes events until the deadline.
     pub fn run(&mut self) {
-        while let Some(((time, _), happening)) = self.queue.pop_first() {
+        while let Some(((time, _), sim_event)) = self.queue.pop_first() {
             if time > END {
                 break;
             }
             self.now = time;
-            self.happen(happening);
+            self.dispatch(sim_event);
         }
         self.now = END;
     }
 
-    pub fn at(&mut self, time: u64, happening: Happening) {
+    pub fn at(&mut self, time: u64, sim_event: SimEvent) {
         self.sequence += 1;
-        self.queue.insert((time, self.sequence), happening);
+        self.queue.insert((time, self.sequence), sim_event);
     }
 
-    pub fn after(&mut self, delay: u64, happening: Happening) {
-        self.at(self.now + delay, happening);
+    pub fn after(&mut self, delay: u64, sim_event: SimEvent) {
+        self.at(self.now + delay, sim_event);
     }
 
     /// Mixes values into the FNV-1a trace hash, which shows whether two runs behaved identically.
-    pub fn note(&mut self, what: &[u64]) {
+    pub fn record_trace(&mut self, what: &[u64]) {
         for number in what {
             self.trace = (self.trace ^ number).wrapping_mul(0x0100_0000_01b3);
         }
     }
 
-    fn happen(&mut self, happening: Happening) {
-        match happening {
-            Happening::Deliver {
+    fn dispatch(&mut self, sim_event: SimEvent) {
+        match sim_event {
+            SimEvent::Deliver {
                 link,
                 session,
                 to,
                 message,
             } => self.deliver(link, session, to, message),
-            Happening::Dial(link) => self.dial(link),
-            Happening::Gone { host, key } => {
+            SimEvent::Dial(link) => self.dial(link),
+            SimEvent::Gone { host, key } => {
                 if self.hosts[host].peers.remove(&key).is_some() {
-                    self.note(&[self.now, 1, host as u64]);
+                    self.record_trace(&[self.now, 1, host as u64]);
                     self.sync_event(host, SyncEvent::PeerGone { peer: key });
                 }
             }
-            Happening::Noticed { link, session } => {
+            SimEvent::LinkTimeout { link, session } => {
                 let is_same = self.session(link) == Some(session);
                 if is_same && self.is_cut(link) {
                     self.disconnect(link);
                 }
             }
-            Happening::Tick(host, life) => {
-                if self.hosts[host].life == life {
+            SimEvent::Tick(host, incarnation) => {
+                if self.hosts[host].incarnation == incarnation {
                     self.tick(host);
-                    self.after(TICK, Happening::Tick(host, life));
+                    self.after(TICK, SimEvent::Tick(host, incarnation));
                 }
             }
-            Happening::Poll(host, life) => {
-                if self.hosts[host].life == life {
-                    self.tell_all(host);
-                    self.after(POLL, Happening::Poll(host, life));
+            SimEvent::Poll(host, incarnation) => {
+                if self.hosts[host].incarnation == incarnation {
+                    self.broadcast_status(host);
+                    self.after(POLL, SimEvent::Poll(host, incarnation));
                 }
             }
-            Happening::Facts(host, life) => {
-                if self.hosts[host].life == life {
+            SimEvent::Facts(host, incarnation) => {
+                if self.hosts[host].incarnation == incarnation {
                     self.hosts[host].facts_due = false;
-                    let event = self.hosts[host].facts_event(&self.ledger);
+                    let event = self.hosts[host].facts_event(&self.block_store);
                     self.sync_event(host, event);
                 }
             }
-            Happening::Done(host, life, work) => {
-                if self.hosts[host].life == life {
+            SimEvent::Done(host, incarnation, work) => {
+                if self.hosts[host].incarnation == incarnation {
                     self.do_work(host, work);
                 }
             }
-            Happening::TimeOut {
+            SimEvent::TimeOut {
                 host,
-                life,
+                incarnation,
                 request,
             } => {
-                if self.hosts[host].life == life {
+                if self.hosts[host].incarnation == incarnation {
                     let failure = RequestFailure::Timeout;
                     self.sync_event(host, SyncEvent::RequestFailed { request, failure });
                 }
             }
-            Happening::Found => {
+            SimEvent::Found => {
                 self.find_block();
-                let wait = self.chance.wait(self.spacing);
+                let wait = self.rng.wait(self.spacing);
                 if self.now + wait < LAST_BLOCKS {
-                    self.after(wait, Happening::Found);
+                    self.after(wait, SimEvent::Found);
                 }
             }
-            Happening::Decider => self.decide(),
-            Happening::Plan(fault) => self.go_wrong(fault),
+            SimEvent::TieBreaker => self.break_tie(),
+            SimEvent::Plan(fault) => self.apply_fault(fault),
         }
     }
 
     /// Starts a host's tick and poll timers.
-    fn wind_up(&mut self, host: usize) {
-        let life = self.hosts[host].life;
-        let (tick, poll) = (self.chance.below(TICK), self.chance.below(POLL));
-        self.after(tick, Happening::Tick(host, life));
-        self.after(poll, Happening::Poll(host, life));
+    fn start_timers(&mut self, host: usize) {
+        let incarnation = self.hosts[host].incarnation;
+        let (tick, poll) = (self.rng.below(TICK), self.rng.below(POLL));
+        self.after(tick, SimEvent::Tick(host, incarnation));
+        self.after(poll, SimEvent::Poll(host, incarnation));
     }
 
-    fn go_wrong(&mut self, fault: Fault) {
-        self.note(&[self.now, 2]);
+    fn apply_fault(&mut self, fault: Fault) {
+        self.record_trace(&[self.now, 2]);
         match fault {
             Fault::Split(sides) => {
                 self.sides = Some(sides);
                 for link in 0..self.links.len() {
                     if let (true, Some(session)) = (self.is_cut(link), self.session(link)) {
-                        let delay = self.chance.between(20 * SECOND, 40 * SECOND);
-                        self.after(delay, Happening::Noticed { link, session });
+                        let delay = self.rng.between(20 * SECOND, 40 * SECOND);
+                        self.after(delay, SimEvent::LinkTimeout { link, session });
                     }
                 }
             }
             Fault::Heal => self.sides = None,
             Fault::Crash { host, keeps_disk } => {
-                self.hosts[host].crash(&self.ledger, keeps_disk);
+                self.hosts[host].crash(&self.block_store, keeps_disk);
                 for link in 0..self.links.len() {
                     if self.links[link].ends.contains(&host) {
                         self.disconnect(link);
@@ -291,8 +291,8 @@ impl World {
                 }
             }
             Fault::Start(host) => {
-                self.hosts[host].start(&self.ledger, self.now);
-                self.wind_up(host);
+                self.hosts[host].start(&self.block_store, self.now);
+                self.start_timers(host);
             }
             Fault::Clock { host, error } => self.hosts[host].clock_error = error,
         }
@@ -315,8 +315,8 @@ impl World {
     fn dial_soon(&mut self, link: usize) {
         if !self.links[link].dialling {
             self.links[link].dialling = true;
-            let delay = self.chance.between(100, 10 * SECOND);
-            self.after(delay, Happening::Dial(link));
+            let delay = self.rng.between(100, 10 * SECOND);
+            self.after(delay, SimEvent::Dial(link));
         }
     }
 
@@ -330,7 +330,7 @@ impl World {
             self.dial_soon(link);
             return;
         }
-        self.note(&[self.now, 3, link as u64]);
+        self.record_trace(&[self.now, 3, link as u64]);
         let keys = [PeerKey(self.next_name + 1), PeerKey(self.next_name + 2)];
         self.next_name += 2;
         self.links[link].session = Some(Session {
@@ -339,7 +339,7 @@ impl World {
         });
         for (host, key) in [(a, keys[0]), (b, keys[1])] {
             self.hosts[host].peers.insert(key, link);
-            let claim = self.hosts[host].claim(&self.ledger);
+            let claim = self.hosts[host].claim(&self.block_store);
             let message = Message::Status {
                 claim,
                 answer: false,
@@ -355,7 +355,7 @@ impl World {
         };
         let latency = self.links[link].latency;
         for (host, key) in self.links[link].ends.into_iter().zip(session.keys) {
-            self.after(latency, Happening::Gone { host, key });
+            self.after(latency, SimEvent::Gone { host, key });
         }
         self.links[link].busy_until = [self.now; 2];
         self.dial_soon(link);
@@ -366,11 +366,11 @@ impl World {
     pub fn send(&mut self, from: usize, at: usize, message: Message) {
         let link = &mut self.links[at];
         let Some(session) = link.session else { return };
-        let bytes = size_of(&self.ledger, &message);
+        let bytes = size_of(&self.block_store, &message);
         let end = link.end(from);
         let mut sent = link.busy_until[end].max(self.now) + bytes / link.rate;
         let mut again = 200;
-        while self.chance.below(1_000) < link.loss {
+        while self.rng.below(1_000) < link.loss {
             sent += again;
             again *= 2;
         }
@@ -383,7 +383,7 @@ impl World {
         self.report.messages += 1;
         self.at(
             sent + latency,
-            Happening::Deliver {
+            SimEvent::Deliver {
                 link: at,
                 session: session.number,
                 to,
@@ -400,13 +400,13 @@ impl World {
         let Some(session) = self.links[link].session else {
             return;
         };
-        self.note(&[self.now, 4, link as u64, to as u64]);
+        self.record_trace(&[self.now, 4, link as u64, to as u64]);
         self.receive(to, session.keys[end], link, message);
     }
 
     fn find_block(&mut self) {
         let sum: u64 = self.hosts.iter().map(|host| host.share).sum();
-        let mut pick = self.chance.below(sum);
+        let mut pick = self.rng.below(sum);
         for host in 0..self.hosts.len() {
             let share = self.hosts[host].share;
             if pick < share {
@@ -417,12 +417,12 @@ impl World {
         }
     }
 
-    fn decide(&mut self) {
-        let tip = |host: &Host| self.ledger.work(&host.chain.tip());
+    fn break_tie(&mut self) {
+        let tip = |host: &Host| self.block_store.work(&host.chain.tip());
         let honest = self.hosts.iter().filter(|host| host.is_honest());
         let best = honest.max_by_key(|host| tip(host)).map(|host| host.number);
         if !best.is_some_and(|host| self.mine(host)) {
-            self.after(SECOND, Happening::Decider);
+            self.after(SECOND, SimEvent::TieBreaker);
         }
     }
 
@@ -437,11 +437,11 @@ impl World {
         let mut lines = Vec::new();
         for host in &self.hosts {
             let tip = host.chain.tip();
-            let (height, work) = (self.ledger.height(&tip), self.ledger.work(&tip));
+            let (height, work) = (self.block_store.height(&tip), self.block_store.work(&tip));
             lines.push(format!(
                 "host {} {:?}: height {height}, work {work:?}, {:?}, {:?}, bans {:?}",
                 host.number,
-                host.manner,
+                host.behaviour,
                 host.sync.state(),
                 host.sync.sizes(),
                 host.banned,
@@ -462,29 +462,29 @@ impl World {
     }
 
     /// Records the time at which the honest hosts converge.
-    pub fn look_for_agreement(&mut self) {
-        if self.now >= CALM {
+    pub fn check_convergence(&mut self) {
+        if self.now >= FAILURES_END {
             let tips = self.tips();
             let agree = tips.iter().all(|tip| *tip == tips[0]);
-            match (agree, self.agreed_at) {
-                (true, None) => self.agreed_at = Some(self.now),
-                (false, Some(_)) => self.agreed_at = None,
+            match (agree, self.converged_at) {
+                (true, None) => self.converged_at = Some(self.now),
+                (false, Some(_)) => self.converged_at = None,
                 _ => {}
             }
         }
     }
 }
 
-fn size_of(ledger: &Ledger, message: &Message) -> u64 {
+fn size_of(block_store: &BlockStore, message: &Message) -> u64 {
     match message {
         Message::Status { .. } => 200,
-        Message::Block { hash, whole: true } => 100 + ledger.get(hash).bytes,
+        Message::Block { hash, whole: true } => 100 + block_store.get(hash).bytes,
         Message::Block { whole: false, .. } => 150,
-        Message::AskHeaders { locator, .. } => 50 + 32 * locator.len() as u64,
+        Message::GetHeaders { locator, .. } => 50 + 32 * locator.len() as u64,
         Message::Headers { headers, .. } => 50 + 80 * headers.len() as u64,
-        Message::AskBlocks { hashes, .. } => 50 + 32 * hashes.len() as u64,
+        Message::GetBlocks { hashes, .. } => 50 + 32 * hashes.len() as u64,
         Message::Blocks { hashes, .. } => {
-            let bodies = hashes.iter().map(|hash| ledger.get(hash).bytes);
+            let bodies = hashes.iter().map(|hash| block_store.get(hash).bytes);
             50 + bodies.sum::<u64>()
         }
     }

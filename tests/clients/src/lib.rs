@@ -23,7 +23,7 @@ pub use skipped::skipped;
 use watchdog::{Watchdog, output_of};
 
 /// Timeout for the node's RPC server to start. Generous, to allow for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running node that starts with an empty chain. Killed on drop.
 pub struct Node {
@@ -35,7 +35,7 @@ pub struct Node {
 }
 
 /// The listen addresses that a node publishes in `node.json`.
-struct Places {
+struct ListenAddresses {
     rpc: String,
     p2p: String,
 }
@@ -54,7 +54,7 @@ impl Node {
     /// # Panics
     /// If the binary is missing or the node does not start in time.
     pub fn start_with(flags: &[&str]) -> Self {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory can be created");
         let program = program();
         assert!(
             program.exists(),
@@ -86,11 +86,11 @@ impl Node {
             peer_address: String::new(),
         };
         let begun = Instant::now();
-        let Places { rpc, p2p } = loop {
-            if let Some(places) = places(node.dir.path()) {
-                break places;
+        let ListenAddresses { rpc, p2p } = loop {
+            if let Some(listen_addresses) = listen_addresses(node.dir.path()) {
+                break listen_addresses;
             }
-            assert!(begun.elapsed() < PATIENCE, "the node did not start in time");
+            assert!(begun.elapsed() < TIMEOUT, "the node did not start in time");
             sleep(Duration::from_millis(50));
         };
         node.address = rpc;
@@ -118,7 +118,7 @@ impl Node {
 
     /// Returns the node's data directory, where a test may also keep its own files.
     #[must_use]
-    pub fn folder(&self) -> &Path {
+    pub fn directory(&self) -> &Path {
         self.dir.path()
     }
 }
@@ -146,10 +146,10 @@ pub fn program() -> PathBuf {
 }
 
 /// Reads the listen addresses from `node.json`, which the node writes once it is serving.
-fn places(datadir: &Path) -> Option<Places> {
+fn listen_addresses(datadir: &Path) -> Option<ListenAddresses> {
     let text = std::fs::read_to_string(datadir.join("regtest").join("node.json")).ok()?;
     let node: Value = serde_json::from_str(&text).ok()?;
-    Some(Places {
+    Some(ListenAddresses {
         rpc: node["rpc"].as_str()?.to_owned(),
         p2p: node["p2p"][0].as_str()?.to_owned(),
     })
@@ -157,7 +157,7 @@ fn places(datadir: &Path) -> Option<Places> {
 
 /// A temporary Python virtual environment with packages from PyPI.
 pub struct Python {
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Python {
@@ -169,24 +169,28 @@ impl Python {
     /// # Panics
     /// If the packages cannot be installed.
     pub fn with_packages(packages: &[&str]) -> Result<Self, String> {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let directory = tempfile::tempdir().expect("a temporary directory can be created");
         let made = output_of(
             Command::new("python3")
                 .args(["-m", "venv"])
-                .arg(folder.path()),
+                .arg(directory.path()),
         )
         .map_err(|error| format!("cannot start python3: {error}"))?;
         if !made.status.success() {
             return Err(format!(
                 "python3 cannot create a virtual environment: {}",
-                told(&made)
+                combined_output(&made)
             ));
         }
-        let python = Self { folder };
+        let python = Self { directory };
         let pip = "-m pip install --quiet --disable-pip-version-check";
         let installed = output_of(python.command().args(pip.split(' ')).args(packages))
             .expect("the environment's python starts");
-        assert!(installed.status.success(), "pip: {}", told(&installed));
+        assert!(
+            installed.status.success(),
+            "pip: {}",
+            combined_output(&installed)
+        );
         Ok(python)
     }
 
@@ -201,17 +205,17 @@ impl Python {
             output.status.success(),
             "{}: {}",
             script.display(),
-            told(&output)
+            combined_output(&output)
         );
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
     fn command(&self) -> Command {
-        Command::new(self.folder.path().join("bin").join("python"))
+        Command::new(self.directory.path().join("bin").join("python"))
     }
 }
 
-fn told(output: &Output) -> String {
+fn combined_output(output: &Output) -> String {
     let streams = [&output.stdout, &output.stderr];
     streams
         .map(|stream| String::from_utf8_lossy(stream))

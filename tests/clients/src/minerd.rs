@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::told;
+use crate::combined_output;
 use crate::watchdog::{Watchdog, output_of};
 
 /// A `minerd` executable.
@@ -40,8 +40,8 @@ impl Minerd {
     /// # Panics
     /// If the process cannot be started.
     pub fn mine(&self, arguments: &[&str]) -> Mining {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let log = File::create(folder.path().join("log")).expect("a log");
+        let directory = tempfile::tempdir().expect("a temporary directory can be created");
+        let log = File::create(directory.path().join("log")).expect("a log");
         let child = Command::new(&self.program)
             .args(["-a", "sha256d", "-t", "1", "-R", "1"])
             .args(arguments)
@@ -55,7 +55,7 @@ impl Minerd {
         Mining {
             _watchdog: Watchdog::over(&child),
             child,
-            folder,
+            directory,
         }
     }
 }
@@ -64,14 +64,14 @@ impl Minerd {
 pub struct Mining {
     child: Child,
     _watchdog: Watchdog,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Mining {
     /// Returns the miner's output so far.
     #[must_use]
-    pub fn said(&self) -> String {
-        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    pub fn output_text(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 }
 
@@ -86,5 +86,7 @@ impl Drop for Mining {
 /// Returns whether `program --version` identifies itself as cpuminer.
 fn works(program: &Path) -> bool {
     let output = output_of(Command::new(program).arg("--version"));
-    output.is_ok_and(|output| output.status.success() && told(&output).starts_with("cpuminer "))
+    output.is_ok_and(|output| {
+        output.status.success() && combined_output(&output).starts_with("cpuminer ")
+    })
 }

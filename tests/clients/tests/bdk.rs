@@ -42,7 +42,7 @@ fn sync(wallet: &mut Wallet, client: &Arc<Client>) {
     deprecated,
     reason = "existing applications still sign through this deprecated BDK API"
 )]
-fn a_wallet_of_bdk_syncs_pays_and_is_paid() {
+fn bdk_wallet_syncs_sends_and_receives() {
     let node = Node::start();
     let url = format!("http://{}", node.address());
     let client =

@@ -14,15 +14,15 @@ use serde_json::{Value, json};
 const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 /// Timeout for each step. cpuminer runs at the lowest priority, so it is slow on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A node and an RPC client connected to it.
-struct Asked {
+struct RpcNode {
     node: Node,
     client: Client,
 }
 
-impl Asked {
+impl RpcNode {
     fn start(flags: &[&str]) -> Self {
         let node = Node::start_with(flags);
         let url = format!("http://{}", node.address());
@@ -46,9 +46,9 @@ impl Asked {
     }
 }
 
-fn is_in_time(condition: impl Fn() -> bool) -> bool {
+fn wait_until(condition: impl Fn() -> bool) -> bool {
     let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < TIMEOUT {
         if condition() {
             return true;
         }
@@ -58,12 +58,12 @@ fn is_in_time(condition: impl Fn() -> bool) -> bool {
 }
 
 /// Asserts that the miner finds a block, and that the other node syncs it with the right payout.
-fn assert_mines(mining: Mining, served: &Asked, other: &Asked) {
+fn assert_mines(mining: Mining, served: &RpcNode, other: &RpcNode) {
     let before = served.height();
-    let found = is_in_time(|| served.height() > before);
-    assert!(found, "minerd found no block:\n{}", mining.said());
+    let found = wait_until(|| served.height() > before);
+    assert!(found, "minerd found no block:\n{}", mining.output_text());
     drop(mining);
-    let followed = is_in_time(|| other.tip() == served.tip());
+    let followed = wait_until(|| other.tip() == served.tip());
     assert!(followed, "the second node did not sync to the same tip");
     let block = other.call("getblock", &[other.tip(), json!(2)]);
     let payee = &block["tx"][0]["vout"][0]["scriptPubKey"]["address"];
@@ -76,12 +76,15 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
         Ok(minerd) => minerd,
         Err(why) => return skipped("mining with pooler's cpuminer", &why),
     };
-    let served = Asked::start(&["--stratum-listen", "127.0.0.1:0"]);
-    let other = Asked::start(&["--peer", served.node.peer_address()]);
+    let served = RpcNode::start(&["--stratum-listen", "127.0.0.1:0"]);
+    let other = RpcNode::start(&["--peer", served.node.peer_address()]);
 
     let info = served.call("getstratuminfo", &[]);
-    let place = info["listening"].as_str().expect("an address");
-    let (url, worker) = (format!("stratum+tcp://{place}"), format!("{ADDRESS}.rig"));
+    let stratum_address = info["listening"].as_str().expect("an address");
+    let (url, worker) = (
+        format!("stratum+tcp://{stratum_address}"),
+        format!("{ADDRESS}.rig"),
+    );
     let mining = minerd.mine(&["-o", &url, "-u", &worker, "-p", "x"]);
     assert_mines(mining, &served, &other);
     let info = served.call("getstratuminfo", &[]);
@@ -90,7 +93,8 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
     assert!(known["blocks_found"].as_u64() > Some(0), "{known}");
 
     let url = format!("http://{}", served.node.address());
-    let cookie = std::fs::read_to_string(served.node.cookie_file()).expect("it is readable");
+    let cookie =
+        std::fs::read_to_string(served.node.cookie_file()).expect("the cookie is readable");
     let payee = format!("--coinbase-addr={ADDRESS}");
     let mining = minerd.mine(&["-o", &url, "-O", cookie.trim(), &payee]);
     assert_mines(mining, &served, &other);

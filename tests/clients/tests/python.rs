@@ -29,15 +29,15 @@ fn python(packages: &[&str]) -> Option<Python> {
 }
 
 #[test]
-fn python_bitcoinlib_pays() {
+fn python_bitcoinlib_sends_a_transaction() {
     let Some(python) = python(&["python-bitcoinlib==0.12.2"]) else {
         return;
     };
     let node = Node::start();
     let cookie = node.cookie_file();
     let cookie = cookie.to_str().expect("a path in ASCII");
-    let told = python.run(&script("python_bitcoinlib.py"), &[node.address(), cookie]);
-    assert!(told.starts_with("paid "), "{told}");
+    let combined_output = python.run(&script("python_bitcoinlib.py"), &[node.address(), cookie]);
+    assert!(combined_output.starts_with("paid "), "{combined_output}");
 }
 
 #[test]

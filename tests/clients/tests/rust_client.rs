@@ -14,7 +14,7 @@ use quarry_clients::Node;
 const MATURITY: u64 = 100;
 
 /// An address that belongs to no wallet in the test.
-const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 fn client(node: &Node) -> Client {
     let url = format!("http://{}", node.address());
@@ -28,14 +28,14 @@ fn on_regtest(address: Address<NetworkUnchecked>) -> Address {
 }
 
 #[test]
-fn a_payment_goes_from_the_wallet_to_a_block() {
+fn wallet_transaction_is_broadcast_and_confirmed() {
     let node = Node::start();
     let client = client(&node);
     // As in Bitcoin Core, the node has no wallet until one is created.
     let mut words = std::process::Command::new(quarry_clients::program());
     words
         .arg("--datadir")
-        .arg(node.folder())
+        .arg(node.directory())
         .args(["--chain", "regtest", "create-wallet"]);
     assert!(words.output().expect("the program starts").status.success());
     let mine = on_regtest(client.get_new_address(None, None).expect("getnewaddress"));
@@ -49,7 +49,7 @@ fn a_payment_goes_from_the_wallet_to_a_block() {
         Amount::from_int_btc(50)
     );
 
-    let other = on_regtest(STRANGER.parse().expect("an address"));
+    let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_btc(1.5).expect("an amount");
     let txid = client
         .send_to_address(&other, amount, None, None, None, None, None, None)
@@ -80,7 +80,7 @@ fn a_payment_goes_from_the_wallet_to_a_block() {
 
 /// The client deserializes each result into a struct, and fails if a required field is missing.
 #[test]
-fn answers_fit_the_types_of_the_client() {
+fn results_deserialize_into_client_types() {
     let node = Node::start();
     let _other = Node::start_with(&["--peer", node.peer_address()]);
     let client = client(&node);
@@ -90,7 +90,7 @@ fn answers_fit_the_types_of_the_client() {
     let blocks = client
         .generate_to_address(MATURITY + 1, &mine)
         .expect("generatetoaddress");
-    let other = on_regtest(STRANGER.parse().expect("an address"));
+    let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_int_btc(1);
     let txid = client
         .send_to_address(&other, amount, None, None, None, None, None, None)
@@ -140,7 +140,10 @@ fn answers_fit_the_types_of_the_client() {
 
     let begun = Instant::now();
     while client.get_connection_count().expect("getconnectioncount") == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(60), "no peer connected");
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "no peer connected"
+        );
         sleep(Duration::from_millis(50));
     }
     let peers = client.get_peer_info().expect("getpeerinfo");

@@ -9,13 +9,13 @@ use tempfile::TempDir;
 
 /// Quarry's result for a submitted block or header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum SubmitResult {
     /// The bytes do not decode.
     Undecodable(String),
     /// Accepted, or already known.
     Accepted,
     /// Rejected.
-    Refused {
+    Rejected {
         /// Name of the violated rule, or of another `SubmitError` variant.
         rule: &'static str,
         /// The reject reason that the RPC reports.
@@ -51,14 +51,14 @@ impl Engine {
             ..ChainOptions::default()
         };
         let opened = open(self.dir.path(), self.spec.clone(), options);
-        self.running = Some(opened.expect("the folder can be opened"));
+        self.running = Some(opened.expect("the database opens"));
     }
 
     fn stop(&mut self) {
         if let Some((handle, writer)) = self.running.take() {
             handle.stop_blocking();
             drop(handle);
-            writer.join().expect("the disk works");
+            writer.join().expect("database I/O succeeds");
         }
     }
 
@@ -83,23 +83,25 @@ impl Engine {
 
     /// Audits the UTXO set by comparing three independent computations of its statistics.
     pub fn audit(&self) -> Audit {
-        self.reader().audit(&mut |_| {}).expect("the disk works")
+        self.reader()
+            .audit(&mut |_| {})
+            .expect("database I/O succeeds")
     }
 
     /// Submits a serialized block.
-    pub fn block(&self, raw: &[u8]) -> Answer {
+    pub fn block(&self, raw: &[u8]) -> SubmitResult {
         let block = match Block::from_bytes(raw) {
             Ok(block) => block,
-            Err(error) => return Answer::Undecodable(error.to_string()),
+            Err(error) => return SubmitResult::Undecodable(error.to_string()),
         };
         answer(self.handle().submit_block_blocking(block).map(|_| ()))
     }
 
     /// Submits a serialized header.
-    pub fn header(&self, raw: &[u8]) -> Answer {
+    pub fn header(&self, raw: &[u8]) -> SubmitResult {
         let header = match BlockHeader::from_bytes(raw) {
             Ok(header) => header,
-            Err(error) => return Answer::Undecodable(error.to_string()),
+            Err(error) => return SubmitResult::Undecodable(error.to_string()),
         };
         answer(
             self.handle()
@@ -115,10 +117,10 @@ impl Drop for Engine {
     }
 }
 
-fn answer(result: Result<(), SubmitError>) -> Answer {
+fn answer(result: Result<(), SubmitError>) -> SubmitResult {
     match result {
-        Ok(()) => Answer::Accepted,
-        Err(error) => Answer::Refused {
+        Ok(()) => SubmitResult::Accepted,
+        Err(error) => SubmitResult::Rejected {
             rule: name(&error),
             reason: error.reject_reason(),
             text: error.to_string(),

@@ -22,7 +22,7 @@ pub type Checked = (Hash, bool, BlockValidationResult);
 
 /// Bitcoin Core's result for a submitted block or header.
 #[derive(Debug, Clone, Default)]
-pub struct Answer {
+pub struct SubmitResult {
     /// Whether the bytes decoded.
     pub decoded: bool,
     /// Whether the block or header was stored or already known.
@@ -64,7 +64,7 @@ fn listen() {
 }
 
 /// Returns whether the bytes decode to a transaction that passes `CheckTransaction`.
-pub fn takes_transaction(raw: &[u8]) -> bool {
+pub fn accepts_transaction(raw: &[u8]) -> bool {
     Transaction::new(raw).is_ok_and(|tx| matches!(tx.check(), TxCheckResult::Valid))
 }
 
@@ -89,7 +89,7 @@ impl Kernel {
                 move |block: Block, state: BlockValidationStateRef<'_>| {
                     let valid = state.mode() == ValidationMode::Valid;
                     let entry = (block.hash().to_bytes(), valid, state.result());
-                    heard.lock().expect("nobody panics with it").push(entry);
+                    heard.lock().expect("the mutex is not poisoned").push(entry);
                 },
             )
             .build()
@@ -132,13 +132,13 @@ impl Kernel {
     }
 
     /// Submits a serialized block.
-    pub fn block(&self, raw: &[u8]) -> Answer {
+    pub fn block(&self, raw: &[u8]) -> SubmitResult {
         let Ok(block) = Block::new(raw) else {
-            return Answer::default();
+            return SubmitResult::default();
         };
-        self.listen_anew();
+        self.clear_notifications();
         let result = self.chain().process_block(&block);
-        Answer {
+        SubmitResult {
             decoded: true,
             stored: !result.is_rejected(),
             ..self.heard()
@@ -146,29 +146,36 @@ impl Kernel {
     }
 
     /// Submits a serialized header.
-    pub fn header(&self, raw: &[u8]) -> Answer {
+    pub fn header(&self, raw: &[u8]) -> SubmitResult {
         let Ok(header) = BlockHeader::new(raw) else {
-            return Answer::default();
+            return SubmitResult::default();
         };
-        self.listen_anew();
+        self.clear_notifications();
         let result = self.chain().process_block_header(&header);
-        Answer {
+        SubmitResult {
             decoded: true,
             stored: matches!(result, Ok(ProcessBlockHeaderResult::Valid)),
             ..self.heard()
         }
     }
 
-    fn listen_anew(&self) {
+    fn clear_notifications(&self) {
         REASON.set(None);
-        self.checked.lock().expect("nobody panics with it").clear();
+        self.checked
+            .lock()
+            .expect("the mutex is not poisoned")
+            .clear();
     }
 
-    fn heard(&self) -> Answer {
-        Answer {
-            checked: self.checked.lock().expect("nobody panics with it").clone(),
+    fn heard(&self) -> SubmitResult {
+        SubmitResult {
+            checked: self
+                .checked
+                .lock()
+                .expect("the mutex is not poisoned")
+                .clone(),
             reason: REASON.take(),
-            ..Answer::default()
+            ..SubmitResult::default()
         }
     }
 

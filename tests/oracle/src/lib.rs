@@ -6,27 +6,27 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`forge`] | builders for keys, signatures, transactions and blocks |
+//! | [`factory`] | builders for keys, signatures, transactions and blocks |
 //! | [`sighash`] | an independent legacy sighash for every sighash type |
 //! | [`view`] | the spendable coins of one branch |
 //! | [`generator`] | seeded random chains with transactions, forks, invalid blocks and restarts |
 //! | [`mutations`] | one mutation for each way to violate a consensus rule |
 //! | [`engine`], [`kernel`], [`model`] | the three implementations |
-//! | [`trial`] | comparison after each step, and of the full state |
-//! | [`tally`] | coverage statistics |
+//! | [`harness`] | comparison after each step, and of the full state |
+//! | [`coverage`] | coverage statistics |
 //! | [`record`] | step files for replaying a divergence |
 
+pub mod coverage;
 pub mod engine;
-pub mod forge;
+pub mod factory;
 pub mod generator;
+pub mod harness;
 pub mod kernel;
 pub mod model;
 pub mod mutations;
 pub mod record;
 pub mod rng;
 pub mod sighash;
-pub mod tally;
-pub mod trial;
 pub mod view;
 
 /// Creates a temporary directory, on tmpfs if available, so that database I/O is cheap.
@@ -42,5 +42,5 @@ pub fn scratch() -> tempfile::TempDir {
     );
     in_memory
         .or_else(|_| builder.tempdir())
-        .expect("a temporary folder can be made")
+        .expect("a temporary directory can be created")
 }

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use quarry_oracle::harness::Harness;
 use quarry_oracle::record;
-use quarry_oracle::trial::Trial;
 
 /// Compare Quarry's consensus with Bitcoin Core's kernel library and a reference model.
 #[derive(Parser)]
@@ -49,19 +49,19 @@ fn replay(file: &std::path::Path) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let mut trial = Trial::regtest(true);
+    let mut harness = Harness::regtest(true);
     let last = steps.len();
     for (number, step) in (1..).zip(steps) {
-        match trial.step(step, &signed) {
+        match harness.step(step, &signed) {
             Err(divergence) => {
                 println!("step {number} of {last}: {divergence}");
                 return ExitCode::FAILURE;
             }
-            Ok(verdict) if number == last => println!("step {number} of {last}: {verdict:?}"),
+            Ok(outcome) if number == last => println!("step {number} of {last}: {outcome:?}"),
             Ok(_) => {}
         }
     }
-    match trial.compare_all() {
+    match harness.compare_all() {
         Ok(()) => {
             println!("{last} steps, no divergence");
             ExitCode::SUCCESS

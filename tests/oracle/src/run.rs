@@ -8,9 +8,9 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use quarry_oracle::coverage::Coverage;
 use quarry_oracle::generator::{Generator, Shape};
 use quarry_oracle::record;
-use quarry_oracle::tally::Tally;
 use serde::{Deserialize, Serialize};
 
 /// Options of a differential test run.
@@ -51,9 +51,9 @@ pub struct Worker {
 
 /// A worker's report after each chain.
 #[derive(Serialize, Deserialize)]
-struct Told {
+struct Report {
     number: u64,
-    tally: Tally,
+    coverage: Coverage,
     divergence: Option<String>,
     saved: Option<PathBuf>,
 }
@@ -63,9 +63,9 @@ pub fn work(worker: &Worker) -> ExitCode {
     for number in (worker.first..).step_by(usize::try_from(worker.step).unwrap_or(1)) {
         let mut generator = Generator::new(worker.seed, number, Shape::DEFAULT);
         let outcome = generator.run();
-        let mut told = Told {
+        let mut report = Report {
             number,
-            tally: generator.trial.tally.clone(),
+            coverage: generator.harness.coverage.clone(),
             divergence: None,
             saved: None,
         };
@@ -73,11 +73,11 @@ pub fn work(worker: &Worker) -> ExitCode {
             let path = worker
                 .save
                 .join(format!("divergence-{}-{number}.steps", worker.seed));
-            let saved = record::save(&path, &generator.trial.steps, &generator.forge.signed);
-            told.divergence = Some(divergence.to_string());
-            told.saved = saved.is_ok().then_some(path);
+            let saved = record::save(&path, &generator.harness.steps, &generator.factory.signed);
+            report.divergence = Some(divergence.to_string());
+            report.saved = saved.is_ok().then_some(path);
         }
-        let line = serde_json::to_string(&told).expect("counts are JSON");
+        let line = serde_json::to_string(&report).expect("counts are JSON");
         let mut out = std::io::stdout().lock();
         // A closed pipe means that the parent has compared enough.
         if writeln!(out, "{line}").and_then(|()| out.flush()).is_err() {
@@ -94,7 +94,7 @@ pub fn work(worker: &Worker) -> ExitCode {
 pub fn run(run: &Run) -> ExitCode {
     let scratch = quarry_oracle::scratch();
     let start = Instant::now();
-    let (sender, told) = mpsc::channel();
+    let (sender, report) = mpsc::channel();
     let mut jobs: Vec<Child> = Vec::new();
     for job in 0..run.jobs.max(1) {
         let mut child = start_job(run, job, scratch.path());
@@ -102,31 +102,32 @@ pub fn run(run: &Run) -> ExitCode {
         let sender = sender.clone();
         std::thread::spawn(move || {
             for line in out.lines().map_while(Result::ok) {
-                let told =
-                    serde_json::from_str::<Told>(&line).map_err(|error| format!("{error}: {line}"));
-                let _ = sender.send(told);
+                let report = serde_json::from_str::<Report>(&line)
+                    .map_err(|error| format!("{error}: {line}"));
+                let _ = sender.send(report);
             }
             let _ = sender.send(Err(format!("job {job} ended")));
         });
         jobs.push(child);
     }
-    let mut tally = Tally::default();
+    let mut coverage = Coverage::default();
     let mut failure = None;
     let mut shown = Instant::now();
     let mut last_of_job = vec![None; jobs.len()];
-    while failure.is_none() && (tally.blocks < run.blocks || tally.transactions < run.transactions)
+    while failure.is_none()
+        && (coverage.blocks < run.blocks || coverage.transactions < run.transactions)
     {
-        match told.recv() {
-            Ok(Ok(told)) => {
-                tally.add(&told.tally);
-                let job = (told.number - run.first) % run.jobs.max(1);
-                last_of_job[usize::try_from(job).unwrap_or(0)] = Some(told.number);
-                if let Some(divergence) = told.divergence {
+        match report.recv() {
+            Ok(Ok(report)) => {
+                coverage.add(&report.coverage);
+                let job = (report.number - run.first) % run.jobs.max(1);
+                last_of_job[usize::try_from(job).unwrap_or(0)] = Some(report.number);
+                if let Some(divergence) = report.divergence {
                     failure = Some(describe(
                         run,
-                        told.number,
+                        report.number,
                         &divergence,
-                        told.saved.as_deref(),
+                        report.saved.as_deref(),
                     ));
                 }
             }
@@ -142,7 +143,7 @@ pub fn run(run: &Run) -> ExitCode {
             let seconds = start.elapsed().as_secs();
             println!(
                 "{seconds:>6} s  {} chains  {} blocks  {} transactions",
-                tally.chains, tally.blocks, tally.transactions
+                coverage.chains, coverage.blocks, coverage.transactions
             );
         }
     }
@@ -150,7 +151,7 @@ pub fn run(run: &Run) -> ExitCode {
         let _ = job.kill();
         let _ = job.wait();
     }
-    println!("{}", tally.table());
+    println!("{}", coverage.table());
     println!("divergences           {:>12}", u8::from(failure.is_some()));
     println!(
         "seed {}, {} jobs, {:.1} s",

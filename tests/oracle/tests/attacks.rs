@@ -3,91 +3,93 @@
 
 use quarry::consensus::height_push;
 use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint, Script};
-use quarry_oracle::forge::{FINAL, Payment};
+use quarry_oracle::factory::{FINAL, TxSpec};
 use quarry_oracle::generator::{Generator, Shape};
+use quarry_oracle::harness::Outcome;
 use quarry_oracle::mutations::{self, Core, subsidy};
-use quarry_oracle::trial::Verdict;
 use quarry_oracle::view::{MATURITY, Owned};
 
 fn accepted(chain: &mut Generator, raw: &[u8]) {
-    let verdict = chain
+    let outcome = chain
         .submit(raw)
         .unwrap_or_else(|divergence| panic!("{divergence}"));
-    assert_eq!(verdict, Verdict::Accepted);
+    assert_eq!(outcome, Outcome::Accepted);
 }
 
-fn refused(chain: &mut Generator, raw: &[u8], rule: &str) {
-    let verdict = chain
+fn rejected(chain: &mut Generator, raw: &[u8], rule: &str) {
+    let outcome = chain
         .submit(raw)
         .unwrap_or_else(|divergence| panic!("{divergence}"));
-    assert_eq!(verdict.rule(), Some(rule), "{verdict:?}");
+    assert_eq!(outcome.rule(), Some(rule), "{outcome:?}");
 }
 
 /// Applies every mutation that violates one of these rules.
-fn faults(chain: &mut Generator, rules: &[&str]) {
-    for fault in mutations::all()
+fn apply_mutations(chain: &mut Generator, rules: &[&str]) {
+    for mutation in mutations::all()
         .into_iter()
-        .filter(|fault| rules.contains(&fault.rule))
+        .filter(|mutation| rules.contains(&mutation.rule))
     {
-        fault
+        mutation
             .try_on(chain)
             .unwrap_or_else(|divergence| panic!("{divergence}"));
-        if fault.core == Core::Takes {
-            chain.grow(2).expect("two blocks lead the kernel back");
+        if mutation.core == Core::Accepts {
+            chain
+                .grow(2)
+                .expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
 }
 
 #[test]
-fn b01_a_doubled_tail_says_nothing_against_the_honest_block() {
+fn b01_mutated_merkle_tree_does_not_invalidate_the_genuine_block() {
     let mut chain = Generator::ready(101);
-    let honest = chain.block_with(|draft, bench| {
-        let coin = bench.left.pop().expect("a coin");
-        let third = bench.forge.pay(&Payment::plain(&[coin], 1, 0)).0;
+    let honest = chain.block_with(|draft, ctx| {
+        let coin = ctx.left.pop().expect("a coin");
+        let third = ctx.factory.pay(&TxSpec::plain(&[coin], 1, 0)).0;
         draft.block.transactions.push(third);
     });
     let mut doubled = Block::from_bytes(&honest).expect("a block");
     let last = doubled.transactions[2].clone();
     doubled.transactions.push(last);
-    refused(&mut chain, &doubled.to_bytes(), "MerkleTreeMutated");
+    rejected(&mut chain, &doubled.to_bytes(), "MerkleTreeMutated");
     let mut cut = Block::from_bytes(&honest).expect("a block");
     cut.transactions.pop();
-    refused(&mut chain, &cut.to_bytes(), "MerkleRootMismatch");
+    rejected(&mut chain, &cut.to_bytes(), "MerkleRootMismatch");
     accepted(&mut chain, &honest);
 }
 
 // CVE-2018-17144 had two cases: the duplicated coin is from an earlier block, or from the same
 // block.
 #[test]
-fn b02_one_coin_twice_in_a_transaction() {
+fn b02_duplicate_inputs_are_rejected() {
     let mut chain = Generator::ready(102);
-    faults(&mut chain, &["DuplicateInput"]);
-    let fresh = chain.block_with(|draft, bench| {
-        let (parent, made) = payment_and_coin(bench, 1);
-        let twice = Payment {
+    apply_mutations(&mut chain, &["DuplicateInput"]);
+    let fresh = chain.block_with(|draft, ctx| {
+        let (parent, made) = spend_and_coin(ctx, 1);
+        let twice = TxSpec {
             inputs: vec![(made, FINAL), (made, FINAL)],
-            ..Payment::plain(&[made], 1, 0)
+            ..TxSpec::plain(&[made], 1, 0)
         };
-        let child = bench.forge.pay(&twice).0;
+        let child = ctx.factory.pay(&twice).0;
         draft.block.transactions.extend([parent, child]);
     });
-    refused(&mut chain, &fresh, "DuplicateInput");
+    rejected(&mut chain, &fresh, "DuplicateInput");
 }
 
 /// Builds a transaction that spends an unused coin. Returns it with the coin that it creates.
-fn payment_and_coin(
-    bench: &mut mutations::Bench<'_>,
+fn spend_and_coin(
+    ctx: &mut mutations::MutationContext<'_>,
     key: usize,
 ) -> (quarry::primitives::Transaction, Owned) {
-    let coin = bench.left.pop().expect("a coin");
-    let (tx, _) = bench.forge.pay(&Payment::plain(&[coin], key, 0));
+    let coin = ctx.left.pop().expect("a coin");
+    let (tx, _) = ctx.factory.pay(&TxSpec::plain(&[coin], key, 0));
     let made = Owned {
         outpoint: OutPoint {
             txid: tx.txid(),
             vout: 0,
         },
         key,
-        height: bench.height(),
+        height: ctx.height(),
         coinbase: false,
         ..coin
     };
@@ -95,31 +97,31 @@ fn payment_and_coin(
 }
 
 #[test]
-fn b03_outputs_above_the_supply() {
-    faults(&mut Generator::ready(103), &["OutputValue", "OutputSum"]);
+fn b03_outputs_above_max_money_are_rejected() {
+    apply_mutations(&mut Generator::ready(103), &["OutputValue", "OutputSum"]);
 }
 
 #[test]
-fn b04_a_coinbase_takes_subsidy_and_fees_and_no_more() {
+fn b04_coinbase_may_claim_at_most_subsidy_plus_fees() {
     let mut chain = Generator::ready(104);
     for (extra, taken) in [(1_i64, false), (0, true), (-1, true), (-5000, true)] {
-        let raw = chain.block_with(|draft, bench| {
-            bench.repay(draft, |payment| payment.outputs[0].1 -= 700);
-            let claim = (subsidy(bench.height()) + 700)
+        let raw = chain.block_with(|draft, ctx| {
+            ctx.respend(draft, |payment| payment.outputs[0].1 -= 700);
+            let claim = (subsidy(ctx.height()) + 700)
                 .checked_add_signed(extra)
-                .expect("small");
+                .expect("the value is small");
             draft.block.transactions[0].outputs[0].value.0 = claim;
         });
         if taken {
             accepted(&mut chain, &raw);
         } else {
-            refused(&mut chain, &raw, "CoinbaseAmount");
+            rejected(&mut chain, &raw, "CoinbaseAmount");
         }
     }
 }
 
 #[test]
-fn b05_the_subsidy_halves_where_it_must() {
+fn b05_subsidy_halves_at_the_exact_height() {
     let mut chain = Generator::new(
         105,
         1,
@@ -129,28 +131,28 @@ fn b05_the_subsidy_halves_where_it_must() {
             depth: 1,
         },
     );
-    chain.grow(148).expect("the judges agree");
+    chain.grow(148).expect("the implementations agree");
     for height in [149, 150, 299, 300] {
         let view = chain.current();
         chain
             .grow(height - 1 - view.height as usize)
-            .expect("the judges agree");
+            .expect("the implementations agree");
         let claim = |more: u64| {
-            move |draft: &mut mutations::Draft, bench: &mut mutations::Bench<'_>| {
-                assert_eq!(bench.height() as usize, height);
+            move |draft: &mut mutations::Draft, ctx: &mut mutations::MutationContext<'_>| {
+                assert_eq!(ctx.height() as usize, height);
                 let halved = [5_000_000_000, 2_500_000_000, 1_250_000_000][height / 150];
                 draft.block.transactions[0].outputs[0].value.0 = halved + more;
             }
         };
         let (greedy, honest) = (chain.block_with(claim(1)), chain.block_with(claim(0)));
-        refused(&mut chain, &greedy, "CoinbaseAmount");
+        rejected(&mut chain, &greedy, "CoinbaseAmount");
         accepted(&mut chain, &honest);
     }
 }
 
 #[test]
-fn b06_one_coinbase_and_it_is_first() {
-    faults(
+fn b06_only_the_first_transaction_is_a_coinbase() {
+    apply_mutations(
         &mut Generator::ready(106),
         &["CoinbaseMissing", "CoinbaseNotFirst"],
     );
@@ -159,10 +161,10 @@ fn b06_one_coinbase_and_it_is_first() {
 #[test]
 fn b07_coinbase_scripts_have_2_to_100_bytes() {
     let mut chain = Generator::ready(107);
-    faults(&mut chain, &["CoinbaseScriptLength"]);
+    apply_mutations(&mut chain, &["CoinbaseScriptLength"]);
     for length in [2, 100] {
-        let raw = chain.block_with(|draft, bench| {
-            let mut script = height_push(bench.height());
+        let raw = chain.block_with(|draft, ctx| {
+            let mut script = height_push(ctx.height());
             assert!(script.len() <= 2, "below height 128 the push has 2 bytes");
             script.resize(length, 0);
             draft.block.transactions[0].inputs[0].script_sig = Script::from(script);
@@ -173,13 +175,13 @@ fn b07_coinbase_scripts_have_2_to_100_bytes() {
 
 #[test]
 fn b08_the_coinbase_begins_with_the_height() {
-    faults(&mut Generator::ready(108), &["CoinbaseHeight"]);
+    apply_mutations(&mut Generator::ready(108), &["CoinbaseHeight"]);
 }
 
 #[test]
-fn b09_a_coinbase_is_spent_after_100_blocks() {
+fn b09_coinbase_matures_after_100_blocks() {
     let mut chain = Generator::ready(109);
-    faults(&mut chain, &["ImmatureCoinbase"]);
+    apply_mutations(&mut chain, &["ImmatureCoinbase"]);
     let oldest_young = chain.current().height + 1 - MATURITY;
     let view = chain.current();
     let coin = view
@@ -187,55 +189,58 @@ fn b09_a_coinbase_is_spent_after_100_blocks() {
         .iter()
         .find(|coin| coin.coinbase && coin.height == oldest_young)
         .copied();
-    let raw = chain.block_with(|draft, bench| {
-        bench.spent = vec![coin.expect("the newest mature coinbase is unspent")];
-        bench.repay(draft, |_| {});
+    let raw = chain.block_with(|draft, ctx| {
+        ctx.spent = vec![coin.expect("the newest mature coinbase is unspent")];
+        ctx.respend(draft, |_| {});
     });
     accepted(&mut chain, &raw);
 }
 
 #[test]
-fn b10_only_coins_that_exist_are_spent() {
+fn b10_missing_and_spent_inputs_are_rejected() {
     let mut chain = Generator::ready(110);
-    faults(&mut chain, &["MissingCoin", "NullInput"]);
+    apply_mutations(&mut chain, &["MissingCoin", "NullInput"]);
     let mut spent = None;
-    let first = chain.block_with(|_, bench| spent = Some(bench.spent[0]));
+    let first = chain.block_with(|_, ctx| spent = Some(ctx.spent[0]));
     accepted(&mut chain, &first);
-    let again = chain.block_with(|draft, bench| {
-        bench.spent = vec![spent.expect("just spent")];
-        bench.repay(draft, |payment| payment.outputs[0].1 -= 3);
+    let again = chain.block_with(|draft, ctx| {
+        ctx.spent = vec![spent.expect("just spent")];
+        ctx.respend(draft, |payment| payment.outputs[0].1 -= 3);
     });
-    refused(&mut chain, &again, "MissingCoin");
+    rejected(&mut chain, &again, "MissingCoin");
 }
 
 #[test]
-fn b11_a_chain_inside_a_block_is_fine_in_order() {
+fn b11_ordered_transaction_chain_in_a_block_is_accepted() {
     let mut chain = Generator::ready(111);
-    let raw = chain.block_with(|draft, bench| {
-        let (parent, mut coin) = payment_and_coin(bench, 1);
+    let raw = chain.block_with(|draft, ctx| {
+        let (parent, mut coin) = spend_and_coin(ctx, 1);
         draft.block.transactions.push(parent);
         for _ in 0..50 {
-            let (child, _) = bench.forge.pay(&Payment::plain(&[coin], 2, 1));
+            let (child, _) = ctx.factory.pay(&TxSpec::plain(&[coin], 2, 1));
             coin.outpoint.txid = child.txid();
             (coin.key, coin.value) = (2, coin.value - 1);
             draft.block.transactions.push(child);
         }
         let fees = 50;
-        draft.block.transactions[0].outputs[0].value.0 = subsidy(bench.height()) + fees;
+        draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + fees;
     });
     accepted(&mut chain, &raw);
-    chain.trial.compare_all().expect("the judges agree");
+    chain
+        .harness
+        .compare_all()
+        .expect("the implementations agree");
 }
 
 // base ── a (makes a coin) ── tip
 //    └─── b ── c (spends the coin of a): c never connects
 #[test]
-fn b12_a_coin_of_another_branch_does_not_exist() {
+fn b12_spending_a_coin_of_another_branch_is_rejected() {
     let mut chain = Generator::ready(112);
     let base = chain.current();
     let mut made = None;
-    let a = chain.block_with(|draft, bench| {
-        let (tx, coin) = payment_and_coin(bench, 3);
+    let a = chain.block_with(|draft, ctx| {
+        let (tx, coin) = spend_and_coin(ctx, 3);
         draft.block.transactions.push(tx);
         made = Some(coin);
     });
@@ -243,13 +248,13 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
     let b = chain.block_after(&base, |_, _| {});
     accepted(&mut chain, &b);
     let beside = chain.view_at(Block::from_bytes(&b).expect("a block").hash());
-    let c = chain.block_after(&beside, |draft, bench| {
-        bench.spent = vec![made.expect("just made")];
-        bench.repay(draft, |_| {});
+    let c = chain.block_after(&beside, |draft, ctx| {
+        ctx.spent = vec![made.expect("just made")];
+        ctx.respend(draft, |_| {});
     });
-    refused(&mut chain, &c, "MissingCoin");
+    rejected(&mut chain, &c, "MissingCoin");
     assert_eq!(
-        chain.trial.model.tip(),
+        chain.harness.model.tip(),
         Block::from_bytes(&a).expect("a block").hash().to_bytes()
     );
 }
@@ -259,28 +264,31 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
 fn b13_a_block_has_at_most_1000000_bytes() {
     let mut chain = Generator::ready(113);
     let coins = many_coins(&mut chain, 2_400);
-    let too_large = chain.block_with(|draft, bench| fill(draft, bench, &coins, 1_000_001));
+    let too_large = chain.block_with(|draft, ctx| fill(draft, ctx, &coins, 1_000_001));
     assert_eq!(too_large.len(), 1_000_001);
-    refused(&mut chain, &too_large, "BlockTooLarge");
-    let full = chain.block_with(|draft, bench| fill(draft, bench, &coins, 1_000_000));
+    rejected(&mut chain, &too_large, "BlockTooLarge");
+    let full = chain.block_with(|draft, ctx| fill(draft, ctx, &coins, 1_000_000));
     assert_eq!(full.len(), 1_000_000);
     accepted(&mut chain, &full);
-    chain.trial.compare_all().expect("the judges agree");
+    chain
+        .harness
+        .compare_all()
+        .expect("the implementations agree");
 }
 
 /// Mines a block that creates `count` coins for key 0.
 fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
     let mut coins = Vec::new();
-    let raw = chain.block_with(|draft, bench| {
-        let largest = bench
+    let raw = chain.block_with(|draft, ctx| {
+        let largest = ctx
             .left
             .iter()
-            .chain(&bench.spent)
+            .chain(&ctx.spent)
             .max_by_key(|coin| coin.value)
             .copied();
-        bench.spent = largest.into_iter().collect();
-        let each = bench.spent[0].value / u64::from(count);
-        bench.repay(draft, |payment| {
+        ctx.spent = largest.into_iter().collect();
+        let each = ctx.spent[0].value / u64::from(count);
+        ctx.respend(draft, |payment| {
             payment.outputs = vec![(0, each); count as usize]
         });
         let txid = draft.block.transactions[1].txid();
@@ -289,9 +297,9 @@ fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
                 outpoint: OutPoint { txid, vout },
                 value: each,
                 key: 0,
-                height: bench.height(),
+                height: ctx.height(),
                 coinbase: false,
-                median_before: bench.view.median(),
+                median_before: ctx.view.median(),
             })
             .collect();
     });
@@ -303,7 +311,7 @@ fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
 /// padding in the coinbase script.
 fn fill(
     draft: &mut mutations::Draft,
-    bench: &mut mutations::Bench<'_>,
+    ctx: &mut mutations::MutationContext<'_>,
     coins: &[Owned],
     size: usize,
 ) {
@@ -311,20 +319,20 @@ fn fill(
         // An output takes 34 bytes and an input about 148. This ratio stays below the sigop limit.
         let outputs = vec![(1, 1); 780];
         let inputs = part.iter().map(|coin| (*coin, FINAL)).collect();
-        let payment = Payment {
+        let payment = TxSpec {
             version: 2,
             lock_time: 0,
             inputs,
             outputs,
         };
-        let (tx, _) = bench.forge.pay(&payment);
+        let (tx, _) = ctx.factory.pay(&payment);
         if draft.block.encoded_len() + tx.encoded_len() > size - 200 {
             break;
         }
         draft.block.transactions.push(tx);
     }
     while size - draft.block.encoded_len() > 60 {
-        let output = bench.forge.output(4, 0);
+        let output = ctx.factory.output(4, 0);
         let room = (size - draft.block.encoded_len() - 26) / 34;
         draft.block.transactions[0]
             .outputs
@@ -340,9 +348,9 @@ fn fill(
 #[test]
 fn b14_a_block_has_at_most_20000_signature_operations() {
     let mut chain = Generator::ready(114);
-    faults(&mut chain, &["TooManySigops"]);
-    let full = chain.block_with(|draft, bench| {
-        let output = bench.forge.output(3, 0);
+    apply_mutations(&mut chain, &["TooManySigops"]);
+    let full = chain.block_with(|draft, ctx| {
+        let output = ctx.factory.output(3, 0);
         draft.block.transactions[0].outputs = vec![output; 20_000 - 1];
     });
     accepted(&mut chain, &full);
@@ -350,32 +358,32 @@ fn b14_a_block_has_at_most_20000_signature_operations() {
 
 // BIP113: a lock time between the median time past and the block's timestamp is not yet satisfied.
 #[test]
-fn b15_lock_times_are_compared_with_the_median() {
+fn b15_lock_times_use_median_time_past() {
     let mut chain = Generator::ready(115);
-    faults(&mut chain, &["NotFinal"]);
+    apply_mutations(&mut chain, &["NotFinal"]);
     let lock = |after: i64| {
-        move |draft: &mut mutations::Draft, bench: &mut mutations::Bench<'_>| {
-            let median = i64::from(bench.view.median());
+        move |draft: &mut mutations::Draft, ctx: &mut mutations::MutationContext<'_>| {
+            let median = i64::from(ctx.view.median());
             let time = u32::try_from(median + after).expect("a time");
-            draft.block.header.time = bench.view.median() + 600;
-            bench.repay_locked(draft, time, FINAL - 1);
+            draft.block.header.time = ctx.view.median() + 600;
+            ctx.respend_locked(draft, time, FINAL - 1);
         }
     };
     let (early, exact) = (chain.block_with(lock(300)), chain.block_with(lock(0)));
-    refused(&mut chain, &early, "NotFinal");
-    refused(&mut chain, &exact, "NotFinal");
+    rejected(&mut chain, &early, "NotFinal");
+    rejected(&mut chain, &exact, "NotFinal");
     let passed = chain.block_with(lock(-1));
     accepted(&mut chain, &passed);
 }
 
 #[test]
-fn b16_relative_locks_bind_version_2_and_not_version_1() {
+fn b16_relative_locks_apply_to_version_2_only() {
     let mut chain = Generator::ready(116);
-    faults(&mut chain, &["SequenceLock"]);
+    apply_mutations(&mut chain, &["SequenceLock"]);
     let locked = |version: i32| {
-        move |draft: &mut mutations::Draft, bench: &mut mutations::Bench<'_>| {
-            let lock = bench.height() - bench.spent[0].height + 1;
-            bench.repay(draft, |payment| {
+        move |draft: &mut mutations::Draft, ctx: &mut mutations::MutationContext<'_>| {
+            let lock = ctx.height() - ctx.spent[0].height + 1;
+            ctx.respend(draft, |payment| {
                 payment.version = version;
                 payment.inputs[0].1 = lock;
             });
@@ -384,7 +392,7 @@ fn b16_relative_locks_bind_version_2_and_not_version_1() {
     // As an unsigned number, -1 is the highest version. Bitcoin Core therefore enforces the lock,
     // while Quarry rejects the version.
     let highest = chain.block_with(locked(-1));
-    refused(&mut chain, &highest, "TransactionVersion");
+    rejected(&mut chain, &highest, "TransactionVersion");
     let one = chain.block_with(locked(1));
     accepted(&mut chain, &one);
 }
@@ -396,47 +404,47 @@ fn b19_a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
     for bad in [1, 2] {
         let mut chain = Generator::ready(119);
         let base = chain.current();
-        chain.grow(2).expect("the judges agree");
-        let (tip, stats) = (chain.trial.model.tip(), digest(&chain));
+        chain.grow(2).expect("the implementations agree");
+        let (tip, stats) = (chain.harness.model.tip(), digest(&chain));
         let mut parent = base;
         for place in 0..3 {
-            let raw = chain.block_after(&parent, |draft, bench| {
+            let raw = chain.block_after(&parent, |draft, ctx| {
                 if place == bad {
-                    draft.block.transactions[0].outputs[0].value.0 = subsidy(bench.height()) + 1;
+                    draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + 1;
                 }
             });
             parent = chain.view_at(Block::from_bytes(&raw).expect("a block").hash());
-            let verdict = chain
+            let outcome = chain
                 .submit(&raw)
                 .unwrap_or_else(|divergence| panic!("{divergence}"));
-            assert_eq!(verdict == Verdict::Accepted, place < 2, "{verdict:?}");
+            assert_eq!(outcome == Outcome::Accepted, place < 2, "{outcome:?}");
         }
-        assert_eq!(chain.trial.model.tip(), tip);
+        assert_eq!(chain.harness.model.tip(), tip);
         assert_eq!(digest(&chain), stats);
         chain
-            .trial
+            .harness
             .compare_all()
-            .expect("the old chain is back whole");
+            .expect("the old chain is fully restored");
     }
 }
 
 /// Returns Quarry's UTXO set statistics.
 fn digest(chain: &Generator) -> quarry::primitives::CoinStats {
-    let reader = chain.trial.engine.reader();
-    reader.coin_stats().expect("the disk works")
+    let reader = chain.harness.engine.reader();
+    reader.coin_stats().expect("database I/O succeeds")
 }
 
 #[test]
-fn b20_an_invalid_block_and_its_children_stay_out() {
+fn b20_known_invalid_block_and_its_children_are_rejected() {
     let mut chain = Generator::ready(120);
-    let bad = chain.block_with(|draft, bench| {
-        draft.block.transactions[0].outputs[0].value.0 = subsidy(bench.height()) + 1;
+    let bad = chain.block_with(|draft, ctx| {
+        draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + 1;
     });
-    refused(&mut chain, &bad, "CoinbaseAmount");
-    refused(&mut chain, &bad, "KnownInvalid");
+    rejected(&mut chain, &bad, "CoinbaseAmount");
+    rejected(&mut chain, &bad, "KnownInvalid");
     let view = chain.view_at(Block::from_bytes(&bad).expect("a block").hash());
     let child = chain.block_after(&view, |_, _| {});
-    refused(&mut chain, &child, "InvalidParent");
+    rejected(&mut chain, &child, "InvalidParent");
 }
 
 // Between blocks of equal work, the one whose body arrived first wins, even if both arrived before
@@ -449,44 +457,44 @@ fn b22_of_equal_branches_the_first_received_wins() {
             let base = chain.current();
             let parent = chain.block_after(&base, |_, _| {});
             let view = chain.view_at(Block::from_bytes(&parent).expect("a block").hash());
-            let mut twins = [
+            let mut siblings = [
                 chain.block_after(&view, |_, _| {}),
                 chain.block_after(&view, |_, _| {}),
             ];
             if headers_first {
-                for raw in [&parent, &twins[0], &twins[1]] {
+                for raw in [&parent, &siblings[0], &siblings[1]] {
                     chain
-                        .trial
+                        .harness
                         .header(raw[..80].to_vec())
-                        .expect("the judges agree");
+                        .expect("the implementations agree");
                 }
             } else {
                 accepted(&mut chain, &parent);
             }
             if swapped {
-                twins.swap(0, 1);
+                siblings.swap(0, 1);
             }
-            accepted(&mut chain, &twins[0]);
-            accepted(&mut chain, &twins[1]);
+            accepted(&mut chain, &siblings[0]);
+            accepted(&mut chain, &siblings[1]);
             if headers_first {
                 accepted(&mut chain, &parent);
             }
-            let first = Block::from_bytes(&twins[0]).expect("a block").hash();
-            assert_eq!(BlockHash::from_bytes(chain.trial.model.tip()), first);
-            chain.trial.reopen().expect("a restart changes nothing");
+            let first = Block::from_bytes(&siblings[0]).expect("a block").hash();
+            assert_eq!(BlockHash::from_bytes(chain.harness.model.tip()), first);
+            chain.harness.reopen().expect("a restart changes nothing");
         }
     }
 }
 
 #[test]
-fn b24_bytes_that_are_not_exactly_a_block() {
+fn b24_truncated_padded_and_non_canonical_blocks_do_not_decode() {
     let mut chain = Generator::ready(124);
     let raw = chain.block_with(|_, _| {});
     for length in 0..raw.len() {
-        let verdict = chain
+        let outcome = chain
             .submit(&raw[..length])
             .unwrap_or_else(|error| panic!("{length}: {error}"));
-        assert_eq!(verdict, Verdict::Undecodable, "{length} bytes");
+        assert_eq!(outcome, Outcome::Undecodable, "{length} bytes");
     }
     // Non-canonical CompactSize encodings of the transaction count (2).
     for count in [
@@ -496,34 +504,34 @@ fn b24_bytes_that_are_not_exactly_a_block() {
     ] {
         let long = [&raw[..80], count, &raw[81..]].concat();
         assert_eq!(
-            chain.submit(&long).expect("the judges agree"),
-            Verdict::Undecodable
+            chain.submit(&long).expect("the implementations agree"),
+            Outcome::Undecodable
         );
     }
     // `bitcoinkernel` ignores trailing bytes, so it is left out here. Bitcoin Core's P2P and RPC
     // layers reject them, as Quarry does.
     let trailing = [&raw[..], &[0]].concat();
     assert!(matches!(
-        chain.trial.engine.block(&trailing),
-        quarry_oracle::engine::Answer::Undecodable(_)
+        chain.harness.engine.block(&trailing),
+        quarry_oracle::engine::SubmitResult::Undecodable(_)
     ));
     assert!(quarry_oracle::model::bytes::block(&trailing).is_none());
     accepted(&mut chain, &raw);
 }
 
 #[test]
-fn h01_work_and_target() {
-    faults(
+fn h01_invalid_work_and_targets_are_rejected() {
+    apply_mutations(
         &mut Generator::ready(201),
         &["TargetInvalid", "TargetAboveLimit", "HighHash", "WrongBits"],
     );
 }
 
 #[test]
-fn h02_a_block_is_later_than_the_median() {
+fn h02_timestamp_must_exceed_median_time_past() {
     let mut chain = Generator::ready(202);
-    faults(&mut chain, &["TimeTooOld"]);
-    let next = chain.block_with(|draft, bench| draft.block.header.time = bench.view.median() + 1);
+    apply_mutations(&mut chain, &["TimeTooOld"]);
+    let next = chain.block_with(|draft, ctx| draft.block.header.time = ctx.view.median() + 1);
     accepted(&mut chain, &next);
 }
 
@@ -533,7 +541,7 @@ fn h03_a_block_is_at_most_two_hours_ahead() {
     let mut chain = Generator::ready(203);
     let now = u32::try_from(quarry::primitives::unix_now()).expect("before 2106");
     let at = |time: u32| {
-        move |draft: &mut mutations::Draft, _: &mut mutations::Bench<'_>| {
+        move |draft: &mut mutations::Draft, _: &mut mutations::MutationContext<'_>| {
             draft.block.header.time = time
         }
     };
@@ -541,23 +549,25 @@ fn h03_a_block_is_at_most_two_hours_ahead() {
         chain.block_with(at(now + 7_260)),
         chain.block_with(at(now + 7_140)),
     );
-    refused(&mut chain, &early, "TimeTooNew");
+    rejected(&mut chain, &early, "TimeTooNew");
     // A future block is not marked invalid: resubmitting it gives `TimeTooNew` again.
-    refused(&mut chain, &early, "TimeTooNew");
+    rejected(&mut chain, &early, "TimeTooNew");
     accepted(&mut chain, &fine);
 }
 
 #[test]
-fn b18_a_high_s_is_our_restriction() {
-    let fault = mutations::all()
+fn b18_high_s_is_rejected_as_a_restriction() {
+    let mutation = mutations::all()
         .into_iter()
-        .find(|fault| fault.name == "a high S");
+        .find(|mutation| mutation.name == "a high S");
     let mut chain = Generator::ready(118);
-    fault
+    mutation
         .expect("the table has it")
         .try_on(&mut chain)
         .expect("Quarry rejects it and Bitcoin Core accepts it");
-    chain.grow(2).expect("two blocks lead the kernel back");
+    chain
+        .grow(2)
+        .expect("two blocks reorg Bitcoin Core back to the common chain");
     let next = chain.block_with(|_, _| {});
     accepted(&mut chain, &next);
 }

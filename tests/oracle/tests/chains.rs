@@ -1,36 +1,39 @@
 //! All implementations agree on random chains from fixed seeds.
 
+use quarry_oracle::coverage::Coverage;
 use quarry_oracle::generator::{Generator, Shape};
 use quarry_oracle::record::Step;
-use quarry_oracle::tally::Tally;
 
 fn run(seed: u64, numbers: std::ops::Range<u64>) {
-    let mut tally = Tally::default();
+    let mut coverage = Coverage::default();
     for number in numbers {
         let mut chain = Generator::new(seed, number, Shape::DEFAULT);
         match chain.run() {
-            Ok(counts) => tally.add(&counts),
+            Ok(counts) => coverage.add(&counts),
             Err(divergence) => panic!("chain {number} of seed {seed}: {divergence}"),
         }
     }
-    println!("{}", tally.table());
+    println!("{}", coverage.table());
     assert!(
-        tally.reorgs.keys().any(|depth| *depth > 20),
+        coverage.reorgs.keys().any(|depth| *depth > 20),
         "no deep reorg was made"
     );
     assert!(
-        tally.mutations > 100 && tally.restricted > 0 && tally.headers > 0 && tally.reopened > 0
+        coverage.mutations > 100
+            && coverage.restricted > 0
+            && coverage.headers > 0
+            && coverage.reopened > 0
     );
 }
 
 #[test]
-fn judges_agree_on_fixed_seeds() {
+fn implementations_agree_on_fixed_seeds() {
     run(1, 0..20);
 }
 
 // Scenario B21 within the oracle's limits: forks up to 30 blocks deep.
 #[test]
-fn judges_agree_where_forks_are_long() {
+fn implementations_agree_on_deep_forks() {
     let shape = Shape {
         steps: 60,
         payments: 3,
@@ -45,15 +48,15 @@ fn judges_agree_where_forks_are_long() {
 }
 
 #[test]
-fn equal_seeds_make_equal_steps() {
+fn same_seed_generates_the_same_steps() {
     let steps = |number| {
         let shape = Shape {
             steps: 30,
             ..Shape::DEFAULT
         };
         let mut chain = Generator::new(5, number, shape);
-        chain.run().expect("the judges agree");
-        chain.trial.steps
+        chain.run().expect("the implementations agree");
+        chain.harness.steps
     };
     assert_eq!(steps(1), steps(1));
     assert_ne!(steps(1), steps(2));

@@ -8,21 +8,26 @@ use quarry_oracle::generator::Generator;
 use quarry_oracle::mutations;
 
 #[test]
-fn every_rule_that_is_switched_off_is_missed() {
+fn disabling_any_rule_is_detected() {
     let mut unnoticed = Vec::new();
     for name in RuleError::NAMES {
-        for fault in mutations::all().iter().filter(|fault| fault.rule == *name) {
+        for mutation in mutations::all()
+            .iter()
+            .filter(|mutation| mutation.rule == *name)
+        {
             let mut chain = Generator::ready(9);
             rule_switch::switch_off(Some(name));
-            let outcome = fault.try_on(&mut chain);
+            let outcome = mutation.try_on(&mut chain);
             rule_switch::switch_off(None);
             match outcome {
-                Err(divergence) => println!("{name}: {}: {divergence}", fault.name),
-                Ok(()) => unnoticed.push((name, fault.name)),
+                Err(divergence) => println!("{name}: {}: {divergence}", mutation.name),
+                Ok(()) => unnoticed.push((name, mutation.name)),
             }
         }
     }
     assert!(unnoticed.is_empty(), "not noticed: {unnoticed:?}");
     // With all rules enabled again, the implementations agree.
-    Generator::ready(9).grow(1).expect("the judges agree");
+    Generator::ready(9)
+        .grow(1)
+        .expect("the implementations agree");
 }

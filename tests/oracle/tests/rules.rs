@@ -8,20 +8,22 @@ use quarry_oracle::generator::Generator;
 use quarry_oracle::mutations::{self, Core};
 
 #[test]
-fn every_rule_is_reached_by_a_fault() {
+fn every_rule_has_a_mutation() {
     let mut chain = Generator::ready(3);
     let mut reached = BTreeSet::new();
-    for fault in mutations::all() {
-        fault
+    for mutation in mutations::all() {
+        mutation
             .try_on(&mut chain)
             .unwrap_or_else(|divergence| panic!("{divergence}"));
-        reached.insert(fault.rule);
-        if fault.core == Core::Takes {
-            chain.grow(2).expect("two blocks lead the kernel back");
+        reached.insert(mutation.rule);
+        if mutation.core == Core::Accepts {
+            chain
+                .grow(2)
+                .expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
     chain
-        .trial
+        .harness
         .compare_all()
         .expect("a rejected block changes nothing");
     let all: BTreeSet<&str> = RuleError::NAMES.iter().copied().collect();
@@ -33,15 +35,15 @@ fn every_rule_is_reached_by_a_fault() {
 
 /// Every rule that Quarry enforces and Bitcoin Core does not is a documented restriction.
 #[test]
-fn every_restriction_is_written_down() {
-    let document = include_str!("../../../docs/consensus.md");
+fn every_restriction_is_documented() {
+    let document = include_str!("../../../docs/reference/consensus.md");
     let (_, restrictions) = document
         .split_once("\n## Deliberate restrictions\n")
         .expect("there is a section");
     let (restrictions, _) = restrictions.split_once("\n## ").expect("others follow");
-    for fault in mutations::all() {
-        if fault.core == Core::Takes {
-            let rule = format!("`{}`", fault.rule);
+    for mutation in mutations::all() {
+        if mutation.core == Core::Accepts {
+            let rule = format!("`{}`", mutation.rule);
             assert!(restrictions.contains(&rule), "{rule} is missing");
         }
     }
@@ -50,21 +52,21 @@ fn every_restriction_is_written_down() {
 // A block that fails only on connection is also detected on a side branch, and the old tip is
 // restored.
 #[test]
-fn late_faults_are_found_when_their_branch_wins() {
-    for fault in mutations::all() {
-        let mutations::How::Block(mutations::Stage::Connected, _) = fault.how else {
+fn invalid_side_branch_is_detected_on_reorg() {
+    for mutation in mutations::all() {
+        let mutations::How::Block(mutations::Stage::Connected, _) = mutation.how else {
             continue;
         };
         let mut chain = Generator::ready(4);
         chain
-            .late_fault_on_a_branch(&fault)
-            .unwrap_or_else(|divergence| panic!("{}: {divergence}", fault.name));
-        if fault.core == Core::Takes {
+            .mutate_side_branch(&mutation)
+            .unwrap_or_else(|divergence| panic!("{}: {divergence}", mutation.name));
+        if mutation.core == Core::Accepts {
             continue;
         }
         chain
-            .trial
+            .harness
             .compare_all()
-            .expect("the old chain is back whole");
+            .expect("the old chain is fully restored");
     }
 }

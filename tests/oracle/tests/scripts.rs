@@ -2,11 +2,11 @@
 //! rule wherever it is stricter.
 
 use quarry::primitives::{Script, Txid};
-use quarry_oracle::forge::{Payment, pushes};
+use quarry_oracle::factory::{TxSpec, pushes};
 use quarry_oracle::generator::Generator;
+use quarry_oracle::harness::Outcome;
 use quarry_oracle::mutations::high_s;
 use quarry_oracle::sighash;
-use quarry_oracle::trial::Verdict;
 use quarry_oracle::view::Owned;
 
 /// Submits a block whose last input has the scriptSig that `script` builds. Returns the rule by
@@ -14,17 +14,17 @@ use quarry_oracle::view::Owned;
 fn probe(
     chain: &mut Generator,
     inputs: usize,
-    script: impl FnOnce(&mut Making<'_>) -> Script,
+    script: impl FnOnce(&mut ScriptContext<'_>) -> Script,
 ) -> (Option<&'static str>, bool) {
-    let raw = chain.block_with(|draft, bench| {
-        let mut coins: Vec<Owned> = bench.spent.clone();
+    let raw = chain.block_with(|draft, ctx| {
+        let mut coins: Vec<Owned> = ctx.spent.clone();
         while coins.len() < inputs {
-            coins.push(bench.left.pop().expect("there are coins"));
+            coins.push(ctx.left.pop().expect("there are coins"));
         }
-        let (mut tx, _) = bench.forge.pay(&Payment::plain(&coins, 1, 0));
+        let (mut tx, _) = ctx.factory.pay(&TxSpec::plain(&coins, 1, 0));
         let index = inputs - 1;
-        let made = script(&mut Making {
-            forge: bench.forge,
+        let made = script(&mut ScriptContext {
+            factory: ctx.factory,
             tx: &tx,
             index,
             coin: coins[index],
@@ -32,32 +32,34 @@ fn probe(
         tx.inputs[index].script_sig = made;
         draft.block.transactions[1] = tx;
     });
-    let (verdict, taken) = chain
-        .trial
-        .probe(&raw, &chain.forge.signed)
+    let (outcome, taken) = chain
+        .harness
+        .probe(&raw, &chain.factory.signed)
         .unwrap_or_else(|error| panic!("{error}"));
-    if taken && verdict != Verdict::Accepted {
-        chain.grow(2).expect("two blocks lead the kernel back");
+    if taken && outcome != Outcome::Accepted {
+        chain
+            .grow(2)
+            .expect("two blocks reorg Bitcoin Core back to the common chain");
     }
-    (verdict.rule(), taken)
+    (outcome.rule(), taken)
 }
 
 /// The context for building a scriptSig.
-struct Making<'a> {
-    forge: &'a quarry_oracle::forge::Forge,
+struct ScriptContext<'a> {
+    factory: &'a quarry_oracle::factory::Factory,
     tx: &'a quarry::primitives::Transaction,
     index: usize,
     coin: Owned,
 }
 
-impl Making<'_> {
+impl ScriptContext<'_> {
     fn der(&self, hash_type: u8) -> Vec<u8> {
-        self.forge
+        self.factory
             .signature(self.tx, self.index, self.coin.key, hash_type)
     }
 
     fn key(&self) -> [u8; 33] {
-        self.forge.keys[self.coin.key].public.serialize()
+        self.factory.keys[self.coin.key].public.serialize()
     }
 
     fn with(&self, der: &[u8], hash_type: u8) -> Script {
@@ -67,11 +69,11 @@ impl Making<'_> {
 
 // With two inputs and one output, the second input triggers the SIGHASH_SINGLE bug.
 #[test]
-fn t02_every_hash_type_is_judged_as_the_kernel_does_or_more_strictly() {
+fn t02_only_sighash_all_is_accepted() {
     let mut chain = Generator::ready(12);
     for hash_type in 0..=u8::MAX {
         for inputs in [1, 2] {
-            let verdict = probe(&mut chain, inputs, |made| {
+            let outcome = probe(&mut chain, inputs, |made| {
                 made.with(&made.der(hash_type), hash_type)
             });
             let expected = if hash_type == sighash::ALL {
@@ -79,7 +81,7 @@ fn t02_every_hash_type_is_judged_as_the_kernel_does_or_more_strictly() {
             } else {
                 (Some("InputScript"), true)
             };
-            assert_eq!(verdict, expected, "type {hash_type:#04x}, {inputs} inputs");
+            assert_eq!(outcome, expected, "type {hash_type:#04x}, {inputs} inputs");
         }
     }
     // Both implementations reject a signature labelled with the wrong sighash type.
@@ -90,7 +92,7 @@ fn t02_every_hash_type_is_judged_as_the_kernel_does_or_more_strictly() {
 }
 
 #[test]
-fn t03_der_other_than_strict_is_refused_by_both() {
+fn t03_non_strict_der_is_rejected_by_both() {
     let mut chain = Generator::ready(13);
     type Change = fn(&[u8]) -> Vec<u8>;
     let variants: [(&str, Change); 17] = [
@@ -127,7 +129,7 @@ fn t03_der_other_than_strict_is_refused_by_both() {
         let (rule, taken) = probe(&mut chain, 1, |made| {
             made.with(&variant(&made.der(sighash::ALL)), sighash::ALL)
         });
-        assert!(!taken, "{name}: the kernel took it");
+        assert!(!taken, "{name}: Bitcoin Core accepted it");
         assert!(
             matches!(rule, Some("InputScript" | "BadSignature")),
             "{name}: {rule:?}"
@@ -145,7 +147,7 @@ fn t03_der_other_than_strict_is_refused_by_both() {
     assert_eq!(
         high,
         (Some("InputScript"), true),
-        "b18: a high S is our restriction"
+        "b18: only Quarry rejects a high S"
     );
 }
 
@@ -166,7 +168,7 @@ fn rebuild(der: &[u8], change: impl FnOnce(&mut Vec<u8>, &mut Vec<u8>)) -> Vec<u
 }
 
 #[test]
-fn t04_scripts_of_another_form_are_never_taken() {
+fn t04_non_canonical_script_sigs_are_rejected() {
     let mut chain = Generator::ready(14);
     // Name, script prefix, script suffix, and whether Bitcoin Core accepts the script.
     let around: [(&str, &[u8], &[u8], bool); 5] = [
@@ -177,11 +179,11 @@ fn t04_scripts_of_another_form_are_never_taken() {
         ("OP_RETURN after", &[], &[0x6a], false),
     ];
     for (name, before, after, kernel) in around {
-        let verdict = probe(&mut chain, 1, |made| {
+        let outcome = probe(&mut chain, 1, |made| {
             let script = made.with(&made.der(sighash::ALL), sighash::ALL);
             Script::from([before, script.as_bytes(), after].concat())
         });
-        assert_eq!(verdict, (Some("InputScript"), kernel), "{name}");
+        assert_eq!(outcome, (Some("InputScript"), kernel), "{name}");
     }
     let long_push = probe(&mut chain, 1, |made| {
         let signature = [made.der(sighash::ALL), vec![sighash::ALL]].concat();
@@ -230,10 +232,10 @@ fn t04_scripts_of_another_form_are_never_taken() {
 }
 
 #[test]
-fn t05_keys_of_another_form_are_never_taken() {
+fn t05_uncompressed_and_invalid_keys_are_rejected() {
     let mut chain = Generator::ready(15);
-    let compressed = chain.forge.keys[0].public.serialize();
-    let full = chain.forge.keys[0].public.serialize_uncompressed();
+    let compressed = chain.factory.keys[0].public.serialize();
+    let full = chain.factory.keys[0].public.serialize_uncompressed();
     let with_first = |key: &[u8], first: u8| [&[first], &key[1..]].concat();
     let mut off_curve = vec![2; 33];
     off_curve[1..].fill(0);
@@ -263,36 +265,38 @@ fn t05_keys_of_another_form_are_never_taken() {
         // it.
         let script = Script::p2pkh(&quarry::primitives::hash160(&key));
         let mut coin = None;
-        let raw = chain.block_with(|draft, bench| {
+        let raw = chain.block_with(|draft, ctx| {
             let tx = &mut draft.block.transactions[1];
             tx.outputs[0].script_pubkey = script.clone();
-            bench.forge.sign(tx, &bench.spent);
+            ctx.factory.sign(tx, &ctx.spent);
             coin = Some((tx.txid(), tx.outputs[0].value.0));
         });
         assert_eq!(
-            chain.submit(&raw).expect("the judges agree"),
-            Verdict::Accepted,
+            chain.submit(&raw).expect("the implementations agree"),
+            Outcome::Accepted,
             "{name}"
         );
         let (txid, value) = coin.expect("just made");
-        let raw = chain.block_with(|draft, bench| {
-            let mut tx = spend(bench.spent[0], txid, value, bench.forge);
+        let raw = chain.block_with(|draft, ctx| {
+            let mut tx = spend(ctx.spent[0], txid, value, ctx.factory);
             let digest = sighash::signature_hash(&tx, 0, &script, sighash::ALL);
-            let der = bench.forge.sign_digest(&digest, 0).serialize_der();
+            let der = ctx.factory.sign_digest(&digest, 0).serialize_der();
             tx.inputs[0].script_sig = pushes(&[&[&der[..], &[sighash::ALL]].concat(), &key]);
             draft.block.transactions[1] = tx;
         });
-        let (verdict, taken) = chain
-            .trial
-            .probe(&raw, &chain.forge.signed)
+        let (outcome, taken) = chain
+            .harness
+            .probe(&raw, &chain.factory.signed)
             .unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(
-            matches!(verdict.rule(), Some("InputScript" | "BadSignature")),
-            "{name}: {verdict:?}"
+            matches!(outcome.rule(), Some("InputScript" | "BadSignature")),
+            "{name}: {outcome:?}"
         );
         assert_eq!(taken, kernel, "{name}");
         if taken {
-            chain.grow(2).expect("two blocks lead the kernel back");
+            chain
+                .grow(2)
+                .expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
 }
@@ -301,11 +305,11 @@ fn spend(
     like: Owned,
     txid: Txid,
     value: u64,
-    forge: &mut quarry_oracle::forge::Forge,
+    factory: &mut quarry_oracle::factory::Factory,
 ) -> quarry::primitives::Transaction {
     let mut coin = like;
     coin.outpoint = quarry::primitives::OutPoint { txid, vout: 0 };
     coin.value = value;
-    let (tx, _) = forge.pay(&Payment::plain(&[coin], 1, 0));
+    let (tx, _) = factory.pay(&TxSpec::plain(&[coin], 1, 0));
     tx
 }

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 /// Number of transactions to sign.
-const PAYMENTS: u64 = 200;
+const TRANSACTIONS: u64 = 200;
 
 /// Extracts R and S from the DER signature of a P2PKH scriptSig.
 fn numbers(script: &Script) -> (Vec<u8>, Vec<u8>) {
@@ -28,16 +28,16 @@ const HALF: [u8; 32] = [
 ];
 
 #[test]
-fn w08_every_signature_is_low_repeatable_and_right_for_the_kernel() {
+fn w08_signatures_are_low_s_deterministic_and_accepted_by_core() {
     let spec = ChainSpec::regtest();
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut wallet = Wallet::create(folder.path().join("wallet.json"), None).expect("a wallet");
+    let dir = tempfile::tempdir().expect("a directory can be created");
+    let mut wallet = Wallet::create(dir.path().join("wallet.json"), None).expect("a wallet");
     let owned: Vec<PubkeyHash> = (0..20)
         .map(|_| wallet.new_address(spec.coin_type).expect("an address"))
         .collect();
     let mut random = ChaCha20Rng::seed_from_u64(8);
     let mut inputs = 0;
-    for number in 0..PAYMENTS {
+    for number in 0..TRANSACTIONS {
         let coins: Vec<WalletCoin> = (0..1 + number % 4)
             .map(|at| {
                 let mut txid = [0; 32];
@@ -48,7 +48,8 @@ fn w08_every_signature_is_low_repeatable_and_right_for_the_kernel() {
                         vout: random.next_u32() % 100,
                     },
                     coin: Coin {
-                        value: Amount::from_units(COIN + random.next_u64() % COIN).expect("few"),
+                        value: Amount::from_units(COIN + random.next_u64() % COIN)
+                            .expect("the value is small"),
                         pubkey_hash: owned[(number + 7 * at) as usize % owned.len()],
                         height: 1,
                         is_coinbase: false,
@@ -58,22 +59,30 @@ fn w08_every_signature_is_low_repeatable_and_right_for_the_kernel() {
             })
             .collect();
         let to = PubkeyHash::from_bytes([random.next_u32() as u8; 20]);
-        let paid = Amount::from_units(1 + random.next_u64() % (COIN / 2)).expect("few");
+        let paid =
+            Amount::from_units(1 + random.next_u64() % (COIN / 2)).expect("the value is small");
         let payment = Payment {
             fixed: coins.clone(),
             ..Payment::new(vec![(to, paid)], FeeRate::ZERO, owned[0], Vec::new())
         };
-        let signed = wallet.pay(&spec, &payment).expect("it can be paid");
-        let again = wallet.pay(&spec, &payment).expect("it can be paid");
+        let signed = wallet
+            .pay(&spec, &payment)
+            .expect("the wallet can fund the transaction");
+        let again = wallet
+            .pay(&spec, &payment)
+            .expect("the wallet can fund the transaction");
         assert_eq!(signed.tx, again.tx, "RFC 6979: no randomness");
-        let tx = Transaction::new(&signed.tx.to_bytes()).expect("the kernel reads it");
+        let tx = Transaction::new(&signed.tx.to_bytes()).expect("Bitcoin Core decodes it");
         let data = PrecomputedTransactionData::new(&tx, &Vec::<TxOut>::new()).expect("legacy");
         for (index, input) in signed.tx.inputs.iter().enumerate() {
             let mut spent = coins.iter();
             let coin = spent.find(|coin| coin.outpoint == input.previous_output);
-            let owner = coin.expect("the input is one of the supplied coins").coin.pubkey_hash;
+            let owner = coin
+                .expect("the input is one of the supplied coins")
+                .coin
+                .pubkey_hash;
             let script = ScriptPubkey::try_from(Script::p2pkh(&owner).as_bytes());
-            let script = script.expect("the kernel reads it");
+            let script = script.expect("Bitcoin Core decodes it");
             let flags = Some(VERIFY_ALL_PRE_TAPROOT);
             verify(&script, None, &tx, index, flags, &data).expect("the signature verifies");
             let (r, s) = numbers(&input.script_sig);
@@ -86,5 +95,5 @@ fn w08_every_signature_is_low_repeatable_and_right_for_the_kernel() {
             inputs += 1;
         }
     }
-    assert_eq!(inputs, PAYMENTS * 5 / 2, "one to four inputs each");
+    assert_eq!(inputs, TRANSACTIONS * 5 / 2, "one to four inputs each");
 }

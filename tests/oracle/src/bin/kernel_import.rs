@@ -22,11 +22,11 @@ const MAGIC: [u8; 4] = [0xfa, 0xbf, 0xb5, 0xda];
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [file, folder] = &arguments[..] else {
+    let [file, dir] = &arguments[..] else {
         eprintln!("usage: kernel_import FILE DATADIR");
         return ExitCode::from(2);
     };
-    match import(file, folder) {
+    match import(file, dir) {
         Ok(text) => {
             println!("{text}");
             ExitCode::SUCCESS
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>> {
+fn import(file: &str, dir: &str) -> Result<String, Box<dyn std::error::Error>> {
     disable_logging();
     let invalid = Arc::new(AtomicU64::new(0));
     let heard = Arc::clone(&invalid);
@@ -51,8 +51,8 @@ fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>
         })
         .build()?;
     let cores = i32::try_from(std::thread::available_parallelism()?.get())?;
-    let blocks = format!("{folder}/blocks");
-    let chain = ChainstateManager::builder(&context, folder, &blocks)?
+    let blocks = format!("{dir}/blocks");
+    let chain = ChainstateManager::builder(&context, dir, &blocks)?
         .worker_threads(cores)
         .build()?;
     chain.import_blocks()?;

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use quarry::primitives::BlockHash;
 
 use super::Generator;
-use crate::forge::finish;
+use crate::factory::finish;
+use crate::harness::{Divergence, Outcome};
 use crate::mutations::{self, Core, How, Mutation, Stage};
-use crate::trial::{Divergence, Verdict};
 use crate::view::{Spend, View};
 
 impl Generator {
@@ -27,13 +27,13 @@ impl Generator {
             3 => depth + 2,
             _ => depth + 1,
         };
-        let active = self.trial.model.active();
+        let active = self.harness.model.active();
         let base = BlockHash::from_bytes(active[active.len() - 1 - depth]);
         let stale: Vec<Spend> = active[active.len() - depth..]
             .iter()
             .flat_map(|hash| self.made[&BlockHash::from_bytes(*hash)].payments.clone())
             .collect();
-        let fault_at = match self.rng.below(8) {
+        let invalid_at = match self.rng.below(8) {
             0 => Some(1),
             1 => Some(length - 1),
             _ => None,
@@ -42,10 +42,10 @@ impl Generator {
         let mut stale = stale.chunks(stale.len().div_ceil(length).max(1));
         let mut branch = Vec::new();
         for place in 0..length {
-            let faulty = (fault_at == Some(place))
-                .then(|| self.faulty(&mut view))
+            let invalid_block = (invalid_at == Some(place))
+                .then(|| self.invalid_block(&mut view))
                 .flatten();
-            let hash = faulty.unwrap_or_else(|| {
+            let hash = invalid_block.unwrap_or_else(|| {
                 let reuse = stale.next().unwrap_or_default().to_vec();
                 self.make(&mut view, &reuse)
             });
@@ -61,25 +61,26 @@ impl Generator {
 
     /// Builds a branch block that fails only when it is connected. The view treats it as neither
     /// spending nor creating coins.
-    fn faulty(&mut self, view: &mut View) -> Option<BlockHash> {
+    fn invalid_block(&mut self, view: &mut View) -> Option<BlockHash> {
         let late: Vec<Mutation> = self
-            .faults
+            .block_mutations
             .iter()
-            .filter(|fault| {
-                matches!(fault.how, How::Block(Stage::Connected, _)) && fault.core != Core::Takes
+            .filter(|mutation| {
+                matches!(mutation.how, How::Block(Stage::Connected, _))
+                    && mutation.core != Core::Accepts
             })
             .copied()
             .collect();
-        let fault = late[self.rng.below(late.len())];
-        let How::Block(_, make) = fault.how else {
+        let mutation = late[self.rng.below(late.len())];
+        let How::Block(_, make) = mutation.how else {
             return None;
         };
         let before = view.clone();
-        let (mut draft, mut bench) = mutations::draft(&mut self.forge, &before, &mut self.rng)?;
-        if !make(&mut draft, &mut bench) {
+        let (mut draft, mut ctx) = mutations::draft(&mut self.factory, &before, &mut self.rng)?;
+        if !make(&mut draft, &mut ctx) {
             return None;
         }
-        self.trial.tally.mutations += 1;
+        self.harness.coverage.mutations += 1;
         finish(&mut draft.block);
         let hash = self.keep(&before, view, &draft.block, Vec::new());
         let made = self
@@ -104,7 +105,7 @@ impl Generator {
             // Headers first, then bodies in random order.
             1 => {
                 for hash in branch {
-                    self.trial.header(self.made[hash].raw[..80].to_vec())?;
+                    self.harness.header(self.made[hash].raw[..80].to_vec())?;
                 }
                 self.rng.shuffle(&mut shuffled);
                 for hash in &shuffled {
@@ -120,9 +121,9 @@ impl Generator {
     }
 
     /// Submits a block with one random mutation at the tip.
-    pub(super) fn fault(&mut self) -> Result<(), Divergence> {
-        let fault = self.faults[self.rng.below(self.faults.len())];
-        if self.try_fault(&fault)? && fault.core == Core::Takes {
+    pub(super) fn mutation(&mut self) -> Result<(), Divergence> {
+        let mutation = self.block_mutations[self.rng.below(self.block_mutations.len())];
+        if self.try_mutation(&mutation)? && mutation.core == Core::Accepts {
             // Only Bitcoin Core accepted the block. Two valid blocks reorg it back to the common
             // chain.
             self.grow(2)?;
@@ -134,19 +135,19 @@ impl Generator {
     ///
     /// # Errors
     /// If the implementations diverge.
-    pub fn try_fault(&mut self, fault: &Mutation) -> Result<bool, Divergence> {
-        let (How::Block(_, make) | How::Heavy(make)) = fault.how else {
+    pub fn try_mutation(&mut self, mutation: &Mutation) -> Result<bool, Divergence> {
+        let (How::Block(_, make) | How::Heavy(make)) = mutation.how else {
             return Ok(false);
         };
         let view = self.current();
-        let Some((mut draft, mut bench)) = mutations::draft(&mut self.forge, &view, &mut self.rng)
+        let Some((mut draft, mut ctx)) = mutations::draft(&mut self.factory, &view, &mut self.rng)
         else {
             return Ok(false);
         };
-        if !make(&mut draft, &mut bench) {
+        if !make(&mut draft, &mut ctx) {
             return Ok(false);
         }
-        fault.run(&mut self.trial, draft.into_bytes(), &self.forge)?;
+        mutation.run(&mut self.harness, draft.into_bytes(), &self.factory)?;
         Ok(true)
     }
 
@@ -163,19 +164,19 @@ impl Generator {
     ///
     /// # Panics
     /// If the mutation is not applicable at this point of the chain.
-    pub fn late_fault_on_a_branch(&mut self, fault: &Mutation) -> Result<(), Divergence> {
-        let How::Block(Stage::Connected, make) = fault.how else {
+    pub fn mutate_side_branch(&mut self, mutation: &Mutation) -> Result<(), Divergence> {
+        let How::Block(Stage::Connected, make) = mutation.how else {
             return Ok(());
         };
         let base = self.current();
         self.grow(2)?;
-        let tip = self.trial.model.tip();
+        let tip = self.harness.model.tip();
         let found = (0..50).find_map(|_| {
-            let (mut draft, mut bench) = mutations::draft(&mut self.forge, &base, &mut self.rng)?;
-            make(&mut draft, &mut bench).then_some(draft)
+            let (mut draft, mut ctx) = mutations::draft(&mut self.factory, &base, &mut self.rng)?;
+            make(&mut draft, &mut ctx).then_some(draft)
         });
-        let faulty = self.adopt(&base, found.expect("the mutation is applicable"));
-        let mut branch = vec![faulty.hash()];
+        let invalid_block = self.adopt(&base, found.expect("the mutation is applicable"));
+        let mut branch = vec![invalid_block.hash()];
         for _ in 0..2 {
             let mut view = self.view_at(branch[branch.len() - 1]);
             branch.push(self.make(&mut view, &[]));
@@ -184,13 +185,13 @@ impl Generator {
         for hash in branch {
             self.feed_valid(&hash)?;
         }
-        if fault.core == Core::Takes {
+        if mutation.core == Core::Accepts {
             let raw = self.made[&last].raw.clone();
-            self.trial.restricted(raw, &self.forge.signed)?;
-        } else if self.feed(&last)? == Verdict::Accepted {
+            self.harness.restricted(raw, &self.factory.signed)?;
+        } else if self.feed(&last)? == Outcome::Accepted {
             return Err(Divergence("the invalid branch became active".into()));
         }
-        if self.trial.model.tip() != tip {
+        if self.harness.model.tip() != tip {
             return Err(Divergence("the old tip was not restored".into()));
         }
         Ok(())

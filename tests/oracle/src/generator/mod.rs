@@ -2,18 +2,18 @@
 //! produces the same bytes.
 
 mod forks;
-mod payments;
+mod transactions;
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint};
 
-use crate::forge::Forge;
-use crate::mutations::{self, Bench, Draft, How, Mutation};
+use crate::coverage::Coverage;
+use crate::factory::Factory;
+use crate::harness::{Divergence, Harness, Outcome};
+use crate::mutations::{self, Draft, How, Mutation, MutationContext};
 use crate::rng::Rng;
-use crate::tally::Tally;
-use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{MATURITY, Owned, Spend, View};
 
 /// Parameters of a generated chain.
@@ -38,7 +38,7 @@ impl Shape {
 }
 
 /// A generated block.
-struct Made {
+struct GeneratedBlock {
     raw: Vec<u8>,
     parent: BlockHash,
     height: u32,
@@ -53,16 +53,16 @@ struct Made {
 /// Generates one chain and feeds it to all implementations.
 pub struct Generator {
     /// The transaction and block builder.
-    pub forge: Forge,
+    pub factory: Factory,
     /// The implementations being compared.
-    pub trial: Trial,
+    pub harness: Harness,
     rng: Rng,
     shape: Shape,
-    made: HashMap<BlockHash, Rc<Made>>,
+    made: HashMap<BlockHash, Rc<GeneratedBlock>>,
     order: Vec<BlockHash>,
     genesis: View,
     view: View,
-    faults: Vec<Mutation>,
+    block_mutations: Vec<Mutation>,
 }
 
 impl Generator {
@@ -75,22 +75,22 @@ impl Generator {
             times: vec![genesis.header.time],
             coins: Vec::new(),
         };
-        let faults = mutations::all()
+        let block_mutations = mutations::all()
             .into_iter()
-            .filter(|fault| matches!(fault.how, How::Block(..)))
+            .filter(|mutation| matches!(mutation.how, How::Block(..)))
             .collect();
         Self {
-            forge: Forge::new(),
+            factory: Factory::new(),
             // Every eighth chain keeps Bitcoin Core's databases on disk, so that restarts cover
             // both implementations.
-            trial: Trial::regtest(number.is_multiple_of(8)),
+            harness: Harness::regtest(number.is_multiple_of(8)),
             rng: Rng::new(seed, number),
             shape,
             made: HashMap::new(),
             order: Vec::new(),
             genesis: view.clone(),
             view,
-            faults,
+            block_mutations,
         }
     }
 
@@ -110,7 +110,10 @@ impl Generator {
     ///
     /// # Panics
     /// If there are too few mature coins.
-    pub fn block_with(&mut self, change: impl FnOnce(&mut Draft, &mut Bench<'_>)) -> Vec<u8> {
+    pub fn block_with(
+        &mut self,
+        change: impl FnOnce(&mut Draft, &mut MutationContext<'_>),
+    ) -> Vec<u8> {
         let view = self.current();
         self.block_after(&view, change)
     }
@@ -122,11 +125,11 @@ impl Generator {
     pub fn block_after(
         &mut self,
         view: &View,
-        change: impl FnOnce(&mut Draft, &mut Bench<'_>),
+        change: impl FnOnce(&mut Draft, &mut MutationContext<'_>),
     ) -> Vec<u8> {
-        let made = mutations::draft(&mut self.forge, view, &mut self.rng);
-        let (mut draft, mut bench) = made.expect("the chain has coins to spend");
-        change(&mut draft, &mut bench);
+        let made = mutations::draft(&mut self.factory, view, &mut self.rng);
+        let (mut draft, mut ctx) = made.expect("the chain has coins to spend");
+        change(&mut draft, &mut ctx);
         let block = self.adopt(view, draft);
         block.to_bytes()
     }
@@ -136,7 +139,7 @@ impl Generator {
     fn adopt(&mut self, view: &View, draft: Draft) -> Block {
         let raw = draft.into_bytes();
         let block = Block::from_bytes(&raw).expect("a block that was just encoded");
-        let made = Made {
+        let made = GeneratedBlock {
             raw,
             parent: view.tip,
             height: view.height + 1,
@@ -159,27 +162,27 @@ impl Generator {
     ///
     /// # Errors
     /// If the implementations diverge.
-    pub fn submit(&mut self, raw: &[u8]) -> Result<Verdict, Divergence> {
-        self.trial.block(raw.to_vec(), &self.forge.signed)
+    pub fn submit(&mut self, raw: &[u8]) -> Result<Outcome, Divergence> {
+        self.harness.block(raw.to_vec(), &self.factory.signed)
     }
 
     /// Generates the whole chain, comparing the implementations throughout.
     ///
     /// # Errors
     /// Returns the first divergence.
-    pub fn run(&mut self) -> Result<Tally, Divergence> {
+    pub fn run(&mut self) -> Result<Coverage, Divergence> {
         self.grow(MATURITY as usize + 5)?;
         for step in 0..self.shape.steps {
             match self.rng.below(100) {
                 0..=4 => self.fork()?,
-                5..=9 => self.fault()?,
+                5..=9 => self.mutation()?,
                 10..=11 => self.repeat()?,
-                12 if step % 3 == 0 => self.trial.reopen()?,
+                12 if step % 3 == 0 => self.harness.reopen()?,
                 _ => self.grow(1)?,
             }
         }
-        self.trial.compare_all()?;
-        Ok(self.trial.tally.clone())
+        self.harness.compare_all()?;
+        Ok(self.harness.coverage.clone())
     }
 
     /// Appends valid blocks to the active chain.
@@ -198,7 +201,7 @@ impl Generator {
 
     /// Returns the view at the active tip.
     pub fn current(&mut self) -> View {
-        let tip = BlockHash::from_bytes(self.trial.model.tip());
+        let tip = BlockHash::from_bytes(self.harness.model.tip());
         if self.view.tip != tip {
             self.view = self.view_at(tip);
         }
@@ -231,24 +234,26 @@ impl Generator {
 
     fn feed_valid(&mut self, hash: &BlockHash) -> Result<(), Divergence> {
         match self.feed(hash)? {
-            Verdict::Accepted => Ok(()),
+            Outcome::Accepted => Ok(()),
             other => Err(Divergence(format!("a valid block {hash}: {other:?}"))),
         }
     }
 
     /// Submits a generated block.
-    fn feed(&mut self, hash: &BlockHash) -> Result<Verdict, Divergence> {
+    fn feed(&mut self, hash: &BlockHash) -> Result<Outcome, Divergence> {
         let made = Rc::clone(&self.made[hash]);
-        let verdict = self.trial.block(made.raw.clone(), &self.forge.signed)?;
-        if verdict == Verdict::Accepted && !made.counted {
-            self.trial.tally.blocks += 1;
-            self.trial.tally.transactions += made.payments.len() as u64;
+        let outcome = self.harness.block(made.raw.clone(), &self.factory.signed)?;
+        if outcome == Outcome::Accepted && !made.counted {
+            self.harness.coverage.blocks += 1;
+            self.harness.coverage.transactions += made.payments.len() as u64;
             let inputs: usize = made.payments.iter().map(|(tx, _)| tx.inputs.len()).sum();
-            self.trial.tally.inputs += inputs as u64;
+            self.harness.coverage.inputs += inputs as u64;
             drop(made);
             let again = self.made.get_mut(hash).and_then(Rc::get_mut);
-            again.expect("there is no other reference to the block").counted = true;
+            again
+                .expect("there is no other reference to the block")
+                .counted = true;
         }
-        Ok(verdict)
+        Ok(outcome)
     }
 }

@@ -67,13 +67,13 @@ struct Node {
 
 /// The model's result for a submitted block or header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Outcome {
     /// The bytes do not decode.
     Undecodable,
     /// Accepted, or already known.
     Accepted,
     /// Rejected by the named rule.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 /// The reference model.
@@ -93,7 +93,7 @@ impl Model {
     /// # Panics
     /// If `genesis` does not decode.
     pub fn new(genesis: &[u8], params: Params) -> Self {
-        let body = bytes::block(genesis).expect("the first block is a block");
+        let body = bytes::block(genesis).expect("the genesis block decodes");
         let hash = body.header.hash;
         let mut coins = Coins::new();
         rules::add_coins(&mut coins, &body.txs[0], 0, true);
@@ -140,11 +140,11 @@ impl Model {
     }
 
     /// Submits a serialized header.
-    pub fn header(&mut self, raw: &[u8], now: u64) -> Verdict {
+    pub fn header(&mut self, raw: &[u8], now: u64) -> Outcome {
         let header = bytes::header(raw);
         match self.know(header, now) {
-            Ok(()) => Verdict::Accepted,
-            Err(rule) => Verdict::Refused(rule),
+            Ok(()) => Outcome::Accepted,
+            Err(rule) => Outcome::Rejected(rule),
         }
     }
 
@@ -172,14 +172,14 @@ impl Model {
     }
 
     /// Submits a serialized block.
-    pub fn block(&mut self, raw: &[u8], signed: &HashSet<Txid>, now: u64) -> Verdict {
+    pub fn block(&mut self, raw: &[u8], signed: &HashSet<Txid>, now: u64) -> Outcome {
         self.disconnected = 0;
         let Some(body) = bytes::block(raw) else {
-            return Verdict::Undecodable;
+            return Outcome::Undecodable;
         };
         match self.take(body, signed, now) {
-            Ok(()) => Verdict::Accepted,
-            Err(rule) => Verdict::Refused(rule),
+            Ok(()) => Outcome::Accepted,
+            Err(rule) => Outcome::Rejected(rule),
         }
     }
 
@@ -192,7 +192,7 @@ impl Model {
         rules::body_matches_header(&body)?;
         let (height, median) = (self.nodes[&hash].height, self.median(&body.header.parent));
         if let Err(rule) = rules::block(&body, height, median) {
-            self.condemn(hash, rule);
+            self.mark_invalid(hash, rule);
             return Err(rule);
         }
         self.clock += 1;
@@ -216,7 +216,7 @@ impl Model {
     }
 
     /// Marks a block and its descendants as invalid.
-    fn condemn(&mut self, hash: Hash, rule: &'static str) {
+    fn mark_invalid(&mut self, hash: Hash, rule: &'static str) {
         let mut queue = vec![(hash, rule)];
         while let Some((hash, rule)) = queue.pop() {
             self.nodes.get_mut(&hash).expect("the header is known").bad = Some(rule);
@@ -269,7 +269,7 @@ impl Model {
                 break;
             };
             if let Err((bad, rule)) = self.go_to(best, signed) {
-                self.condemn(bad, rule);
+                self.mark_invalid(bad, rule);
                 self.go_to(before[before.len() - 1], signed)
                     .expect("the old chain was connected before");
             }
@@ -295,11 +295,11 @@ impl Model {
         {
             path.push(node.header.hash);
         }
-        let genesis = path.pop().expect("every path begins with the first block");
+        let genesis = path.pop().expect("every path starts at genesis");
         let first = self.nodes[&genesis]
             .body
             .clone()
-            .expect("the first block has its body");
+            .expect("the genesis block has a body");
         self.active = vec![genesis];
         self.coins.clear();
         rules::add_coins(&mut self.coins, &first.txs[0], 0, true);
@@ -318,7 +318,7 @@ impl Model {
             rules::fold(&mut self.coins, &body, height);
         } else {
             let medians: Vec<u32> = self.medians_of(&body);
-            let place = rules::Place {
+            let place = rules::BlockContext {
                 height,
                 medians: &medians,
                 params: self.params,

@@ -138,7 +138,7 @@ fn begins_with_height(script: &[u8], height: u32) -> bool {
 }
 
 /// The chain context in which a block is connected.
-pub struct Place<'a> {
+pub struct BlockContext<'a> {
     /// The block's height.
     pub height: u32,
     /// Median time past of each ancestor, by height.
@@ -152,7 +152,7 @@ pub struct Place<'a> {
 pub fn connect(
     coins: &mut Coins,
     body: &Body,
-    place: &Place<'_>,
+    place: &BlockContext<'_>,
     signed: &HashSet<Txid>,
 ) -> Result<Vec<Coin>, &'static str> {
     let mut after = Change {
@@ -219,7 +219,12 @@ impl Change<'_> {
 }
 
 /// Checks an input's BIP68 relative lock time.
-fn relative_lock_passed(version: i32, sequence: u32, coin: &Coin, place: &Place<'_>) -> bool {
+fn relative_lock_passed(
+    version: i32,
+    sequence: u32,
+    coin: &Coin,
+    place: &BlockContext<'_>,
+) -> bool {
     if version < 2 || sequence >> 31 == 1 {
         return true;
     }

@@ -3,8 +3,8 @@
 use quarry::consensus::height_push;
 use quarry::primitives::{OutPoint, Script, Transaction, TxIn, TxOut, UncheckedAmount};
 
-use super::{Bench, Core, Draft, Mutation, connected, heavy, received, subsidy};
-use crate::forge::{FINAL, Payment};
+use super::{Core, Draft, Mutation, MutationContext, connected, heavy, received, subsidy};
+use crate::factory::{FINAL, TxSpec};
 
 /// The body mutations.
 pub const ALL: &[Mutation] = &[
@@ -26,7 +26,7 @@ pub const ALL: &[Mutation] = &[
     received(
         "a coinbase of 64 bytes",
         "SixtyFourByteTransaction",
-        Core::Takes,
+        Core::Accepts,
         sixty_four_bytes,
     ),
     received("no coinbase", "CoinbaseMissing", Core::Same, |draft, _| {
@@ -36,7 +36,7 @@ pub const ALL: &[Mutation] = &[
     received(
         "no transactions",
         "CoinbaseMissing",
-        Core::Refuses("bad-blk-length"),
+        Core::Rejects("bad-blk-length"),
         |draft, _| {
             draft.block.transactions.clear();
             true
@@ -55,8 +55,8 @@ pub const ALL: &[Mutation] = &[
         "two coinbases",
         "CoinbaseNotFirst",
         Core::Same,
-        |draft, bench| {
-            let second = bench.forge.coinbase(bench.height(), &[(2, 0)]);
+        |draft, ctx| {
+            let second = ctx.factory.coinbase(ctx.height(), &[(2, 0)]);
             draft.block.transactions.push(second);
             true
         },
@@ -65,8 +65,8 @@ pub const ALL: &[Mutation] = &[
         "the height is one too high",
         "CoinbaseHeight",
         Core::Same,
-        |draft, bench| {
-            let push = [height_push(bench.height() + 1), vec![1, 2, 3, 4]].concat();
+        |draft, ctx| {
+            let push = [height_push(ctx.height() + 1), vec![1, 2, 3, 4]].concat();
             coinbase_script(draft, push)
         },
     ),
@@ -74,8 +74,8 @@ pub const ALL: &[Mutation] = &[
         "the height is not pushed in the shortest form",
         "CoinbaseHeight",
         Core::Same,
-        |draft, bench| {
-            let [low, high, ..] = bench.height().to_le_bytes();
+        |draft, ctx| {
+            let [low, high, ..] = ctx.height().to_le_bytes();
             coinbase_script(draft, vec![3, low, high, 0, 9, 9])
         },
     ),
@@ -89,8 +89,8 @@ pub const ALL: &[Mutation] = &[
         "the coinbase script has 101 bytes",
         "CoinbaseScriptLength",
         Core::Same,
-        |draft, bench| {
-            let mut script = height_push(bench.height());
+        |draft, ctx| {
+            let mut script = height_push(ctx.height());
             script.resize(101, 0);
             coinbase_script(draft, script)
         },
@@ -99,8 +99,8 @@ pub const ALL: &[Mutation] = &[
         "the coinbase claims one satoshi too much",
         "CoinbaseAmount",
         Core::Same,
-        |draft, bench| {
-            draft.block.transactions[0].outputs[0].value.0 = subsidy(bench.height()) + 1;
+        |draft, ctx| {
+            draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + 1;
             true
         },
     ),
@@ -118,19 +118,19 @@ fn coinbase_script(draft: &mut Draft, script: Vec<u8>) -> bool {
 }
 
 /// CVE-2012-2459: duplicating the last of three transactions preserves the merkle root.
-fn doubled_tail(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
-    let Some(coin) = bench.left.pop() else {
+fn doubled_tail(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
+    let Some(coin) = ctx.left.pop() else {
         return false;
     };
-    let third = bench.forge.pay(&Payment::plain(&[coin], 1, 0)).0;
+    let third = ctx.factory.pay(&TxSpec::plain(&[coin], 1, 0)).0;
     draft.block.transactions.push(third.clone());
     draft.block.transactions.push(third);
     true
 }
 
 /// Makes the coinbase 64 bytes long: 60 fixed bytes, a 4-byte scriptSig and an empty scriptPubKey.
-fn sixty_four_bytes(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
-    let mut script = height_push(bench.height());
+fn sixty_four_bytes(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
+    let mut script = height_push(ctx.height());
     script.resize(4, 7);
     draft.block.transactions[0].outputs = vec![TxOut {
         value: UncheckedAmount(0),
@@ -139,16 +139,16 @@ fn sixty_four_bytes(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
     coinbase_script(draft, script)
 }
 
-fn too_many_sigops(draft: &mut Draft, bench: &mut Bench<'_>) -> bool {
+fn too_many_sigops(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
     let others = draft.block.transactions[1].outputs.len();
-    let output = bench.forge.output(3, 0);
+    let output = ctx.factory.output(3, 0);
     draft.block.transactions[0].outputs = vec![output; 20_001 - others];
     true
 }
 
 /// Pads the block with bogus inputs, which works because size is checked first. A separate test
 /// covers an oversized block that is otherwise valid.
-fn one_byte_too_large(draft: &mut Draft, _: &mut Bench<'_>) -> bool {
+fn one_byte_too_large(draft: &mut Draft, _: &mut MutationContext<'_>) -> bool {
     use quarry::primitives::{Encode, Txid};
     let input = |index: u32, script_len: usize| TxIn {
         previous_output: OutPoint {

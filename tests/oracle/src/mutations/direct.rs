@@ -5,7 +5,7 @@
 use quarry::primitives::{OutPoint, Script, Transaction, TxIn, Txid};
 
 use super::{Core, How, Mutation};
-use crate::forge::{FINAL, Forge};
+use crate::factory::{FINAL, Factory};
 
 /// The standalone transaction mutations.
 pub const ALL: &[Mutation] = &[
@@ -40,7 +40,7 @@ fn transaction(inputs: Vec<TxIn>) -> Transaction {
     Transaction {
         version: 2,
         inputs,
-        outputs: vec![Forge::new().output(0, 1)],
+        outputs: vec![Factory::new().output(0, 1)],
         lock_time: 0,
     }
 }
@@ -54,12 +54,12 @@ mod tests {
     use crate::kernel;
 
     #[test]
-    fn with_one_short_input_both_take_the_transaction() {
+    fn both_accept_the_unmutated_transaction() {
         let tx = transaction(vec![input(100)]);
         assert_eq!(
             check_transaction_in_isolation(&ChainSpec::regtest(), &tx),
             Ok(())
         );
-        assert!(kernel::takes_transaction(&tx.to_bytes()));
+        assert!(kernel::accepts_transaction(&tx.to_bytes()));
     }
 }

@@ -43,8 +43,8 @@ pub const ALL: &[Mutation] = &[
         "the time is the median",
         "TimeTooOld",
         Core::Same,
-        |draft, bench| {
-            draft.block.header.time = bench.view.median();
+        |draft, ctx| {
+            draft.block.header.time = ctx.view.median();
             true
         },
     ),

@@ -4,20 +4,20 @@
 mod body;
 mod direct;
 mod headers;
-mod payments;
 mod rich;
 mod scripts;
+mod transactions;
 
 pub use scripts::high_s;
 
 use quarry::consensus::{ChainSpec, check_transaction_in_isolation};
 use quarry::primitives::{Block, Encode, Transaction};
 
-use crate::forge::{Forge, Payment, finish, mine};
+use crate::factory::{Factory, TxSpec, finish, mine};
 use crate::generator::Generator;
+use crate::harness::{Divergence, Harness, Outcome};
 use crate::kernel;
 use crate::rng::Rng;
-use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{Owned, View};
 
 /// Bitcoin Core's expected result for a mutation.
@@ -26,9 +26,9 @@ pub enum Core {
     /// Core rejects the block with the same reject reason as Quarry's RPC.
     Same,
     /// Core rejects the block with a reason that starts with this prefix.
-    Refuses(&'static str),
+    Rejects(&'static str),
     /// Core accepts the block: the rule is one of Quarry's deliberate restrictions.
-    Takes,
+    Accepts,
 }
 
 /// The validation stage that detects a mutation.
@@ -51,9 +51,9 @@ pub struct Draft {
 }
 
 /// The context available to a mutation.
-pub struct Bench<'a> {
+pub struct MutationContext<'a> {
     /// The transaction and block builder.
-    pub forge: &'a mut Forge,
+    pub factory: &'a mut Factory,
     /// The branch that the block extends.
     pub view: &'a View,
     /// The random number generator.
@@ -64,22 +64,22 @@ pub struct Bench<'a> {
     pub left: Vec<Owned>,
 }
 
-impl Bench<'_> {
+impl MutationContext<'_> {
     /// The height of the block.
     pub const fn height(&self) -> u32 {
         self.view.height + 1
     }
 
     /// Rebuilds transaction 1 from its coins, applying `change` before signing.
-    pub fn repay(&mut self, draft: &mut Draft, change: impl FnOnce(&mut Payment)) {
-        let mut payment = Payment::plain(&self.spent, 0, 0);
+    pub fn respend(&mut self, draft: &mut Draft, change: impl FnOnce(&mut TxSpec)) {
+        let mut payment = TxSpec::plain(&self.spent, 0, 0);
         change(&mut payment);
-        draft.block.transactions[1] = self.forge.pay(&payment).0;
+        draft.block.transactions[1] = self.factory.pay(&payment).0;
     }
 
     /// Rebuilds transaction 1 as version 2 with the given lock time and sequence number.
-    pub fn repay_locked(&mut self, draft: &mut Draft, lock_time: u32, sequence: u32) {
-        self.repay(draft, |payment| {
+    pub fn respend_locked(&mut self, draft: &mut Draft, lock_time: u32, sequence: u32) {
+        self.respend(draft, |payment| {
             payment.lock_time = lock_time;
             for input in &mut payment.inputs {
                 input.1 = sequence;
@@ -89,7 +89,7 @@ impl Bench<'_> {
 }
 
 /// Applies a mutation. Returns false if it is not applicable to this draft.
-pub type Make = fn(&mut Draft, &mut Bench<'_>) -> bool;
+pub type Make = fn(&mut Draft, &mut MutationContext<'_>) -> bool;
 
 /// The way in which a mutation is tested.
 #[derive(Clone, Copy)]
@@ -99,7 +99,7 @@ pub enum How {
     /// With a regtest block that is slow to validate.
     Heavy(Make),
     /// On a chain with enough money for sums to exceed `MAX_MONEY`; without Bitcoin Core.
-    Rich(fn() -> Result<Vec<Verdict>, Divergence>),
+    Rich(fn() -> Result<Vec<Outcome>, Divergence>),
     /// With a standalone transaction, because no block can reach the rule.
     Direct(fn() -> Transaction),
 }
@@ -149,7 +149,7 @@ pub fn all() -> Vec<Mutation> {
     [
         headers::ALL,
         body::ALL,
-        payments::ALL,
+        transactions::ALL,
         scripts::ALL,
         rich::ALL,
         direct::ALL,
@@ -160,10 +160,10 @@ pub fn all() -> Vec<Mutation> {
 /// Drafts a block with one transaction on the view's tip. Returns `None` if too few coins are
 /// mature.
 pub fn draft<'a>(
-    forge: &'a mut Forge,
+    factory: &'a mut Factory,
     view: &'a View,
     rng: &'a mut Rng,
-) -> Option<(Draft, Bench<'a>)> {
+) -> Option<(Draft, MutationContext<'a>)> {
     let mut mature: Vec<Owned> = view
         .coins
         .iter()
@@ -175,10 +175,10 @@ pub fn draft<'a>(
     }
     rng.shuffle(&mut mature);
     let spent = vec![mature.pop()?];
-    let payment = forge.pay(&Payment::plain(&spent, 1, 0));
+    let payment = factory.pay(&TxSpec::plain(&spent, 1, 0));
     let height = view.height + 1;
-    let coinbase = forge.coinbase(height, &[(0, subsidy(height))]);
-    let block = forge.block(view, view.median() + 600, vec![coinbase, payment.0]);
+    let coinbase = factory.coinbase(height, &[(0, subsidy(height))]);
+    let block = factory.block(view, view.median() + 600, vec![coinbase, payment.0]);
     let draft = Draft {
         block,
         commit: true,
@@ -186,8 +186,8 @@ pub fn draft<'a>(
     };
     Some((
         draft,
-        Bench {
-            forge,
+        MutationContext {
+            factory,
             view,
             rng,
             spent,
@@ -230,21 +230,23 @@ impl Mutation {
             How::Block(..) | How::Heavy(_) => {
                 // Retry, because some mutations need a coin of a particular age.
                 for _ in 0..50 {
-                    if chain.try_fault(self)? {
+                    if chain.try_mutation(self)? {
                         return Ok(());
                     }
                 }
                 panic!("{}: the mutation is not applicable", self.name)
             }
-            How::Rich(run) => run()?.last().map_or(Ok(()), |verdict| self.judge(verdict)),
+            How::Rich(run) => run()?
+                .last()
+                .map_or(Ok(()), |outcome| self.check_outcome(outcome)),
             How::Direct(make) => {
                 let tx = make();
                 let ours = check_transaction_in_isolation(&ChainSpec::regtest(), &tx);
-                let is_taken = kernel::takes_transaction(&tx.to_bytes());
+                let is_accepted = kernel::accepts_transaction(&tx.to_bytes());
                 match ours {
-                    Err(rule) if rule.name() == self.rule && !is_taken => Ok(()),
+                    Err(rule) if rule.name() == self.rule && !is_accepted => Ok(()),
                     _ => Err(Divergence(format!(
-                        "{}: Quarry returned {ours:?}, accepted by Bitcoin Core: {is_taken}",
+                        "{}: Quarry returned {ours:?}, accepted by Bitcoin Core: {is_accepted}",
                         self.name
                     ))),
                 }
@@ -257,28 +259,33 @@ impl Mutation {
     ///
     /// # Errors
     /// If the implementations diverge.
-    pub fn run(&self, trial: &mut Trial, raw: Vec<u8>, forge: &Forge) -> Result<(), Divergence> {
-        trial.tally.mutations += 1;
-        let verdict = if self.core == Core::Takes {
-            trial.restricted(raw, &forge.signed)?
+    pub fn run(
+        &self,
+        harness: &mut Harness,
+        raw: Vec<u8>,
+        factory: &Factory,
+    ) -> Result<(), Divergence> {
+        harness.coverage.mutations += 1;
+        let outcome = if self.core == Core::Accepts {
+            harness.restricted(raw, &factory.signed)?
         } else {
-            trial.block(raw, &forge.signed)?
+            harness.block(raw, &factory.signed)?
         };
-        self.judge(&verdict)
+        self.check_outcome(&outcome)
     }
 
     /// Checks a validation result against this mutation's expectations.
     ///
     /// # Errors
     /// If the rule or the reject reason differs.
-    pub fn judge(&self, verdict: &Verdict) -> Result<(), Divergence> {
-        let Verdict::Refused {
+    pub fn check_outcome(&self, outcome: &Outcome) -> Result<(), Divergence> {
+        let Outcome::Rejected {
             rule,
             reason,
             kernel,
-        } = verdict
+        } = outcome
         else {
-            return Err(Divergence(format!("{}: {verdict:?}", self.name)));
+            return Err(Divergence(format!("{}: {outcome:?}", self.name)));
         };
         if *rule != self.rule {
             return Err(Divergence(format!(
@@ -288,8 +295,8 @@ impl Mutation {
         }
         let expected = match self.core {
             Core::Same => reason,
-            Core::Refuses(reason) => reason,
-            Core::Takes => return Ok(()),
+            Core::Rejects(reason) => reason,
+            Core::Accepts => return Ok(()),
         };
         match kernel {
             Some(kernel) if !kernel.starts_with(expected) => Err(Divergence(format!(

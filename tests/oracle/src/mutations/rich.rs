@@ -5,8 +5,8 @@ use quarry::consensus::ChainSpec;
 use quarry::primitives::{Amount, BlockHash, Encode, MAX_MONEY, OutPoint, Transaction};
 
 use super::{Core, How, Mutation};
-use crate::forge::{FINAL, Forge, Payment, finish};
-use crate::trial::{Divergence, Trial, Verdict};
+use crate::factory::{FINAL, Factory, TxSpec, finish};
+use crate::harness::{Divergence, Harness, Outcome};
 use crate::view::{Owned, View};
 
 /// The sum overflow mutations.
@@ -16,15 +16,15 @@ pub const ALL: &[Mutation] = &[
         rule: "InputSum",
         core: Core::Same,
         how: How::Rich(|| {
-            run(|forge, coins| {
+            run(|factory, coins| {
                 let inputs = coins.iter().map(|coin| (*coin, FINAL)).collect();
-                let payment = Payment {
+                let payment = TxSpec {
                     inputs,
                     outputs: vec![(0, 1)],
                     version: 2,
                     lock_time: 0,
                 };
-                vec![forge.pay(&payment).0]
+                vec![factory.pay(&payment).0]
             })
         }),
     },
@@ -33,10 +33,10 @@ pub const ALL: &[Mutation] = &[
         rule: "FeeSum",
         core: Core::Same,
         how: How::Rich(|| {
-            run(|forge, coins| {
+            run(|factory, coins| {
                 coins
                     .iter()
-                    .map(|coin| forge.pay(&Payment::plain(&[*coin], 0, MAX_MONEY)).0)
+                    .map(|coin| factory.pay(&TxSpec::plain(&[*coin], 0, MAX_MONEY)).0)
                     .collect()
             })
         }),
@@ -44,7 +44,7 @@ pub const ALL: &[Mutation] = &[
 ];
 
 /// Mines two blocks that each pay `MAX_MONEY`, and a third whose transactions spend both coinbases.
-fn run(spend: fn(&mut Forge, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Verdict>, Divergence> {
+fn run(spend: fn(&mut Factory, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Outcome>, Divergence> {
     let spec = ChainSpec {
         name: "rich".into(),
         subsidy: Amount::MAX,
@@ -52,25 +52,25 @@ fn run(spend: fn(&mut Forge, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Verdic
         ..ChainSpec::regtest()
     };
     let genesis = spec.genesis_block();
-    let mut forge = Forge::new();
+    let mut factory = Factory::new();
     let mut view = View {
         tip: genesis.hash(),
         height: 0,
         times: vec![genesis.header.time],
         coins: Vec::new(),
     };
-    let mut trial = Trial::without_kernel(spec);
-    let mut verdicts = Vec::new();
+    let mut harness = Harness::without_kernel(spec);
+    let mut outcomes = Vec::new();
     for height in 1..=3 {
         let claimed = if height < 3 { MAX_MONEY } else { 0 };
-        let mut transactions = vec![forge.coinbase(height, &[(0, claimed)])];
+        let mut transactions = vec![factory.coinbase(height, &[(0, claimed)])];
         if height == 3 {
-            transactions.extend(spend(&mut forge, &view.coins));
+            transactions.extend(spend(&mut factory, &view.coins));
         }
         let time = view.times[view.times.len() - 1] + 600;
-        let mut block = forge.block(&view, time, transactions);
+        let mut block = factory.block(&view, time, transactions);
         finish(&mut block);
-        verdicts.push(trial.block(block.to_bytes(), &forge.signed)?);
+        outcomes.push(harness.block(block.to_bytes(), &factory.signed)?);
         let outpoint = OutPoint {
             txid: block.transactions[0].txid(),
             vout: 0,
@@ -86,6 +86,6 @@ fn run(spend: fn(&mut Forge, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Verdic
         view.tip = BlockHash::from_bytes(block.hash().to_bytes());
         (view.height, view.times) = (height, [view.times, vec![time]].concat());
     }
-    trial.compare_all()?;
-    Ok(verdicts)
+    harness.compare_all()?;
+    Ok(outcomes)
 }

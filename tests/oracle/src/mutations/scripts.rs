@@ -3,37 +3,36 @@
 
 use quarry::primitives::Script;
 
-use super::{Bench, Core, Draft, Mutation, connected};
-use crate::forge::pushes;
+use super::{Core, Draft, Mutation, MutationContext, connected};
+use crate::factory::pushes;
 use crate::sighash;
 
 /// The scriptSig mutations.
 pub const ALL: &[Mutation] = &[
-    connected("a high S", "InputScript", Core::Takes, |draft, bench| {
-        let high = high_s(&signature(draft, bench));
-        write(draft, bench, &high, sighash::ALL)
+    connected("a high S", "InputScript", Core::Accepts, |draft, ctx| {
+        let high = high_s(&signature(draft, ctx));
+        write(draft, ctx, &high, sighash::ALL)
     }),
     connected(
         "a hash type of NONE",
         "InputScript",
-        Core::Takes,
-        |draft, bench| {
-            let key = bench.spent[0].key;
+        Core::Accepts,
+        |draft, ctx| {
+            let key = ctx.spent[0].key;
             let signature =
-                bench
-                    .forge
+                ctx.factory
                     .signature(&draft.block.transactions[1], 0, key, sighash::NONE);
-            write(draft, bench, &signature, sighash::NONE)
+            write(draft, ctx, &signature, sighash::NONE)
         },
     ),
     connected(
         "an uncompressed key of another hash",
         "InputScript",
         SCRIPT,
-        |draft, bench| {
-            let mut signature = signature(draft, bench);
+        |draft, ctx| {
+            let mut signature = signature(draft, ctx);
             signature.push(sighash::ALL);
-            let key = bench.forge.keys[bench.spent[0].key]
+            let key = ctx.factory.keys[ctx.spent[0].key]
                 .public
                 .serialize_uncompressed();
             script(draft, pushes(&[&signature, &key]))
@@ -46,29 +45,28 @@ pub const ALL: &[Mutation] = &[
         "a signature that is not strict DER",
         "InputScript",
         SCRIPT,
-        |draft, bench| {
-            let mut der = signature(draft, bench);
+        |draft, ctx| {
+            let mut der = signature(draft, ctx);
             der.push(0);
-            write(draft, bench, &der, sighash::ALL)
+            write(draft, ctx, &der, sighash::ALL)
         },
     ),
-    connected("another key", "WrongKey", SCRIPT, |draft, bench| {
-        let other = (bench.spent[0].key + 1) % crate::forge::KEYS;
+    connected("another key", "WrongKey", SCRIPT, |draft, ctx| {
+        let other = (ctx.spent[0].key + 1) % crate::factory::KEYS;
         let mut signature =
-            bench
-                .forge
+            ctx.factory
                 .signature(&draft.block.transactions[1], 0, other, sighash::ALL);
         signature.push(sighash::ALL);
-        let key = bench.forge.keys[other].public.serialize();
+        let key = ctx.factory.keys[other].public.serialize();
         script(draft, pushes(&[&signature, &key]))
     }),
     connected(
         "a signature of something else",
         "BadSignature",
         SCRIPT,
-        |draft, bench| {
-            let signature = bench.forge.sign_digest(&[5; 32], bench.spent[0].key);
-            write(draft, bench, &signature.serialize_der(), sighash::ALL)
+        |draft, ctx| {
+            let signature = ctx.factory.sign_digest(&[5; 32], ctx.spent[0].key);
+            write(draft, ctx, &signature.serialize_der(), sighash::ALL)
         },
     ),
     connected(
@@ -83,13 +81,13 @@ pub const ALL: &[Mutation] = &[
 ];
 
 /// Bitcoin Core's reject reason for any script failure, since version 30.
-const SCRIPT: Core = Core::Refuses("block-script-verify-flag-failed");
+const SCRIPT: Core = Core::Rejects("block-script-verify-flag-failed");
 
-fn signature(draft: &Draft, bench: &Bench<'_>) -> Vec<u8> {
-    bench.forge.signature(
+fn signature(draft: &Draft, ctx: &MutationContext<'_>) -> Vec<u8> {
+    ctx.factory.signature(
         &draft.block.transactions[1],
         0,
-        bench.spent[0].key,
+        ctx.spent[0].key,
         sighash::ALL,
     )
 }
@@ -99,9 +97,9 @@ fn script(draft: &mut Draft, script: Script) -> bool {
     true
 }
 
-fn write(draft: &mut Draft, bench: &Bench<'_>, der: &[u8], hash_type: u8) -> bool {
+fn write(draft: &mut Draft, ctx: &MutationContext<'_>, der: &[u8], hash_type: u8) -> bool {
     let signature = [der, &[hash_type]].concat();
-    let key = bench.forge.keys[bench.spent[0].key].public.serialize();
+    let key = ctx.factory.keys[ctx.spent[0].key].public.serialize();
     script(draft, pushes(&[&signature, &key]))
 }
 
