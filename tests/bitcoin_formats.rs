@@ -1,5 +1,5 @@
-//! An implementation that was not written here agrees byte for byte: rust-bitcoin on encodings, ids, signature hashes, merkle
-//! roots, targets, addresses and scripts.
+//! Differential tests against rust-bitcoin: serialization, txids, sighashes, merkle roots, targets,
+//! addresses and scripts must match byte for byte.
 
 use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::hashes::Hash;
@@ -26,7 +26,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    // rust-bitcoin refuses values above 2^63 when it prints them, so values stay in the range of money.
+    // rust-bitcoin cannot format values above 2^63, so keep values within `MAX_MONEY`.
     fn output()(value in 0..=Amount::MAX.units(), script_pubkey in script()) -> TxOut {
         TxOut { value: UncheckedAmount(value), script_pubkey }
     }
@@ -66,12 +66,12 @@ prop_compose! {
 }
 
 fn theirs(tx: &Transaction) -> bitcoin::Transaction {
-    deserialize(&tx.to_bytes()).expect("our encoding is theirs")
+    deserialize(&tx.to_bytes()).expect("rust-bitcoin decodes Quarry's encoding")
 }
 
 proptest! {
     #[test]
-    fn transactions_and_ids(tx in transaction()) {
+    fn transaction_encoding_and_txid_match(tx in transaction()) {
         let bytes = tx.to_bytes();
         prop_assert_eq!(bytes.len(), tx.encoded_len());
         let other = theirs(&tx);
@@ -82,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn blocks_hashes_and_merkle_roots(block in block()) {
+    fn block_encoding_hash_and_merkle_root_match(block in block()) {
         let bytes = block.to_bytes();
         let other: bitcoin::Block = deserialize(&bytes).unwrap();
         prop_assert_eq!(serialize(&other), bytes.clone());
@@ -93,7 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn merkle_roots_of_long_lists(ids in prop::collection::vec(any::<[u8; 32]>(), 1..70)) {
+    fn merkle_roots_of_long_lists_match(ids in prop::collection::vec(any::<[u8; 32]>(), 1..70)) {
         let ours = merkle_root(&ids.iter().copied().map(Txid::from_bytes).collect::<Vec<_>>()).0;
         let hashes = ids.iter().map(|id| bitcoin::Txid::from_byte_array(*id));
         let theirs = bitcoin::merkle_tree::calculate_root(hashes).unwrap();
@@ -101,20 +101,20 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_one_refuses_the_other_refuses(mut tx in transaction().prop_map(|tx| tx.to_bytes()), at: usize, byte: u8) {
+    fn both_decoders_reject_the_same_bytes(mut tx in transaction().prop_map(|tx| tx.to_bytes()), at: usize, byte: u8) {
         let at = at % tx.len();
         tx[at] = byte;
         let ours = Transaction::from_bytes(&tx);
         let theirs = deserialize::<bitcoin::Transaction>(&tx);
         match (&ours, &theirs) {
-            // A changed input count of 0 turns the rest into the witness form, which this chain has not.
+            // An input count mutated to 0 reads as the segwit marker, which Quarry rejects.
             (Err(_), Ok(other)) => prop_assert!(other.input.is_empty() || tx[4] == 0),
             _ => prop_assert_eq!(ours.is_ok(), theirs.is_ok()),
         }
     }
 
     #[test]
-    fn signature_hashes(tx in transaction(), hash: [u8; 20], pick: usize) {
+    fn sighashes_match(tx in transaction(), hash: [u8; 20], pick: usize) {
         let input = pick % tx.inputs.len();
         let code = Script::p2pkh(&PubkeyHash::from_bytes(hash));
         let other = theirs(&tx);
@@ -125,12 +125,13 @@ proptest! {
     }
 
     #[test]
-    fn targets(bits: u32, hash: [u8; 32]) {
+    fn targets_and_work_match(bits: u32, hash: [u8; 32]) {
         let other = bitcoin::Target::from_compact(bitcoin::CompactTarget::from_consensus(bits));
         if let Ok(target) = CompactTarget(bits).to_target() {
             prop_assert_eq!(target.to_be_bytes(), other.to_be_bytes());
             prop_assert_eq!(target.to_compact().0, other.to_compact_lossy().to_consensus());
-            // Of the target 1 rust-bitcoin says 2^256 - 1, and Bitcoin Core (`GetBlockProof`) 2^255, as we do.
+            // For target 1, rust-bitcoin returns work 2^256 - 1. Quarry follows Bitcoin Core's
+            // `GetBlockProof`, which returns 2^255.
             let mut one = [0; 32];
             one[31] = 1;
             if target.to_be_bytes() == one {
@@ -147,7 +148,7 @@ proptest! {
     }
 
     #[test]
-    fn addresses(hash: [u8; 20]) {
+    fn addresses_match(hash: [u8; 20]) {
         use bitcoin::{Network, NetworkKind};
         for (version, network) in [(0x00, NetworkKind::Main), (0x6f, NetworkKind::Test)] {
             let ours = Address::new(PubkeyHash::from_bytes(hash), version).to_string();
@@ -162,7 +163,7 @@ proptest! {
     }
 
     #[test]
-    fn heights_in_coinbases(height in 0..u32::MAX / 2) {
+    fn bip34_height_pushes_match(height in 0..u32::MAX / 2) {
         let theirs = bitcoin::script::Builder::new().push_int(i64::from(height)).into_script();
         prop_assert_eq!(height_push(height), theirs.as_bytes());
     }
@@ -183,7 +184,8 @@ proptest! {
         let secp = bitcoin::secp256k1::Secp256k1::new();
         prop_assert!(secp.verify_ecdsa(&message, &signature.signature, &public).is_ok());
 
-        // And the other way round: what libsecp256k1 signs, we accept, and both derive the nonce by RFC 6979.
+        // Conversely, Quarry accepts libsecp256k1's signature. The two signatures are equal,
+        // because both use RFC 6979 nonces.
         let theirs = bitcoin::secp256k1::SecretKey::from_slice(&secret).unwrap();
         let signed = secp.sign_ecdsa(&message, &theirs).serialize_der().to_vec();
         let ours = Signature::from_der_strict(&signed).unwrap();
@@ -193,7 +195,7 @@ proptest! {
 }
 
 #[test]
-fn regtest_genesis_is_the_same_block() {
+fn regtest_genesis_matches() {
     let theirs = bitcoin::constants::genesis_block(bitcoin::Network::Regtest);
     assert_eq!(
         serialize(&theirs),

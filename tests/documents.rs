@@ -1,4 +1,6 @@
-//! `docs/consensus.md` and the rules in the code name each other, both ways; so do `docs/faults.md` and the tests of its rows.
+//! Keeps documentation and code consistent in both directions: `docs/reference/consensus.md` with
+//! the consensus rules, `tests/faults.md` with the test names, and `docs/rpc.md` with the RPC
+//! table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +20,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// One broken rule of each kind.
+/// Returns one value of every `RuleError` variant.
 fn one_of_each() -> Vec<RuleError> {
     let (bits, root) = (CompactTarget(1), MerkleRoot::ZERO);
     let (outpoint, zero) = (OutPoint::NULL, Amount::ZERO);
@@ -95,7 +97,7 @@ fn one_of_each() -> Vec<RuleError> {
     ]
 }
 
-/// The rows of the table in the section `heading` of a document, as cells.
+/// Returns the cells of the Markdown table in the section `heading`.
 fn table(document: &str, heading: &str) -> Vec<Vec<String>> {
     let section = document
         .split("\n## ")
@@ -109,11 +111,11 @@ fn table(document: &str, heading: &str) -> Vec<Vec<String>> {
             .map(|cell| cell.trim().to_owned())
             .collect()
     };
-    // The first row names the columns.
+    // Skip the header row.
     rows.skip(1).map(cells).collect()
 }
 
-/// The texts between back quotes.
+/// Returns the backquoted spans of a table cell.
 fn quoted(cell: &str) -> Vec<&str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
@@ -125,8 +127,8 @@ fn every_rule_has_a_name() {
 }
 
 #[test]
-fn the_table_of_rules_is_the_code() {
-    let document = read("docs/consensus.md");
+fn rule_table_matches_the_code() {
+    let document = read("docs/reference/consensus.md");
     let rows = table(&document, "Rules\n");
     let reasons: BTreeMap<&str, &str> = one_of_each()
         .iter()
@@ -134,18 +136,18 @@ fn the_table_of_rules_is_the_code() {
         .collect();
     let mut listed = BTreeSet::new();
     for row in &rows {
-        let [rule, variant, reason, source, place] = &row[..] else {
+        let [rule, variant, reason, source, location] = &row[..] else {
             panic!("five columns expected: {row:?}")
         };
         assert!(!rule.is_empty() && !source.is_empty(), "{row:?}");
         let [variant] = quoted(variant)[..] else {
-            panic!("one rule a row: {row:?}")
+            panic!("expected one rule per row: {row:?}")
         };
         let expected = reasons.get(variant);
         let expected = expected.unwrap_or_else(|| panic!("there is no rule '{variant}'"));
         assert_eq!(quoted(reason), [*expected], "{variant}");
-        let [file, function] = quoted(place)[..] else {
-            panic!("a file and a function: {row:?}")
+        let [file, function] = quoted(location)[..] else {
+            panic!("expected a file and a function: {row:?}")
         };
         let code = read(&format!("src/consensus/{file}"));
         let start = code.find(&format!("fn {function}("));
@@ -160,8 +162,8 @@ fn the_table_of_rules_is_the_code() {
 }
 
 #[test]
-fn restrictions_are_rules() {
-    let document = read("docs/consensus.md");
+fn documented_restrictions_are_rules() {
+    let document = read("docs/reference/consensus.md");
     let rows = table(&document, "Deliberate restrictions\n");
     assert!(rows.len() >= 8);
     for row in rows {
@@ -170,10 +172,10 @@ fn restrictions_are_rules() {
     }
 }
 
-/// The ids at the heads of test names (`b01_…`), as documents write them (`B1`).
+/// Collects the scenario IDs that prefix test names (`b01_…`), in their documented form (`B1`).
 fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
-    for entry in fs::read_dir(dir).expect("a source folder can be listed") {
-        let path = entry.expect("a source folder can be listed").path();
+    for entry in fs::read_dir(dir).expect("a source directory is readable") {
+        let path = entry.expect("a source directory is readable").path();
         if path.is_dir() {
             tested_ids(&path, ids);
         } else if path.extension().is_some_and(|ending| ending == "rs") {
@@ -193,12 +195,12 @@ fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn every_fault_of_the_list_is_tested_and_every_tested_one_listed() {
+fn scenario_index_matches_test_names() {
     let mut tested = BTreeSet::new();
     for dir in ["src", "tests"] {
         tested_ids(&root().join(dir), &mut tested);
     }
-    let document = read("docs/faults.md");
+    let document = read("tests/faults.md");
     let rows = document
         .lines()
         .filter(|line| line.starts_with("| "))
@@ -214,23 +216,23 @@ fn every_fault_of_the_list_is_tested_and_every_tested_one_listed() {
     assert_eq!(tested, listed);
 }
 
-/// `QUARRY_WRITE_RPC=1` writes the file anew.
+/// Set `QUARRY_WRITE_RPC=1` to regenerate `docs/rpc.md`.
 #[test]
-fn the_reference_of_the_rpc_is_its_table() {
+fn rpc_reference_is_up_to_date() {
     let made = quarry::rpc::reference();
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
-    let hint = "QUARRY_WRITE_RPC=1 cargo test --release --test documents writes it anew";
+    let hint = "regenerate it with QUARRY_WRITE_RPC=1 cargo test --release --test documents";
     assert!(
         read("docs/rpc.md") == made,
-        "docs/rpc.md is not in step: {hint}"
+        "docs/rpc.md is out of date: {hint}"
     );
 }
 
-/// Each method says what it answers in the notation that the schemas are made from.
+/// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
 #[test]
-fn the_rpc_describes_every_result() {
+fn every_rpc_method_has_a_result_schema() {
     let document = quarry::rpc::openrpc();
     let methods = document["methods"].as_array().expect("a list of methods");
     assert!(methods.len() > 30);
@@ -238,7 +240,7 @@ fn the_rpc_describes_every_result() {
         let schema = method["result"]["schema"].as_object().expect("a schema");
         assert!(
             !schema.is_empty(),
-            "src/rpc/shape.rs cannot read the result of {}",
+            "cannot parse the result description of {}",
             method["name"]
         );
     }

@@ -1,28 +1,31 @@
-//! One block on the base: the engine's verdict is that of the rules written a second time.
+//! Submits one block on top of the base chain and compares the chain engine's validation result
+//! with the reference model's.
 //!
-//! The input is a byte of switches and a block. What the switches do not leave alone is made right, so that the work does not
-//! hide what comes after it: parent, bits, references to coins, signatures, root and nonce.
+//! The input is a flags byte followed by a serialized block. Unless a flag says to keep a field,
+//! the harness fixes it up (parent, bits, time, merkle root, nonce), so that the proof-of-work
+//! check does not mask the later checks. It also resolves placeholder outpoints and signs inputs.
 
 use quarry::chain::PreparedBlock;
 use quarry::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
 
-use crate::model::{Bench, Verdict};
+use crate::model::{Harness, Outcome};
 use crate::node;
 
-/// Switches: what is left as it came.
+/// The `KEEP_*` flags leave the named header field as the fuzzer supplied it.
 const KEEP_ROOT: u8 = 1;
 const KEEP_PARENT: u8 = 2;
 const KEEP_BITS: u8 = 4;
 const KEEP_TIME: u8 = 8;
 const KEEP_NONCE: u8 = 16;
-/// The header comes before the block.
+/// Submit the header before the block.
 const HEADER_FIRST: u8 = 32;
-/// The block comes as bytes that were decoded and checked beforehand, as in an import.
+/// Submit the block as a `PreparedBlock` (decoded and pre-checked), as a block import does.
 const PREPARED: u8 = 64;
 
-/// A txid that begins so refers to an earlier transaction of the block by its last byte.
+/// Txid prefix of a placeholder outpoint. The last byte indexes an earlier transaction of the
+/// block.
 const IN_BLOCK: [u8; 31] = [0xfe; 31];
-/// A txid that begins so refers to the coinbase of a base block by its last byte.
+/// Txid prefix of a placeholder outpoint. The last byte selects the coinbase of a base-chain block.
 const IN_BASE: [u8; 31] = [0xfd; 31];
 
 /// Runs one input.
@@ -33,7 +36,7 @@ pub fn run(data: &[u8]) {
     let Ok(mut block) = Block::from_bytes(bytes) else {
         return;
     };
-    Bench::run(|node, model| {
+    Harness::run(|node, model| {
         let spec = node::spec();
         let keeps = |switch: u8| switches & switch != 0;
         if !keeps(KEEP_PARENT) {
@@ -53,21 +56,22 @@ pub fn run(data: &[u8]) {
             node::solve(&mut block.header);
         }
         if node.reader().header_info(&block.hash()).is_some() {
-            // Possible where the nonce is kept: an earlier input brought the same block, which the model does not know.
+            // With `KEEP_NONCE`, an earlier input may have submitted this block. The engine then
+            // knows it and the model does not.
             return;
         }
         let handle = node.handle();
         if keeps(HEADER_FIRST) {
-            let checked = Verdict::of(handle.check_header(&block.header));
-            let ours = Verdict::of(handle.submit_headers_blocking(vec![block.header]));
+            let checked = Outcome::of(handle.check_header(&block.header));
+            let ours = Outcome::of(handle.submit_headers_blocking(vec![block.header]));
             let expected = model.submit_header(&block.header).err();
-            assert_eq!(ours, expected.unwrap_or(Verdict::Done), "the header");
-            assert_eq!(checked, ours, "relaying and taking disagree on a header");
+            assert_eq!(ours, expected.unwrap_or(Outcome::Done), "the header");
+            assert_eq!(checked, ours, "check_header and submit_headers disagree");
         }
         for turn in ["first", "second"] {
             let answer = if keeps(PREPARED) {
                 let prepared = PreparedBlock::decode(&spec, block.to_bytes());
-                let prepared = prepared.expect("what we encode decodes");
+                let prepared = prepared.expect("an encoded value decodes");
                 let sent = handle
                     .send_block_blocking(prepared)
                     .expect("the engine runs");
@@ -75,15 +79,15 @@ pub fn run(data: &[u8]) {
             } else {
                 handle.submit_block_blocking(block.clone())
             };
-            let ours = Verdict::of_block(answer);
+            let ours = Outcome::of_block(answer);
             let expected = model.submit(&block);
-            assert_eq!(ours, expected, "the {turn} time: {block:?}");
+            assert_eq!(ours, expected, "{turn} submission: {block:?}");
         }
         model.compare(node);
     });
 }
 
-/// Replaces references by the ids that they mean, and signs inputs whose script is empty and whose owner is known.
+/// Resolves placeholder txids, and signs inputs that have an empty scriptSig and a known key.
 fn complete(block: &mut Block) {
     let base = node::base_blocks(&node::spec());
     let mut made: Vec<(OutPoint, Option<PubkeyHash>)> = Vec::new();
@@ -139,9 +143,9 @@ fn reference(kind: [u8; 31], number: u8, vout: u32) -> OutPoint {
     }
 }
 
-/// Valid blocks, and blocks that break one rule each.
+/// Returns valid blocks, and blocks that each violate one consensus rule.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    use node::{coinbase, output, payment};
+    use node::{coinbase, output, transaction};
     let spec = node::spec();
     let height = node::BASE + 1;
     let subsidy = spec.subsidy_at(height).units();
@@ -151,7 +155,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let base = |number| reference(IN_BASE, number, 0);
     let start = || coinbase(height, 1, subsidy, 0);
     let pay = |inputs: &[OutPoint], units: &[u64]| {
-        payment(
+        transaction(
             inputs,
             units.iter().map(|units| output(2, *units)).collect(),
         )

@@ -1,4 +1,5 @@
-//! Block files. The first byte of the input chooses the size of each read, the rest is the file.
+//! Fuzzes the block file reader. The first input byte sets the read buffer size; the rest is the
+//! file.
 
 use std::io::BufReader;
 
@@ -8,8 +9,8 @@ use quarry::primitives::{Block, Encode};
 
 use crate::memory::bounded;
 
-/// The longest block of the network.
-const LONGEST: u32 = 100_000;
+/// Maximum block size passed to the reader, in bytes.
+const MAX_BLOCK_SIZE: u32 = 100_000;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
@@ -17,30 +18,35 @@ pub fn run(data: &[u8]) {
         return;
     };
     let magic = ChainSpec::regtest().magic();
-    // A record's length is believed up to the longest block, so that much is taken for it, whatever the file has.
-    let (blocks, error) = bounded("file", file.len(), 32, u64::from(LONGEST) + 4096, || {
-        read(BlockFileReader::new(file, magic, LONGEST))
-    });
+    // The reader allocates a record's declared length, up to the maximum block size, however short
+    // the file is.
+    let (blocks, error) = bounded(
+        "file",
+        file.len(),
+        32,
+        u64::from(MAX_BLOCK_SIZE) + 4096,
+        || read(BlockFileReader::new(file, magic, MAX_BLOCK_SIZE)),
+    );
     let mut again = Vec::new();
     for block in &blocks {
-        write_record(&mut again, magic, &block.to_bytes()).expect("memory takes every byte");
+        write_record(&mut again, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
     }
-    assert!(
-        file.starts_with(&again),
-        "a record came out otherwise than it went in"
-    );
+    assert!(file.starts_with(&again), "records do not round-trip");
     let rest = &file[again.len()..];
     match &error {
-        None => assert!(rest.iter().all(|byte| *byte == 0), "bytes were passed over"),
+        None => assert!(
+            rest.iter().all(|byte| *byte == 0),
+            "non-zero trailing bytes were skipped"
+        ),
         Some(_) => assert!(!rest.is_empty()),
     }
     let small = BufReader::with_capacity(usize::from(*cut) + 1, file);
-    let (same, same_error) = read(BlockFileReader::new(small, magic, LONGEST));
+    let (same, same_error) = read(BlockFileReader::new(small, magic, MAX_BLOCK_SIZE));
     assert_eq!(same, blocks);
     assert_eq!(
         same_error.map(|error| error.to_string()),
         error.map(|error| error.to_string()),
-        "the error depends on how the file is read"
+        "the error depends on the read buffer size"
     );
 }
 
@@ -57,12 +63,12 @@ fn read<R: std::io::BufRead>(
     }
 }
 
-/// Whole files, and files that end badly.
+/// Returns well-formed, truncated and corrupt block files.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let magic = ChainSpec::regtest().magic();
     let record = |block: &Block| {
         let mut bytes = Vec::new();
-        write_record(&mut bytes, magic, &block.to_bytes()).expect("memory takes every byte");
+        write_record(&mut bytes, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
         bytes
     };
     let first = record(&ChainSpec::regtest().genesis_block());

@@ -1,21 +1,22 @@
-//! Sequences of blocks, headers, marks and restarts: after each the engine is where the naive model is.
+//! Runs random sequences of block and header submissions, `invalidateblock`, `reconsiderblock` and
+//! restarts. After each operation the chain engine's state must equal the reference model's.
 
 use arbitrary::Unstructured;
 use quarry::chain::PreparedBlock;
 use quarry::keys::sign_input;
 use quarry::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid};
 
-use crate::model::{Bench, Model, Verdict};
+use crate::model::{Harness, Model, Outcome};
 use crate::node::{self, Node};
 
-/// Commands of one input.
-const MOST_OPERATIONS: usize = 24;
-/// Restarts of one input: each takes as long as many blocks.
-const MOST_RESTARTS: usize = 1;
+/// Maximum number of operations per input.
+const MAX_OPERATIONS: usize = 24;
+/// Maximum number of restarts per input. A restart costs as much time as many blocks.
+const MAX_RESTARTS: usize = 1;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
-    Bench::run(|node, model| {
+    Harness::run(|node, model| {
         let mut sequence = Sequence {
             node,
             model,
@@ -23,7 +24,7 @@ pub fn run(data: &[u8]) {
             restarts: 0,
         };
         let mut input = Unstructured::new(data);
-        for _ in 0..MOST_OPERATIONS {
+        for _ in 0..MAX_OPERATIONS {
             if input.is_empty() {
                 break;
             }
@@ -35,7 +36,7 @@ pub fn run(data: &[u8]) {
             .node
             .reader()
             .audit(&mut |_| ())
-            .expect("the disk answers");
+            .expect("the database is readable");
         assert!(audit.is_sound(), "{audit:?}");
     });
 }
@@ -43,7 +44,7 @@ pub fn run(data: &[u8]) {
 struct Sequence<'a> {
     node: &'a mut Node,
     model: &'a mut Model,
-    /// Every block that was made, submitted or not.
+    /// Every block generated so far, whether or not its body was submitted.
     blocks: Vec<Block>,
     restarts: usize,
 }
@@ -75,21 +76,21 @@ impl Sequence<'_> {
                 }
             }
             11 | 12 => {
-                if let Some(at) = self.choose_marked(input)? {
+                if let Some(at) = self.choose_non_base(input)? {
                     let hash = self.model.hash(at);
                     let answer = self.node.handle().invalidate_block_blocking(hash);
-                    assert_eq!(Verdict::of(answer), self.model.invalidate(at));
+                    assert_eq!(Outcome::of(answer), self.model.invalidate(at));
                 }
             }
             13 | 14 => {
-                if let Some(at) = self.choose_marked(input)? {
+                if let Some(at) = self.choose_non_base(input)? {
                     let hash = self.model.hash(at);
                     let answer = self.node.handle().reconsider_block_blocking(hash);
-                    assert_eq!(Verdict::of(answer), self.model.reconsider(at));
+                    assert_eq!(Outcome::of(answer), self.model.reconsider(at));
                 }
             }
             _ => {
-                if self.restarts < MOST_RESTARTS {
+                if self.restarts < MAX_RESTARTS {
                     self.restarts += 1;
                     self.node.restart();
                     self.model.restart();
@@ -103,14 +104,15 @@ impl Sequence<'_> {
     fn submit(&mut self, block: &Block) {
         let answer = self.node.handle().submit_block_blocking(block.clone());
         assert_eq!(
-            Verdict::of_block(answer),
+            Outcome::of_block(answer),
             self.model.submit(block),
             "{block:?}"
         );
         self.blocks.push(block.clone());
     }
 
-    /// Several blocks under way at once, as in an import: the outcome is that of one after the other.
+    /// Queues several blocks at once, as an import does. The results must equal those of submitting
+    /// the blocks one by one.
     fn burst(&mut self, input: &mut Unstructured<'_>, count: u8) -> arbitrary::Result<()> {
         let mut expected = Vec::new();
         for _ in 0..count {
@@ -123,7 +125,7 @@ impl Sequence<'_> {
             .iter()
             .map(|(_, block)| {
                 let prepared = PreparedBlock::decode(&node::spec(), block.to_bytes());
-                let prepared = prepared.expect("what we encode decodes");
+                let prepared = prepared.expect("an encoded value decodes");
                 handle
                     .send_block_blocking(prepared)
                     .expect("the engine runs")
@@ -131,7 +133,7 @@ impl Sequence<'_> {
             .collect();
         for (answer, (expected, block)) in answers.into_iter().zip(expected) {
             assert_eq!(
-                Verdict::of_block(answer.wait_blocking()),
+                Outcome::of_block(answer.wait_blocking()),
                 expected,
                 "{block:?}"
             );
@@ -145,7 +147,7 @@ impl Sequence<'_> {
             .handle()
             .submit_headers_blocking(vec![block.header]);
         let expected = self.model.submit_header(&block.header).err();
-        assert_eq!(Verdict::of(answer), expected.unwrap_or(Verdict::Done));
+        assert_eq!(Outcome::of(answer), expected.unwrap_or(Outcome::Done));
         self.blocks.push(block.clone());
     }
 
@@ -155,44 +157,46 @@ impl Sequence<'_> {
         Ok(self.blocks.iter().rev().nth(back % count).cloned())
     }
 
-    /// A block that may be marked: none of the base.
-    fn choose_marked(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Option<usize>> {
+    /// Picks a block to invalidate or reconsider. Base-chain blocks are never picked.
+    fn choose_non_base(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Option<usize>> {
         let back = usize::from(input.arbitrary::<u8>()?);
         let count = self.model.len() - self.model.base();
         Ok((count > 0).then(|| self.model.len() - 1 - back % count))
     }
 
-    /// A block on the tip (0) or on any other, counted from the newest; with payments; perhaps with one fault.
+    /// Builds a block with up to three transactions and possibly one defect. Parent byte 0 selects
+    /// the tip; other values count back from the newest known block.
     fn make(&self, input: &mut Unstructured<'_>) -> arbitrary::Result<Block> {
         let parent = match usize::from(input.arbitrary::<u8>()?) {
             0 => self.model.tip(),
             back => self.model.len() - 1 - (back - 1) % self.model.len(),
         };
-        let mut payments = Vec::new();
+        let mut spends = Vec::new();
         for _ in 0..input.arbitrary::<u8>()? % 4 {
-            payments.extend(self.pay(input, &payments)?);
+            spends.extend(self.pay(input, &spends)?);
         }
-        let mut block = self.child_of(parent, payments);
-        spoil(&mut block, input.arbitrary::<u8>()?);
+        let mut block = self.child_of(parent, spends);
+        corrupt(&mut block, input.arbitrary::<u8>()?);
         Ok(block)
     }
 
-    fn child_of(&self, parent: usize, payments: Vec<Transaction>) -> Block {
+    fn child_of(&self, parent: usize, spends: Vec<Transaction>) -> Block {
         let spec = node::spec();
         let height = self.model.height(parent) + 1;
-        let salt = u32::try_from(self.blocks.len()).expect("few");
+        let salt = u32::try_from(self.blocks.len()).expect("the value is small");
         let units = spec.subsidy_at(height).units();
-        let to = u8::try_from(salt % u32::from(node::KEYS)).expect("small") + 1;
+        let to = u8::try_from(salt % u32::from(node::KEYS)).expect("the value is small") + 1;
         let coinbase = node::coinbase(height, to, units, salt);
-        // The median of eleven rises with every block, and so does this.
+        // Offset from the median time past, so the timestamp is valid and rises along the chain.
         let time = self.model.median_time(parent) + 300;
-        let all = [vec![coinbase], payments].concat();
+        let all = [vec![coinbase], spends].concat();
         let mut block = node::block(&spec, self.model.hash(parent), time, all);
         node::finish(&mut block);
         block
     }
 
-    /// A payment of one or two coins: of those at the tip, of an earlier payment of the block, or of any block ever made.
+    /// Builds a transaction that spends one or two outputs of the base chain, of any generated
+    /// block, or of an earlier transaction in the same block.
     fn pay(
         &self,
         input: &mut Unstructured<'_>,
@@ -239,7 +243,7 @@ impl Sequence<'_> {
             vec![node::output(to, kept)]
         };
         let outpoints: Vec<OutPoint> = chosen.iter().map(|(outpoint, ..)| *outpoint).collect();
-        let mut tx = node::payment(&outpoints, outputs);
+        let mut tx = node::transaction(&outpoints, outputs);
         if how & 4 != 0 {
             tx.inputs[0].sequence = u32::from(how >> 4);
         }
@@ -253,8 +257,8 @@ impl Sequence<'_> {
     }
 }
 
-/// Makes one thing of a block wrong; most bytes leave it as it is.
-fn spoil(block: &mut Block, how: u8) {
+/// Introduces the defect that `how` selects. Most values leave the block unchanged.
+fn corrupt(block: &mut Block, how: u8) {
     let header = &mut block.header;
     match how {
         1 => block.transactions[0].outputs[0].value.0 += 1 + (1 << 40),
@@ -262,12 +266,13 @@ fn spoil(block: &mut Block, how: u8) {
         3 => block.transactions[0].outputs[0].script_pubkey = vec![0x51].into(),
         4 => block.transactions[0].inputs[0].script_sig = vec![0; 3].into(),
         5 => {
-            // A body that the header does not commit to, then the honest one may come.
+            // The body no longer matches the header's merkle root. The genuine body may still
+            // follow.
             block.transactions[0].lock_time = 7;
             return;
         }
         6 => {
-            // A tail that repeats keeps the root.
+            // Duplicating the last transaction can preserve the merkle root (CVE-2012-2459).
             let last = block.transactions[block.transactions.len() - 1].clone();
             block.transactions.push(last);
             return;
@@ -298,11 +303,13 @@ fn spoil(block: &mut Block, how: u8) {
     node::finish(block);
 }
 
-/// Stories: growth, forks, marks, bodies that come late, restarts, each fault.
+/// Returns scenarios for chain growth, forks, invalidation, late block bodies, restarts and each
+/// block defect.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
-    // A block: kind 0, parent, number of payments, four bytes each, fault.
+    // Block encoding: opcode 0, parent, transaction count, four bytes per transaction, defect.
     let plain = |parent: u8| vec![0, parent, 0, 0];
-    let paying = |parent: u8, payment: [u8; 4]| [&[0, parent, 1][..], &payment, &[0]].concat();
+    let paying =
+        |parent: u8, transaction: [u8; 4]| [&[0, parent, 1][..], &transaction, &[0]].concat();
     let mut seeds = vec![
         ("grow".to_owned(), [6, 3].to_vec()),
         ("fork".to_owned(), [plain(0), plain(2), plain(1)].concat()),
@@ -364,12 +371,12 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ),
     ];
     for fault in 1..=16 {
-        let mut story = paying(0, [0, 1, 5, 0]);
-        story.pop();
-        story.push(fault);
+        let mut scenario = paying(0, [0, 1, 5, 0]);
+        scenario.pop();
+        scenario.push(fault);
         seeds.push((
             format!("fault-{fault:02}"),
-            [story, plain(1), plain(0)].concat(),
+            [scenario, plain(1), plain(0)].concat(),
         ));
     }
     seeds

@@ -1,17 +1,18 @@
-//! Headers on a network that retargets: the engine's tree against the rules written a second time.
+//! Fuzzes header validation on a chain with difficulty adjustment. Compares the engine's block
+//! index with an independent implementation of the header rules.
 
 use arbitrary::Unstructured;
 use bitcoin::consensus::serialize;
 use quarry::consensus::{BLOCK_VERSION, ChainSpec, ParentContext, Retarget, required_bits};
 use quarry::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot};
 
-use crate::model::Verdict;
+use crate::model::Outcome;
 use crate::node::{self, NOW, Node};
 
-/// Headers of one input.
-const MOST_HEADERS: usize = 32;
-/// Headers that an engine may collect before a new one takes its place.
-const MOST_KNOWN: usize = 4_000;
+/// Maximum number of headers per input.
+const MAX_TEST_HEADERS: usize = 32;
+/// Block index size at which the reused engine is replaced by a fresh one.
+const MAX_INDEX_SIZE: usize = 4_000;
 const SPACING: u32 = 10;
 const HALF_LIFE: u32 = 60;
 const STALL_AFTER: u32 = 130;
@@ -32,7 +33,7 @@ fn spec() -> ChainSpec {
     }
 }
 
-/// A header that was taken.
+/// An accepted header.
 struct Known {
     header: BlockHeader,
     hash: BlockHash,
@@ -55,11 +56,11 @@ pub fn run(data: &[u8]) {
     }
     NODE.with_borrow_mut(|slot| {
         let node = match slot.take() {
-            Some(node) if node.reader().header_count() < MOST_KNOWN => node,
+            Some(node) if node.reader().header_count() < MAX_INDEX_SIZE => node,
             Some(_) | None => Node::new(spec()),
         };
         let mut tree = Tree::new();
-        // Nothing to tell where the bytes end: they then read as zeros.
+        // `Unstructured` yields zeros once the input is exhausted.
         tree.grow(&node, &mut Unstructured::new(data))
             .expect("reading cannot fail");
         *slot = Some(node);
@@ -85,10 +86,10 @@ impl Tree {
         }
     }
 
-    /// Submits headers one by one or in batches; a batch ends at the first that is wrong.
+    /// Submits headers singly or in batches. A batch stops at its first invalid header.
     fn grow(&mut self, node: &Node, input: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         let mut batch = Vec::new();
-        for _ in 0..MOST_HEADERS {
+        for _ in 0..MAX_TEST_HEADERS {
             if input.is_empty() {
                 break;
             }
@@ -96,8 +97,11 @@ impl Tree {
             let parent = self.known.len() - 1 - usize::from(back) % self.known.len();
             let header = self.header(parent, steps, fault);
             if batch.is_empty() {
-                let relayed = Verdict::of(node.handle().check_header(&header));
-                assert_eq!(relayed, self.judge(&header).err().unwrap_or(Verdict::Done));
+                let relayed = Outcome::of(node.handle().check_header(&header));
+                assert_eq!(
+                    relayed,
+                    self.validate(&header).err().unwrap_or(Outcome::Done)
+                );
             }
             batch.push(header);
             if more % 2 == 0 {
@@ -110,17 +114,17 @@ impl Tree {
     }
 
     fn submit(&mut self, node: &Node, batch: Vec<BlockHeader>) {
-        let mut expected = Verdict::Done;
+        let mut expected = Outcome::Done;
         let mut new = 0;
         for header in &batch {
-            match self.judge(header) {
+            match self.validate(header) {
                 Ok(Some(known)) => {
                     self.known.push(known);
                     new += 1;
                 }
                 Ok(None) => {}
-                Err(verdict) => {
-                    expected = verdict;
+                Err(outcome) => {
+                    expected = outcome;
                     break;
                 }
             }
@@ -129,17 +133,18 @@ impl Tree {
         if let Ok(accepted) = &answer {
             assert_eq!(accepted.new, new);
         }
-        assert_eq!(Verdict::of(answer), expected);
+        assert_eq!(Outcome::of(answer), expected);
     }
 
-    /// What the tree says of every header, and that none of them is better than its best.
+    /// Checks the block index entry of each accepted header, and that no header has more work than
+    /// the best header.
     fn compare(&self, node: &Node) {
         let reader = node.reader();
         let best = reader.best_header();
         for (at, known) in self.known.iter().enumerate() {
             let info = reader
                 .header_info(&known.hash)
-                .expect("the header was taken");
+                .expect("the header was accepted");
             assert_eq!(info.height, known.height);
             assert_eq!(
                 info.chainwork.to_be_bytes(),
@@ -149,7 +154,7 @@ impl Tree {
             assert_eq!(info.median_time_past, self.median_time(at));
             assert!(!info.is_invalid && info.chainwork <= best.chainwork);
         }
-        assert_eq!(reader.tip().height, 0, "no body came");
+        assert_eq!(reader.tip().height, 0, "no block body was submitted");
     }
 
     fn chain(&self, at: usize) -> impl Iterator<Item = &Known> {
@@ -171,8 +176,9 @@ impl Tree {
         times[times.len() / 2]
     }
 
-    /// The bits that a child of `at` with a time must have, and its base, by the product's function on contexts made here; and
-    /// whether that function is near what floating-point numbers say.
+    /// Returns the required bits and the base target for a child of `at` with timestamp `time`.
+    /// Calls Quarry's `required_bits` with an independently built context, and checks the result
+    /// against a floating-point computation.
     fn required(&self, at: usize, time: u32) -> (CompactTarget, CompactTarget) {
         let parent = &self.known[at];
         let before = (at != 0).then(|| self.known[parent.parent].latest);
@@ -194,16 +200,16 @@ impl Tree {
         let base = base.min(limit);
         let overdue = f64::from(time) - f64::from(parent.latest) - f64::from(STALL_AFTER);
         let doublings = (overdue.max(0.0) / f64::from(STALL_DOUBLING)).floor();
-        let eased = (base * doublings.exp2()).min(limit);
-        for (found, expected) in [(required.base, base), (required.bits, eased)] {
+        let emergency = (base * doublings.exp2()).min(limit);
+        for (found, expected) in [(required.base, base), (required.bits, emergency)] {
             let ratio = as_f64(found) / expected;
             assert!((0.999..1.001).contains(&ratio), "{found} for {expected:e}");
         }
         (required.bits, required.base)
     }
 
-    /// The verdict on a header; what becomes of it, if it is new.
-    fn judge(&self, header: &BlockHeader) -> Result<Option<Known>, Verdict> {
+    /// Validates a header. Returns its index entry if it is new, or `None` if it is already known.
+    fn validate(&self, header: &BlockHeader) -> Result<Option<Known>, Outcome> {
         let hash = header.hash();
         if self.known.iter().any(|known| known.hash == hash) {
             return Ok(None);
@@ -214,20 +220,20 @@ impl Tree {
         let own = target(header.bits);
         let is_target = header.bits.0 & 0x0080_0000 == 0 && own != bitcoin::Target::ZERO;
         if !is_target || own > target(self.spec.pow_limit) || theirs.validate_pow(own).is_err() {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         let parent = self
             .known
             .iter()
             .position(|known| known.hash == header.prev_block);
-        let parent = parent.ok_or(Verdict::UnknownParent)?;
+        let parent = parent.ok_or(Outcome::UnknownParent)?;
         let (bits, base) = self.required(parent, header.time);
         let is_late_enough = header.time > self.median_time(parent);
         if !is_late_enough || header.bits != bits || header.version < 4 {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if header.time > NOW + DRIFT {
-            return Err(Verdict::Future);
+            return Err(Outcome::Future);
         }
         let above = &self.known[parent];
         Ok(Some(Known {
@@ -241,12 +247,13 @@ impl Tree {
         }))
     }
 
-    /// A child of `parent`; time in steps of 3 seconds from the median, perhaps with one fault.
+    /// Builds a child of `parent` with at most one defect. `steps` sets the timestamp: in 3 s steps
+    /// after the chain's latest time, in seconds after the median time past, or at the drift limit.
     fn header(&self, parent: usize, steps: u8, fault: u8) -> BlockHeader {
         let mut header = BlockHeader {
             version: BLOCK_VERSION,
             prev_block: self.known[parent].hash,
-            merkle_root: root(node::turn()),
+            merkle_root: root(node::next_salt()),
             time: match steps {
                 255 => NOW + DRIFT,
                 254 => NOW + DRIFT + 1,
@@ -282,14 +289,14 @@ fn target(bits: CompactTarget) -> bitcoin::Target {
     bitcoin::Target::from_compact(bitcoin::CompactTarget::from_consensus(bits.0))
 }
 
-/// The hash as the number that the target limits.
+/// Returns the header's hash as a 256-bit number, for comparison with a target.
 fn hash_of(header: &BlockHeader) -> bitcoin::Target {
     bitcoin::Target::from_le_bytes(header.hash().to_bytes())
 }
 
-fn root(turn: u32) -> MerkleRoot {
+fn root(next_salt: u32) -> MerkleRoot {
     let mut bytes = [0; 32];
-    bytes[..4].copy_from_slice(&turn.to_le_bytes());
+    bytes[..4].copy_from_slice(&next_salt.to_le_bytes());
     MerkleRoot::from_bytes(bytes)
 }
 
@@ -298,7 +305,7 @@ fn as_f64(bits: CompactTarget) -> f64 {
     f64::from(bits.0 & 0x007f_ffff) * 256_f64.powi(exponent - 3)
 }
 
-/// Chains that are on time, early, late, overdue; forks, batches, and each fault.
+/// Returns chains with on-time, early, late and overdue blocks, forks, batches and each defect.
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut seeds: Vec<(String, Vec<u8>)> = [
         ("on-time", [0, 3, 0, 0]),

@@ -1,4 +1,5 @@
-//! A naive model of the engine: every block in one list, the coins folded anew for each, the best chain found by looking at all.
+//! A naive reference model of the chain engine. It keeps all blocks in one list, derives a separate
+//! UTXO set for each block, and finds the best chain by exhaustive search.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
@@ -10,11 +11,11 @@ use quarry::consensus::ChainSpec;
 use quarry::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
 
 use crate::node::{KEYS, NOW, Node, base_blocks, key_hash};
-use crate::rules::{self, Coins, Refusal};
+use crate::rules::{self, Coins, Rejection};
 
-/// What becomes of a block or a command.
+/// Result of submitting a block or header, or of invalidating or reconsidering a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Outcome {
     NewTip,
     SideBranch,
     AlreadyKnown,
@@ -28,8 +29,8 @@ pub enum Verdict {
     UnknownBlock,
 }
 
-impl Verdict {
-    /// The engine's verdict on a block.
+impl Outcome {
+    /// Converts the engine's result of a block submission.
     pub fn of_block(answer: Result<BlockAccepted, SubmitError>) -> Self {
         match answer {
             Ok(BlockAccepted::NewTip { .. }) => Self::NewTip,
@@ -39,7 +40,7 @@ impl Verdict {
         }
     }
 
-    /// The engine's verdict on anything else.
+    /// Converts the engine's result of any other operation.
     pub fn of<T>(answer: Result<T, SubmitError>) -> Self {
         match answer {
             Ok(_) => Self::Done,
@@ -69,22 +70,23 @@ struct Entry {
     children: Vec<usize>,
     height: u32,
     body: Option<Rc<bitcoin::Block>>,
-    /// It broke a rule, or somebody asked to treat it so.
+    /// Set if the block violated a consensus rule or was invalidated manually.
     is_invalid: bool,
-    /// When its whole chain of bodies was there; none before.
+    /// Sequence number, assigned once the block and all its ancestors have bodies. Breaks ties
+    /// between chains of equal work.
     received: Option<u32>,
-    /// The place of its body among those that came since the engine was opened.
+    /// Arrival order of the block's body since the engine was last opened.
     arrival: u32,
-    /// The coins after it, or the rule that it breaks when connected; none until somebody asks.
+    /// The UTXO set after this block, or the rule that connecting it violates. Computed lazily.
     after: Option<Result<Rc<Coins>, &'static str>>,
 }
 
-/// The model. Its first entry is the first block, the next are the base.
+/// The reference model. Entry 0 is the genesis block, followed by the base chain.
 #[derive(Clone)]
 pub struct Model {
     spec: ChainSpec,
     entries: Vec<Entry>,
-    places: HashMap<BlockHash, usize>,
+    index_of: HashMap<BlockHash, usize>,
     tip: usize,
     next_received: u32,
     next_arrival: u32,
@@ -92,7 +94,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// The first block and the base.
+    /// Creates a model that holds the genesis block and the base chain.
     pub fn new(spec: &ChainSpec) -> Self {
         let genesis = spec.genesis_block();
         let hash = genesis.hash();
@@ -108,34 +110,34 @@ impl Model {
                 is_invalid: false,
                 received: Some(0),
                 arrival: 0,
-                // Bitcoin's first output is no P2PKH, so it is no coin.
+                // Bitcoin's genesis output is not P2PKH, so it does not enter the UTXO set.
                 after: Some(Ok(Rc::default())),
             }],
-            places: HashMap::from([(hash, 0)]),
+            index_of: HashMap::from([(hash, 0)]),
             tip: 0,
             next_received: 1,
             next_arrival: 0,
             base: 0,
         };
         for block in base_blocks(spec) {
-            assert_eq!(model.submit(&block), Verdict::NewTip);
+            assert_eq!(model.submit(&block), Outcome::NewTip);
         }
         model.base = model.entries.len();
         model
     }
 
-    /// How many blocks are known.
+    /// Returns the number of known blocks.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// How many of them are the first block and the base. Marks leave them alone: a mark that is taken back would bring the
-    /// branches of earlier inputs back with it.
+    /// Returns the number of base-chain blocks, including genesis. They are never invalidated,
+    /// because reconsidering one would also revive the branches of earlier fuzz inputs.
     pub const fn base(&self) -> usize {
         self.base
     }
 
-    /// The place of the tip.
+    /// Returns the entry index of the tip.
     pub const fn tip(&self) -> usize {
         self.tip
     }
@@ -148,7 +150,7 @@ impl Model {
         self.entries[at].height
     }
 
-    /// Blocks after the base that build on it or on what is below.
+    /// Returns the blocks outside the base chain whose parent is in it.
     pub fn on_base(&self) -> Vec<BlockHash> {
         let after = self.entries[self.base..].iter();
         after
@@ -157,7 +159,7 @@ impl Model {
             .collect()
     }
 
-    /// The chain from the first block to `at`.
+    /// Returns the entry indexes from the genesis block to `at`.
     fn chain(&self, at: usize) -> Vec<usize> {
         let mut chain = vec![at];
         while let Some(last) = chain.last().copied().filter(|last| *last != 0) {
@@ -167,7 +169,7 @@ impl Model {
         chain
     }
 
-    /// The median time of a block and the ten before it.
+    /// Returns the median time past: the median timestamp of a block and its ten ancestors.
     pub fn median_time(&self, at: usize) -> u32 {
         let chain = self.chain(at);
         let mut times: Vec<u32> = chain
@@ -184,15 +186,15 @@ impl Model {
         self.chain(at).iter().any(|at| self.entries[*at].is_invalid)
     }
 
-    fn known(&self, at: usize) -> Option<Verdict> {
+    fn known(&self, at: usize) -> Option<Outcome> {
         if self.entries[at].is_invalid {
-            Some(Verdict::KnownInvalid)
+            Some(Outcome::KnownInvalid)
         } else {
-            self.is_bad(at).then_some(Verdict::InvalidParent)
+            self.is_bad(at).then_some(Outcome::InvalidParent)
         }
     }
 
-    /// The coins after a block, if its whole chain obeys all rules.
+    /// Returns the UTXO set after a block, or the first rule that its chain violates.
     pub fn coins(&mut self, at: usize) -> Result<Rc<Coins>, &'static str> {
         if let Some(after) = &self.entries[at].after {
             return after.clone();
@@ -200,7 +202,10 @@ impl Model {
         let before = self.coins(self.entries[at].parent)?;
         let chain = self.chain(at);
         let entry = &self.entries[at];
-        let block = entry.body.clone().expect("only whole chains are folded");
+        let block = entry
+            .body
+            .clone()
+            .expect("only chains with all bodies are connected");
         let median = |height: u32| {
             let height = usize::try_from(height).expect("32 bits fit");
             self.median_time(chain[height])
@@ -210,10 +215,10 @@ impl Model {
         after
     }
 
-    /// Takes a header.
-    pub fn submit_header(&mut self, header: &BlockHeader) -> Result<usize, Verdict> {
+    /// Validates and stores a header. Returns its entry index.
+    pub fn submit_header(&mut self, header: &BlockHeader) -> Result<usize, Outcome> {
         let hash = header.hash();
-        if let Some(at) = self.places.get(&hash) {
+        if let Some(at) = self.index_of.get(&hash) {
             return self.known(*at).map_or(Ok(*at), Err);
         }
         let target =
@@ -225,25 +230,25 @@ impl Model {
             deserialize(&header.to_array()).expect("any 80 bytes are a header");
         let negative = header.bits.0 & 0x0080_0000 != 0;
         if negative || target == bitcoin::Target::ZERO || target > limit {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if theirs.validate_pow(target).is_err() {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
-        let Some(parent) = self.places.get(&header.prev_block).copied() else {
-            return Err(Verdict::UnknownParent);
+        let Some(parent) = self.index_of.get(&header.prev_block).copied() else {
+            return Err(Outcome::UnknownParent);
         };
         if self.is_bad(parent) {
-            return Err(Verdict::InvalidParent);
+            return Err(Outcome::InvalidParent);
         }
         if header.time <= self.median_time(parent)
             || header.bits != self.spec.pow_limit
             || header.version < 4
         {
-            return Err(Verdict::Invalid);
+            return Err(Outcome::Invalid);
         }
         if header.time > NOW + self.spec.max_future_drift {
-            return Err(Verdict::Future);
+            return Err(Outcome::Future);
         }
         let at = self.entries.len();
         self.entries[parent].children.push(at);
@@ -259,29 +264,29 @@ impl Model {
             arrival: 0,
             after: None,
         });
-        self.places.insert(hash, at);
+        self.index_of.insert(hash, at);
         Ok(at)
     }
 
-    /// Takes a block.
-    pub fn submit(&mut self, block: &Block) -> Verdict {
-        let known = self.places.get(&block.hash()).copied();
+    /// Validates and stores a block, then activates the best chain.
+    pub fn submit(&mut self, block: &Block) -> Outcome {
+        let known = self.index_of.get(&block.hash()).copied();
         if let Some(at) = known.filter(|at| self.entries[*at].body.is_some()) {
-            return self.known(at).unwrap_or(Verdict::AlreadyKnown);
+            return self.known(at).unwrap_or(Outcome::AlreadyKnown);
         }
         let at = match self.submit_header(&block.header) {
             Ok(at) => at,
-            Err(verdict) => return verdict,
+            Err(outcome) => return outcome,
         };
         let theirs = convert(block);
         let (height, median) = (self.height(at), self.median_time(self.entries[at].parent));
         match rules::check_body(&self.spec, &theirs, height, median) {
             Ok(()) => {}
-            Err(Refusal::Mutated(_)) => return Verdict::Mutated,
-            Err(Refusal::Invalid(_)) => {
+            Err(Rejection::Mutated(_)) => return Outcome::Mutated,
+            Err(Rejection::Invalid(_)) => {
                 self.entries[at].is_invalid = true;
                 self.activate();
-                return Verdict::Invalid;
+                return Outcome::Invalid;
             }
         }
         self.entries[at].body = Some(Rc::new(theirs));
@@ -289,20 +294,20 @@ impl Model {
         self.next_arrival += 1;
         self.link(at);
         if self.activate().contains(&at) {
-            return Verdict::Invalid;
+            return Outcome::Invalid;
         }
-        if let Some(verdict) = self.known(at) {
-            return verdict;
+        if let Some(outcome) = self.known(at) {
+            return outcome;
         }
         if self.chain(self.tip).contains(&at) {
-            Verdict::NewTip
+            Outcome::NewTip
         } else {
-            Verdict::SideBranch
+            Outcome::SideBranch
         }
     }
 
-    /// Counts the blocks as received whose whole chain is there now: `at` and what builds on it, height by height, and those
-    /// after one parent in the order in which their bodies came.
+    /// Assigns sequence numbers to `at` and those descendants whose ancestors now all have bodies.
+    /// Proceeds breadth-first, with siblings in the arrival order of their bodies.
     fn link(&mut self, at: usize) {
         let mut queue = VecDeque::from([at]);
         while let Some(at) = queue.pop_front() {
@@ -321,7 +326,7 @@ impl Model {
         }
     }
 
-    /// Goes over to the best chain. Returns the blocks that turned out invalid.
+    /// Activates the best valid chain. Returns the blocks that failed to connect.
     fn activate(&mut self) -> Vec<usize> {
         let mut rejected = Vec::new();
         loop {
@@ -334,7 +339,7 @@ impl Model {
                         Reverse(self.entries[*at].received),
                     )
                 })
-                .expect("the first block is always there");
+                .expect("the genesis block is always a candidate");
             let chain = self.chain(best);
             match chain.into_iter().find(|at| self.coins(*at).is_err()) {
                 Some(bad) => {
@@ -349,18 +354,18 @@ impl Model {
         }
     }
 
-    /// Treats a block as invalid.
-    pub fn invalidate(&mut self, at: usize) -> Verdict {
+    /// Models `invalidateblock`.
+    pub fn invalidate(&mut self, at: usize) -> Outcome {
         if at == 0 {
-            return Verdict::UnknownBlock;
+            return Outcome::UnknownBlock;
         }
         self.entries[at].is_invalid = true;
         self.activate();
-        Verdict::Done
+        Outcome::Done
     }
 
-    /// Takes that back, of a block and all below and above it.
-    pub fn reconsider(&mut self, at: usize) -> Verdict {
+    /// Models `reconsiderblock`: clears the invalid flag of a block, its ancestors and descendants.
+    pub fn reconsider(&mut self, at: usize) -> Outcome {
         let mut family = self.descendants(at);
         family.extend(self.chain(at).into_iter().rev());
         let changed: Vec<usize> = family
@@ -377,7 +382,7 @@ impl Model {
             self.link(at);
         }
         self.activate();
-        Verdict::Done
+        Outcome::Done
     }
 
     fn descendants(&self, at: usize) -> Vec<usize> {
@@ -390,7 +395,8 @@ impl Model {
         found
     }
 
-    /// The engine was opened again: it learns the headers in the order of their hashes, and forgets in which order bodies came.
+    /// Models a restart. The engine reloads headers in hash order and forgets the arrival order of
+    /// block bodies.
     pub fn restart(&mut self) {
         self.next_arrival = 0;
         for at in 0..self.entries.len() {
@@ -401,7 +407,7 @@ impl Model {
         }
     }
 
-    /// Compares everything that the engine says about its state.
+    /// Asserts that the engine's tip, active chain, UTXO set and address index match the model.
     pub fn compare(&mut self, node: &Node) {
         let reader = node.reader();
         let tip = reader.tip();
@@ -421,21 +427,24 @@ impl Model {
                 "height {height}"
             );
         }
-        let coins = self.coins(self.tip).expect("the tip obeys all rules");
-        let stats = reader.coin_stats().expect("the disk answers");
+        let coins = self.coins(self.tip).expect("the active chain is valid");
+        let stats = reader.coin_stats().expect("the database is readable");
         let total: u64 = coins.values().map(|coin| coin.value).sum();
         let count = u64::try_from(coins.len()).expect("a length fits");
         assert_eq!(
             (stats.tip, stats.coins, stats.total),
             (tip.hash, count, total),
-            "the stats"
+            "UTXO set statistics"
         );
         let created: u128 = (1..=tip.height)
             .map(|h| u128::from(self.spec.subsidy_at(h).units()))
             .sum();
-        assert!(u128::from(total) <= created, "more coins than were created");
+        assert!(
+            u128::from(total) <= created,
+            "the UTXO set holds more than the total subsidy"
+        );
         let outpoints: Vec<OutPoint> = coins.keys().map(ours).collect();
-        let found = reader.coins(&outpoints).expect("the disk answers");
+        let found = reader.coins(&outpoints).expect("the database is readable");
         for ((outpoint, expected), found) in coins.iter().zip(found) {
             let found = found.unwrap_or_else(|| panic!("{outpoint} is missing"));
             let script = quarry::primitives::Script::p2pkh(&found.pubkey_hash);
@@ -465,7 +474,7 @@ impl Model {
                 .collect();
             let mut found: Vec<OutPoint> = reader
                 .address_coins(&hash)
-                .expect("the disk answers")
+                .expect("the database is readable")
                 .into_iter()
                 .map(|(outpoint, _)| outpoint)
                 .collect();
@@ -489,47 +498,49 @@ fn ours(outpoint: &bitcoin::OutPoint) -> OutPoint {
     }
 }
 
-/// An engine and a model of its base, used for many inputs: opening a database takes longer than most inputs.
-pub struct Bench {
+/// A chain engine and a model of its base chain. Reused across inputs, because opening a database
+/// takes longer than running most inputs.
+pub struct Harness {
     node: Node,
     base: Model,
 }
 
-/// Headers that an engine may collect before a new one takes its place: what is refused stays in its tree.
-const MOST_HEADERS: usize = 300;
+/// Block index size at which the engine is replaced. Invalid blocks stay in the index.
+const MAX_TEST_HEADERS: usize = 300;
 
-impl Bench {
-    /// A new engine with the base.
+impl Harness {
+    /// Starts a fresh engine and submits the base chain.
     pub fn new() -> Self {
         let spec = crate::node::spec();
         let node = Node::new(spec.clone());
         for block in base_blocks(&spec) {
             let answer = node.handle().submit_block_blocking(block);
-            assert_eq!(Verdict::of_block(answer), Verdict::NewTip);
+            assert_eq!(Outcome::of_block(answer), Outcome::NewTip);
         }
         let base = Model::new(&spec);
         Self { node, base }
     }
 
-    /// Runs one input on an engine whose active chain is the base, and takes the engine back to it.
+    /// Runs one input on an engine whose active chain is the base chain, then rewinds the engine to
+    /// it.
     pub fn run(input: impl FnOnce(&mut Node, &mut Model)) {
         thread_local! {
-            static BENCH: std::cell::RefCell<Option<Bench>> = const { std::cell::RefCell::new(None) };
+            static HARNESS: std::cell::RefCell<Option<Harness>> = const { std::cell::RefCell::new(None) };
         }
-        BENCH.with_borrow_mut(|slot| {
-            // Taken out while it runs, so that no state survives a panic.
-            let mut bench = match slot.take() {
-                Some(bench) if bench.node.reader().header_count() < MOST_HEADERS => bench,
+        HARNESS.with_borrow_mut(|slot| {
+            // Moved out of the slot during the run, so that no state survives a panic.
+            let mut harness = match slot.take() {
+                Some(harness) if harness.node.reader().header_count() < MAX_TEST_HEADERS => harness,
                 Some(_) | None => Self::new(),
             };
-            let mut model = bench.base.clone();
-            input(&mut bench.node, &mut model);
+            let mut model = harness.base.clone();
+            input(&mut harness.node, &mut model);
             for hash in model.on_base() {
-                let answer = bench.node.handle().invalidate_block_blocking(hash);
-                assert_eq!(Verdict::of(answer), Verdict::Done);
+                let answer = harness.node.handle().invalidate_block_blocking(hash);
+                assert_eq!(Outcome::of(answer), Outcome::Done);
             }
-            bench.base.compare(&bench.node);
-            *slot = Some(bench);
+            harness.base.compare(&harness.node);
+            *slot = Some(harness);
         });
     }
 }

@@ -1,4 +1,4 @@
-//! Chains that tests begin with, made once: old blocks with payments in a file, and a wallet with coins to spend.
+//! Shared fixtures, built once: a block file of old blocks with transactions, and a funded wallet.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -17,45 +17,45 @@ use quarry::primitives::{
 };
 use tempfile::TempDir;
 
-use crate::support::Folder;
+use crate::support::DataDir;
 
-/// Blocks of the old chain.
+/// Length of the old chain, including the genesis block.
 pub const OLD_BLOCKS: u32 = 900;
-/// From here on each block of it holds a payment.
+/// First height at which the old chain's blocks contain a transaction.
 const MATURE: u32 = 101;
-/// Its first block's time: in 2011, so that importing it is catching up.
+/// Start time of the old chain: in 2011, so that importing it counts as initial block download.
 const OLD_TIME: u64 = 1_300_000_000;
-/// Blocks that the wallet is given.
+/// Number of blocks mined to the fixture wallet.
 pub const WALLET_BLOCKS: u32 = 130;
 
-/// A block file of [`OLD_BLOCKS`] blocks, and a data folder that holds them.
+/// A block file of [`OLD_BLOCKS`] blocks, and a data directory that holds the same chain.
 pub struct OldChain {
     pub file: PathBuf,
-    pub folder: Folder,
-    /// The blocks, the first block first.
+    pub datadir: DataDir,
+    /// The blocks by height, starting with genesis.
     pub blocks: Vec<Block>,
-    /// Their hashes.
+    /// The block hashes by height.
     pub hashes: Vec<String>,
     _temporary: TempDir,
 }
 
-/// The old chain.
+/// Returns the old chain, building it on first use.
 pub fn old_chain() -> &'static OldChain {
     static MADE: OnceLock<OldChain> = OnceLock::new();
     MADE.get_or_init(|| {
-        let temporary = TempDir::new().expect("a temporary folder");
-        let folder = Folder::new();
-        let blocks = make_old_chain(&folder);
+        let temporary = TempDir::new().expect("a temporary directory can be created");
+        let datadir = DataDir::new();
+        let blocks = make_old_chain(&datadir);
         let path = temporary.path().join("blocks.dat");
-        let mut file = BufWriter::new(File::create(&path).expect("a file"));
+        let mut file = BufWriter::new(File::create(&path).expect("the file is accessible"));
         for block in &blocks {
             let magic = ChainSpec::regtest().magic();
-            write_record(&mut file, magic, &block.to_bytes()).expect("written");
+            write_record(&mut file, magic, &block.to_bytes()).expect("the write succeeds");
         }
-        file.flush().expect("written");
+        file.flush().expect("the write succeeds");
         OldChain {
             file: path,
-            folder,
+            datadir,
             hashes: blocks
                 .iter()
                 .map(|block| block.hash().to_string())
@@ -66,37 +66,39 @@ pub fn old_chain() -> &'static OldChain {
     })
 }
 
-/// A data folder with a wallet, its first address, and [`WALLET_BLOCKS`] blocks that pay it.
+/// A data directory with a wallet, its first address, and [`WALLET_BLOCKS`] blocks that pay to it.
 pub struct Template {
-    pub folder: Folder,
+    pub datadir: DataDir,
     pub address: String,
 }
 
-/// The folder with the wallet.
+/// Returns the funded wallet fixture, building it on first use.
 pub fn wallet_template() -> &'static Template {
     static MADE: OnceLock<Template> = OnceLock::new();
     MADE.get_or_init(|| {
-        let folder = Folder::new();
-        let said = folder.ok(&["create-wallet"]);
-        let address = said.strip_prefix("New address: ").expect("an address");
+        let datadir = DataDir::new();
+        let output_text = datadir.ok(&["create-wallet"]);
+        let address = output_text
+            .strip_prefix("New address: ")
+            .expect("an address");
         let version = ChainSpec::regtest().address_version;
         let hash = Address::parse(address, version)
             .expect("an address of this network")
             .pubkey_hash();
-        with_chain(&folder, |chain, time| {
+        with_chain(&datadir, |chain, time| {
             mine(chain, None, hash, WALLET_BLOCKS, time);
         });
         Template {
             address: address.to_owned(),
-            folder,
+            datadir,
         }
     })
 }
 
-fn make_old_chain(folder: &Folder) -> Vec<Block> {
+fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
     let key = SecretKey::from_bytes(&[7; 32]).expect("a key");
     let owner = key.public_key().pubkey_hash();
-    with_chain(folder, |chain, time| {
+    with_chain(datadir, |chain, time| {
         let (pool, task) = mempool::spawn(chain.clone(), Policy::default(), time.clock())
             .expect("the mempool starts");
         let mut blocks = vec![ChainSpec::regtest().genesis_block()];
@@ -104,22 +106,24 @@ fn make_old_chain(folder: &Folder) -> Vec<Block> {
             time.set(OLD_TIME + 600 * u64::from(height));
             if height >= MATURE {
                 let spent = &blocks[(height - MATURE + 1) as usize];
-                pool.submit_blocking(payment(spent, &key), TxSource::Local)
-                    .expect("a payment of a mature coin");
+                pool.submit_blocking(spend_coinbase(spent, &key), TxSource::Local)
+                    .expect("a spend of a mature coinbase is accepted");
             }
             mine(chain, Some(&pool), owner, 1, time);
             let reader = chain.reader();
-            let block = reader.block(&reader.tip().hash).expect("the disk works");
+            let block = reader
+                .block(&reader.tip().hash)
+                .expect("database I/O succeeds");
             blocks.push(block.expect("the tip is stored"));
         }
         pool.stop_blocking();
-        task.join().expect("the mempool ends well");
+        task.join().expect("the mempool stops cleanly");
         blocks
     })
 }
 
-/// Splits the coin of a block's coinbase in two.
-fn payment(block: &Block, key: &SecretKey) -> Transaction {
+/// Builds a transaction that splits a block's coinbase output in two.
+fn spend_coinbase(block: &Block, key: &SecretKey) -> Transaction {
     let coinbase = &block.transactions[0];
     let owner = key.public_key().pubkey_hash();
     let output = |units| TxOut {
@@ -136,7 +140,8 @@ fn payment(block: &Block, key: &SecretKey) -> Transaction {
             script_sig: Script::default(),
             sequence: SEQUENCE_FINAL,
         }],
-        // The subsidy falls to 12.5 coins and below at the heights used here; the rest of what there is becomes fee.
+        // The outputs are small because the subsidy halves several times in this chain. The rest is
+        // fee.
         outputs: vec![output(10_000_000), output(20_000_000)],
         lock_time: 0,
     };
@@ -155,8 +160,8 @@ fn mine(
     generate_blocking(chain, pool, payout, count, &time.clock(), &never).expect("blocks are found");
 }
 
-/// Works with the chain of a folder in this process, under a clock of its own that stands at [`OLD_TIME`].
-fn with_chain<T>(folder: &Folder, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
+/// Opens a data directory's chain in this process, with a mock clock set to [`OLD_TIME`].
+fn with_chain<T>(datadir: &DataDir, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
     let time = SettableClock::default();
     time.set(OLD_TIME);
     let options = ChainOptions {
@@ -164,10 +169,10 @@ fn with_chain<T>(folder: &Folder, work: impl FnOnce(&ChainHandle, &SettableClock
         clock: time.clock(),
     };
     let (chain, writer) =
-        chain::open(&folder.database(), ChainSpec::regtest(), options).expect("a new chain");
+        chain::open(&datadir.database(), ChainSpec::regtest(), options).expect("a new chain");
     let result = work(&chain, &time);
     chain.stop_blocking();
     drop(chain);
-    writer.join().expect("the chain ends well");
+    writer.join().expect("the chain engine stops cleanly");
     result
 }

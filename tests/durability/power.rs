@@ -1,11 +1,11 @@
-//! Power cuts (row D3), on an ext4 disk in an image file. Two ways, in turns:
+//! Power loss (scenario D3) on an ext4 image. The tests alternate between two methods:
 //!
-//! - **copied**: the process is stopped (SIGSTOP) in mid-write, and the image copied as it is: what was written to files and not
-//!   synced is in the kernel's memory only, and so not in the copy. Then the process goes on.
-//! - **shut down**: the file system is ended at once, also in the midst of a sync.
+//! - Snapshot: stop the process mid-write with SIGSTOP, copy the image, and resume. Unsynced data
+//!   is only in the page cache, so the copy lacks it.
+//! - Shutdown: shut the file system down immediately, even during an fsync.
 //!
-//! What is then found is what a disk would hold that keeps what it was asked to sync, and nothing else. A disk that lies about
-//! syncs is beyond any program.
+//! Both model a disk that keeps exactly the data that was synced. Disks that falsely report an
+//! fsync as complete are out of scope.
 
 use std::fs;
 use std::io::Write;
@@ -20,44 +20,45 @@ use serde_json::{Value, json};
 use crate::disk::{self, Disk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    Folder, Process, Random, Tip, copy_folder, remove, setting, skipped, system, tip, watch_for,
+    DataDir, Process, Random, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
 };
-use crate::work::{Job, Progress, Work};
+use crate::work::{Job, Progress, Workload};
 
-/// Copied cuts in the short form; `QUARRY_TEST_CUTS` asks for more.
+/// Default number of snapshots; override with `QUARRY_TEST_CUTS`.
 const CUTS: u64 = 7;
-/// Rounds in which each kind of work meets each way of cutting.
-const LEAST_ROUNDS: u64 = 6;
-/// How long work goes on at most before the cut.
+/// Rounds needed to combine every workload with both methods.
+const MIN_ROUNDS: u64 = 6;
+/// Maximum time that the workload runs before a power loss.
 const WORK: Duration = Duration::from_millis(400);
-/// About what a sync of the disk takes.
+/// Approximate duration of an fsync.
 const SYNC_TIME: Duration = Duration::from_millis(3);
 
-/// What happened.
+/// Counters of the simulated power losses.
 #[derive(Debug, Default)]
-struct Cuts {
-    /// Processes that were stopped in mid-work.
+struct PowerLosses {
+    /// Snapshots taken while the process was stopped under load.
     copied: u64,
     shut_down: u64,
-    /// Cuts while a request was under way.
-    under_way: u64,
-    /// Cuts that took bytes of the write-ahead log which the process had written.
+    /// Power losses with a request in flight.
+    in_flight: u64,
+    /// Power losses that dropped written but unsynced bytes of the write-ahead log.
     lost_bytes: u64,
-    /// Cuts while catching up that left a part of the chain.
+    /// Power losses during an import that left a partial chain.
     parts_of_imports: u64,
     finished_imports: u64,
 }
 
-/// The method itself: unsynced data must be gone, or it shows nothing.
+/// Validates the test method: both kinds of power loss must drop unsynced data and keep synced
+/// data.
 #[test]
-fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
+fn d03_simulated_power_loss_drops_only_unsynced_data() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     let mut disk = Disk::new();
     let write = |disk: &Disk, name: &str| {
-        let mut file = fs::File::create(disk.path().join(name)).expect("a file");
-        file.write_all(name.as_bytes()).expect("written");
+        let mut file = fs::File::create(disk.path().join(name)).expect("the file is accessible");
+        file.write_all(name.as_bytes()).expect("the write succeeds");
         file
     };
     let length =
@@ -69,7 +70,7 @@ fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
         drop(write(&disk, &lost));
         let expected = (u64::try_from(synced.len()).expect("short"), 0);
         if name == "one" {
-            let copy = disk.copy().expect("nobody writes");
+            let copy = disk.copy().expect("the disk is idle");
             assert_eq!((length(&copy, &synced), length(&copy, &lost)), expected);
         } else {
             disk.cut();
@@ -80,24 +81,24 @@ fn d03_a_cut_loses_what_was_not_synced_and_only_that() {
 }
 
 #[test]
-fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
+fn d03_power_loss_loses_no_acknowledged_write() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     let wanted = setting("QUARRY_TEST_CUTS", CUTS);
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xc0de));
-    let mut cuts = Cuts::default();
+    let mut cuts = PowerLosses::default();
     let mut disk = Disk::new();
     let mut imports = Disk::new();
     let mut round = 0;
-    // What never happened is tried further.
-    while round < LEAST_ROUNDS
+    // Run extra rounds until every case has occurred.
+    while round < MIN_ROUNDS
         || cuts.copied < wanted
-        || (round < 4 * LEAST_ROUNDS && (cuts.under_way == 0 || cuts.parts_of_imports == 0))
+        || (round < 4 * MIN_ROUNDS && (cuts.in_flight == 0 || cuts.parts_of_imports == 0))
     {
         if round % 10 == 0 {
             disk = Disk::new();
-            copy_folder(&wallet_template().folder.path, &disk.path().join("data"));
+            copy_dir(&wallet_template().datadir.path, &disk.path().join("data"));
             sync(&disk);
         }
         let copied = round % 2 == 0;
@@ -107,33 +108,39 @@ fn d03_after_a_power_cut_nothing_acknowledged_is_missing() {
             _ => None,
         };
         match (job, copied) {
-            (Some(job), true) => cut_by_copies(&disk, job, &mut random, &mut cuts),
-            (Some(job), false) => cut_by_shut_down(&mut disk, job, &mut random, &mut cuts),
-            (None, copied) => cut_an_import(&mut imports, copied, &mut random, &mut cuts),
+            (Some(job), true) => power_loss_by_snapshot(&disk, job, &mut random, &mut cuts),
+            (Some(job), false) => power_loss_by_shutdown(&mut disk, job, &mut random, &mut cuts),
+            (None, copied) => {
+                power_loss_during_import(&mut imports, copied, &mut random, &mut cuts)
+            }
         }
         round += 1;
     }
-    eprintln!("power cuts: {cuts:?}");
-    assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.under_way > 0);
-    assert!(cuts.parts_of_imports > 0, "no cut came amid an import");
+    eprintln!("power losses: {cuts:?}");
+    assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.in_flight > 0);
+    assert!(
+        cuts.parts_of_imports > 0,
+        "no power loss interrupted an import"
+    );
 }
 
-/// Old blocks are not synced one by one, but the last ones are once nothing follows.
+/// During initial block download, blocks are not fsynced individually. The last ones must be
+/// fsynced once no more arrive.
 #[test]
-fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
+fn d03_ibd_blocks_are_fsynced_when_idle() {
     if let Some(why) = disk::unavailable() {
-        return skipped("power cuts", &why);
+        return skipped("power loss", &why);
     }
     const BLOCKS: usize = 60;
     let disk = Disk::new();
-    let folder = data(&disk);
-    let mut node = folder.up(&[]);
+    let datadir = data(&disk);
+    let mut node = datadir.up(&[]);
     let client = node.client();
     for block in &old_chain().blocks[1..=BLOCKS] {
-        let answer = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
-        assert_eq!(answer.expect("the node answers"), Value::Null);
+        let response = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
+        assert_eq!(response.expect("the RPC call succeeds"), Value::Null);
     }
-    // It takes a fifth of a second on a machine with nothing else to do.
+    // The idle fsync follows after 0.2 s on an unloaded machine.
     let synced = (0..20).any(|_| {
         sleep(Duration::from_millis(500));
         stop(&node);
@@ -142,14 +149,14 @@ fn d03_what_was_caught_up_with_is_synced_when_nothing_follows() {
         copy.is_some_and(|copy| {
             let found = data(&copy);
             forget_the_stopped_node(&found);
-            found.assert_sound("after a power cut").height == BLOCKS as u64
+            found.assert_consistent("after a power loss").height == BLOCKS as u64
         })
     });
-    assert!(synced, "the last blocks stay in memory");
+    assert!(synced, "the last blocks were never fsynced");
     node.kill();
 }
 
-/// What the test itself has done shall not be lost.
+/// Syncs the file system, so that the test's own setup survives a power loss.
 fn sync(disk: &Disk) {
     system(
         "sync",
@@ -157,15 +164,15 @@ fn sync(disk: &Disk) {
     );
 }
 
-fn data(disk: &Disk) -> Folder {
-    Folder::at(disk.path().join("data"))
+fn data(disk: &Disk) -> DataDir {
+    DataDir::at(disk.path().join("data"))
 }
 
-/// Work of a running node, which is stopped in mid-write, copied, and goes on, three times.
-fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
-    let folder = data(disk);
-    let mut node = folder.up(&[]);
-    let work = Work::begin(node.client(), &folder, job);
+/// Takes three snapshots of a node under load, stopping it mid-write each time.
+fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+    let datadir = data(disk);
+    let mut node = datadir.up(&[]);
+    let work = Workload::begin(node.client(), &datadir, job);
     for _ in 0..3 {
         sleep(random.moment(WORK / 4));
         watch_for(WORK, || work.is_writing());
@@ -174,14 +181,14 @@ fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
         }
         stop(&node);
         let copy = disk.copy();
-        let written = folder.log_bytes();
+        let written = datadir.wal_bytes();
         if let Some(copy) = copy {
             cuts.copied += 1;
             let found = data(&copy);
-            cuts.lost_bytes += u64::from(found.log_bytes() < written);
+            cuts.lost_bytes += u64::from(found.wal_bytes() < written);
             forget_the_stopped_node(&found);
             let progress = work.progress();
-            let certain = Certain::of(&progress);
+            let certain = Acknowledged::of(&progress);
             assert_recovers(&found, &progress, &certain, cuts);
         }
         node.signal("CONT");
@@ -190,21 +197,24 @@ fn cut_by_copies(disk: &Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
     work.end();
 }
 
-/// Work of a running node whose disk is cut off, and which must end by itself.
-fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut Cuts) {
-    let folder = data(disk);
-    let mut node = folder.up(&[]);
-    let work = Work::begin(node.client(), &folder, job);
+/// Shuts the file system down under a node under load. The node must exit by itself.
+fn power_loss_by_shutdown(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut PowerLosses) {
+    let datadir = data(disk);
+    let mut node = datadir.up(&[]);
+    let work = Workload::begin(node.client(), &datadir, job);
     sleep(random.moment(WORK));
     if random.one_in(2) {
         watch_for(WORK, || work.is_writing());
     }
-    let certain = Certain::of(&work.progress());
+    let certain = Acknowledged::of(&work.progress());
     disk.cut();
-    let status = node.end_within(Duration::from_secs(12));
-    let said = node.said();
-    assert!(!status.success(), "a lost disk is a failure:\n{said}");
-    assert!(said.contains("nput/output error"), "{said}");
+    let status = node.wait_for_exit(Duration::from_secs(12));
+    let output_text = node.output_text();
+    assert!(
+        !status.success(),
+        "the node must exit with an error after losing its disk:\n{output_text}"
+    );
+    assert!(output_text.contains("nput/output error"), "{output_text}");
     drop(node);
     let progress = work.end();
     disk.repower();
@@ -212,81 +222,95 @@ fn cut_by_shut_down(disk: &mut Disk, job: Job, random: &mut Random, cuts: &mut C
     assert_recovers(&data(disk), &progress, &certain, cuts);
 }
 
-/// How much had been acknowledged before a cut began.
+/// The numbers of tips and addresses acknowledged before a shutdown began.
 ///
-/// A sync that is under way when ext4 is shut down may be told to have succeeded although it has not: a program that does nothing
-/// but write and sync sees the same (Linux 6.18), always with answers that came after the shutdown had begun. A real cut gives no
-/// answers then, so such answers count as not given.
-struct Certain {
+/// An fsync in flight during an ext4 shutdown may falsely report success; a minimal write-and-fsync
+/// program shows the same on Linux 6.18. This affects only calls that return after the shutdown
+/// began. In a real power loss those would never return, so their acknowledgements are ignored.
+struct Acknowledged {
     tips: usize,
     addresses: usize,
 }
 
-impl Certain {
+impl Acknowledged {
     const fn of(progress: &Progress) -> Self {
         Self {
-            tips: progress.told.len(),
+            tips: progress.acknowledged_tips.len(),
             addresses: progress.addresses.len(),
         }
     }
 }
 
-/// Commands and a node find everything in order, and all that was acknowledged.
-fn assert_recovers(folder: &Folder, progress: &Progress, certain: &Certain, cuts: &mut Cuts) {
-    cuts.under_way += u64::from(progress.under_way.is_some());
-    let found = folder.assert_sound("after a power cut");
-    if !progress.told[certain.tips - 1..].contains(&found) {
+/// Asserts that CLI commands and a node find a consistent state with all acknowledged writes.
+fn assert_recovers(
+    datadir: &DataDir,
+    progress: &Progress,
+    certain: &Acknowledged,
+    cuts: &mut PowerLosses,
+) {
+    cuts.in_flight += u64::from(progress.in_flight.is_some());
+    let found = datadir.assert_consistent("after a power loss");
+    if !progress.acknowledged_tips[certain.tips - 1..].contains(&found) {
         progress.assert_allows(&found);
     }
-    let listed = folder.ok(&["list-addresses"]);
+    let listed = datadir.ok(&["list-addresses"]);
     for address in &progress.addresses[..certain.addresses] {
-        assert!(listed.contains(address.as_str()), "{address} is gone");
+        assert!(
+            listed.contains(address.as_str()),
+            "the address {address} was lost"
+        );
     }
-    assert_starts(folder, &found);
+    assert_starts(datadir, &found);
 }
 
-/// Unlike after a real cut the node that `node.json` names is there, and would be asked.
-fn forget_the_stopped_node(folder: &Folder) {
-    NodeFile::read(&folder.network()).expect("node.json is whole or not there");
-    remove(&folder.network().join("node.json"));
+/// Removes `node.json` from a snapshot. Unlike after a real power loss, the node that it names is
+/// still alive, and CLI commands would contact it.
+fn forget_the_stopped_node(datadir: &DataDir) {
+    NodeFile::read(&datadir.network()).expect("node.json is complete or absent");
+    remove(&datadir.network().join("node.json"));
 }
 
-fn assert_starts(folder: &Folder, expected: &Tip) {
-    let mut node = folder.up(&[]);
+fn assert_starts(datadir: &DataDir, expected: &Tip) {
+    let mut node = datadir.up(&[]);
     let client = node.client();
     assert_eq!(tip(&client), *expected);
     node.kill();
 }
 
-/// While catching up blocks may be lost, but what is there is the beginning of the chain. Once the import says that it is done,
-/// nothing may be.
-fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut Cuts) {
+/// A power loss during an import may drop blocks, but must leave a prefix of the chain. Once the
+/// import has reported success, no block may be lost.
+fn power_loss_during_import(
+    disk: &mut Disk,
+    copied: bool,
+    random: &mut Random,
+    cuts: &mut PowerLosses,
+) {
     let file = old_chain().file.display().to_string();
-    let folder = data(disk);
-    let mut import = folder.start(&[], &["import-blocks", &file]);
-    // The first block is there, and hundreds are still to come.
+    let datadir = data(disk);
+    let mut import = datadir.start(&[], &["import-blocks", &file]);
+    // Wait for the first write, when hundreds of blocks remain to be imported.
     watch_for(Duration::from_secs(10), || {
-        folder.log_bytes() > 0 || import.has_ended().is_some()
+        datadir.wal_bytes() > 0 || import.exit_status().is_some()
     });
     sleep(random.moment(Duration::from_millis(60)));
-    let copied = copied && import.has_ended().is_none();
+    let copied = copied && import.exit_status().is_none();
     let found = if copied {
         stop(&import);
-        let written = folder.log_bytes();
+        let written = datadir.wal_bytes();
         let copy = disk.copy();
         import.signal("CONT");
-        let status = import.end_within(Duration::from_secs(60));
-        assert!(status.success(), "{}", import.said());
+        let status = import.wait_for_exit(Duration::from_secs(60));
+        assert!(status.success(), "{}", import.output_text());
         cuts.finished_imports += 1;
-        // It has said that it is done, so the whole of it is on the disk.
-        let done = disk.copy().expect("nobody writes");
+        // The import reported success, so all of it must be durable.
+        let done = disk.copy().expect("the disk is idle");
         assert_is_prefix(&data(&done), u64::from(OLD_BLOCKS) - 1);
         copy.inspect(|copy| {
-            cuts.lost_bytes += u64::from(data(copy).log_bytes() < written);
+            cuts.lost_bytes += u64::from(data(copy).wal_bytes() < written);
         })
     } else {
         disk.cut();
-        import.end_within(Duration::from_secs(12));
+        import.wait_for_exit(Duration::from_secs(12));
         disk.repower();
         None
     };
@@ -296,34 +320,35 @@ fn cut_an_import(disk: &mut Disk, copied: bool, random: &mut Random, cuts: &mut 
         cuts.shut_down += 1;
     }
     let height = found.as_ref().map_or_else(
-        || assert_is_prefix(&folder, 0),
+        || assert_is_prefix(&datadir, 0),
         |copy| assert_is_prefix(&data(copy), 0),
     );
     cuts.parts_of_imports += u64::from(height < u64::from(OLD_BLOCKS) - 1);
-    if folder.path.exists() {
-        folder.begin_again(None);
+    if datadir.path.exists() {
+        datadir.reset(None);
         sync(disk);
     }
 }
 
-/// The blocks are those of the old chain up to some height, at least `least`; and a second import completes them.
-fn assert_is_prefix(folder: &Folder, least: u64) -> u64 {
-    if !folder.database().join("CURRENT").exists() {
+/// Asserts that the stored chain is a prefix of the old chain of height `least` or more, and that a
+/// second import completes it. Returns the prefix's height.
+fn assert_is_prefix(datadir: &DataDir, least: u64) -> u64 {
+    if !datadir.database().join("CURRENT").exists() {
         assert_eq!(least, 0, "the database is gone");
         return 0;
     }
-    let found = folder.assert_sound("after a power cut while catching up");
+    let found = datadir.assert_consistent("after a power loss during IBD");
     assert!(found.height >= least, "{found:?}");
-    let expected = &old_chain().hashes[usize::try_from(found.height).expect("small")];
+    let expected = &old_chain().hashes[usize::try_from(found.height).expect("the value is small")];
     assert_eq!(&found.hash, expected, "not a prefix: {found:?}");
     let file = old_chain().file.display().to_string();
-    folder.ok(&["import-blocks", &file]);
-    let done = folder.assert_sound("after the second import");
+    datadir.ok(&["import-blocks", &file]);
+    let done = datadir.assert_consistent("after the second import");
     assert_eq!(done.height, u64::from(OLD_BLOCKS) - 1);
     found.height
 }
 
-/// Stops a process and waits until each of its threads stands still.
+/// Sends SIGSTOP and waits until every thread has stopped.
 fn stop(process: &Process) {
     process.signal("STOP");
     let tasks = format!("/proc/{}/task", process.pid());
@@ -334,7 +359,7 @@ fn all_stopped(tasks: &Path) -> bool {
     let threads = fs::read_dir(tasks).into_iter().flatten().flatten();
     threads.into_iter().all(|thread| {
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        // The state follows the name, which stands in brackets.
+        // The state field follows the parenthesized thread name.
         let state = stat.rsplit(") ").next().unwrap_or_default();
         state.starts_with('T') || state.is_empty()
     })

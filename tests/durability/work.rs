@@ -1,4 +1,5 @@
-//! A client that keeps a node at work and remembers what it was told: what was acknowledged must be there after any crash.
+//! An RPC client that keeps a node under load and records its acknowledgements. Every acknowledged
+//! write must survive a crash.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -6,36 +7,36 @@ use std::thread::JoinHandle;
 use quarry::rpc::{Client, ClientError};
 use serde_json::json;
 
-use crate::support::{Folder, SOMEBODY, Tip, mine, tip};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, tip};
 
-/// What the node is kept at.
+/// The kind of workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Job {
-    /// New addresses, payments, and blocks that confirm them.
+    /// Create addresses, send transactions and mine blocks that confirm them.
     Connect,
-    /// Blocks are taken back.
+    /// Disconnect blocks with `invalidateblock`.
     Disconnect,
-    /// Two branches of this many blocks take turns.
+    /// Reorg back and forth between two branches of about this length.
     Toggle(u64),
 }
 
-/// What a client has been told.
+/// The acknowledgements that the client has received.
 pub struct Progress {
     /// The tip after the last acknowledged change.
     pub acknowledged: Tip,
-    /// All tips in the order in which they were told; first the one before the work.
-    pub told: Vec<Tip>,
-    /// The request that was sent and not answered.
-    pub under_way: Option<UnderWay>,
-    /// Addresses that were handed out.
+    /// Every acknowledged tip in order, starting with the tip before the workload.
+    pub acknowledged_tips: Vec<Tip>,
+    /// The request that has been sent but has no response yet.
+    pub in_flight: Option<InFlight>,
+    /// Addresses returned by `getnewaddress`.
     pub addresses: Vec<String>,
 }
 
-pub struct UnderWay {
-    /// The tip that it leads to; `None` for a new block on the tip.
+pub struct InFlight {
+    /// The tip that the request will produce; `None` if it mines a new block on the current tip.
     to: Option<Tip>,
-    /// What was in the write-ahead log before.
-    pub log_bytes: u64,
+    /// Size of the write-ahead log before the request.
+    pub wal_bytes: u64,
 }
 
 type Shared = Arc<Mutex<Progress>>;
@@ -45,42 +46,45 @@ fn lock(progress: &Shared) -> MutexGuard<'_, Progress> {
 }
 
 impl Progress {
-    /// The tip is the acknowledged one, or the one that the request under way leads to.
+    /// Asserts that `found` is the acknowledged tip, or the result of the in-flight request.
     pub fn assert_allows(&self, found: &Tip) {
         let known = &self.acknowledged;
         if found == known {
             return;
         }
-        let request = self.under_way.as_ref().unwrap_or_else(|| {
-            panic!("{known:?} was acknowledged, nothing was under way, and there is {found:?}")
+        let request = self.in_flight.as_ref().unwrap_or_else(|| {
+            panic!("found {found:?}, but {known:?} was acknowledged and no request was in flight")
         });
         match &request.to {
-            Some(to) => assert_eq!(found, to, "neither before nor after: {known:?}"),
+            Some(to) => assert_eq!(
+                found, to,
+                "the tip is neither the old one ({known:?}) nor the requested one"
+            ),
             None => assert_eq!(found.height, known.height + 1, "{known:?} {found:?}"),
         }
     }
 }
 
-/// A node that is kept at work until it ends.
-pub struct Work {
-    folder: Folder,
+/// A workload that runs until the node exits.
+pub struct Workload {
+    datadir: DataDir,
     progress: Shared,
     thread: JoinHandle<()>,
 }
 
-impl Work {
-    /// Begins on a thread of its own, after what must be prepared for the job.
-    pub fn begin(client: Client, folder: &Folder, job: Job) -> Self {
+impl Workload {
+    /// Mines the blocks that the job needs, then starts it on a new thread.
+    pub fn begin(client: Client, datadir: &DataDir, job: Job) -> Self {
         let before = tip(&client);
         let progress = Arc::new(Mutex::new(Progress {
-            told: vec![before.clone()],
+            acknowledged_tips: vec![before.clone()],
             acknowledged: before,
-            under_way: None,
+            in_flight: None,
             addresses: Vec::new(),
         }));
         let worker = Worker {
             client,
-            folder: Folder::at(folder.path.clone()),
+            datadir: DataDir::at(datadir.path.clone()),
             progress: Arc::clone(&progress),
         };
         let prepared = match job {
@@ -89,7 +93,7 @@ impl Work {
             Job::Toggle(length) => worker.branches(length),
         };
         let thread = std::thread::spawn(move || {
-            // It ends with the node.
+            // The job ends with a connection error when the node exits.
             let _ = match job {
                 Job::Connect => worker.connect(),
                 Job::Disconnect => worker.disconnect(&prepared),
@@ -97,40 +101,42 @@ impl Work {
             };
         });
         Self {
-            folder: Folder::at(folder.path.clone()),
+            datadir: DataDir::at(datadir.path.clone()),
             progress,
             thread,
         }
     }
 
-    /// Whether the request that is under way has written to the log.
+    /// Returns whether the in-flight request has written to the write-ahead log.
     pub fn is_writing(&self) -> bool {
         let before = lock(&self.progress)
-            .under_way
+            .in_flight
             .as_ref()
-            .map(|it| it.log_bytes);
-        before.is_some_and(|before| self.folder.log_bytes() > before)
+            .map(|it| it.wal_bytes);
+        before.is_some_and(|before| self.datadir.wal_bytes() > before)
     }
 
-    /// What was acknowledged so far.
+    /// Returns the acknowledgements so far.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         lock(&self.progress)
     }
 
-    /// What was acknowledged, once the node has ended.
+    /// Joins the client thread and returns all acknowledgements. The node must have exited.
     pub fn end(self) -> Progress {
-        self.thread.join().expect("the client ends with the node");
-        let progress = Arc::into_inner(self.progress).expect("the client has gone");
+        self.thread
+            .join()
+            .expect("the client thread exits with the node");
+        let progress = Arc::into_inner(self.progress).expect("the client thread has exited");
         progress
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The client.
+/// The client that runs on the workload's thread.
 struct Worker {
     client: Client,
-    folder: Folder,
+    datadir: DataDir,
     progress: Shared,
 }
 
@@ -141,18 +147,18 @@ impl Worker {
         to: Option<Tip>,
         send: impl FnOnce(&Client) -> Result<Option<String>, ClientError>,
     ) -> Result<(), ClientError> {
-        lock(&self.progress).under_way = Some(UnderWay {
+        lock(&self.progress).in_flight = Some(InFlight {
             to: to.clone(),
-            log_bytes: self.folder.log_bytes(),
+            wal_bytes: self.datadir.wal_bytes(),
         });
-        let answer = send(&self.client)?;
+        let response = send(&self.client)?;
         let mut progress = lock(&self.progress);
-        progress.under_way = None;
+        progress.in_flight = None;
         let now = to.unwrap_or_else(|| Tip {
             height: progress.acknowledged.height + 1,
-            hash: answer.expect("a new block has a hash"),
+            hash: response.expect("a new block has a hash"),
         });
-        progress.told.push(now.clone());
+        progress.acknowledged_tips.push(now.clone());
         progress.acknowledged = now;
         Ok(())
     }
@@ -160,17 +166,18 @@ impl Worker {
     fn connect(&self) -> Result<(), ClientError> {
         let mut payments = false;
         loop {
-            // A refused address is no end of the work: only blocks meet the database.
+            // Continue if `getnewaddress` fails, because only blocks exercise the database.
             let address = match self.client.get::<String>("getnewaddress", json!([])) {
                 Ok(address) => {
                     lock(&self.progress).addresses.push(address.clone());
                     address
                 }
-                Err(ClientError::Rpc(_)) => SOMEBODY.to_owned(),
+                Err(ClientError::Rpc(_)) => EXTERNAL_ADDRESS.to_owned(),
                 Err(error) => return Err(error),
             };
             if payments {
-                // Some kilobytes of payments in the next block. They wait in memory only: what acknowledges them is the block.
+                // Add a few kilobytes of transactions to the next block. The mempool is not
+                // durable, so only the block acknowledges them.
                 for _ in 0..4 {
                     let paid = self.client.call("sendtoaddress", json!([address, "0.5"]));
                     match paid {
@@ -180,28 +187,28 @@ impl Worker {
                 }
             }
             payments = !payments;
-            self.request(None, |client| mine(client, SOMEBODY).map(Some))?;
+            self.request(None, |client| mine(client, EXTERNAL_ADDRESS).map(Some))?;
         }
     }
 
-    /// Mines blocks; their tips, the one before first.
+    /// Mines `count` blocks. Returns the previous tip followed by each new one.
     fn extend(&self, count: u64) -> Vec<Tip> {
         let mut tips = vec![lock(&self.progress).acknowledged.clone()];
         for _ in 0..count {
-            let mined = self.request(None, |client| mine(client, SOMEBODY).map(Some));
-            mined.expect("the node answers");
+            let mined = self.request(None, |client| mine(client, EXTERNAL_ADDRESS).map(Some));
+            mined.expect("the RPC call succeeds");
             tips.push(lock(&self.progress).acknowledged.clone());
         }
         tips
     }
 
-    /// Takes the blocks back, three at a time.
+    /// Disconnects the blocks, three at a time.
     fn disconnect(&self, tips: &[Tip]) -> Result<(), ClientError> {
         for last in (3..tips.len()).rev().step_by(3) {
             let first = &tips[last - 2];
             self.invalidate(first, &tips[last - 3])?;
         }
-        // The kill comes after the last one.
+        // Keep polling until the node is killed.
         loop {
             self.client.call("uptime", json!([]))?;
         }
@@ -209,15 +216,15 @@ impl Worker {
 
     fn invalidate(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let answer = client.call("invalidateblock", json!([block.hash]));
-            answer.map(|_| None)
+            let response = client.call("invalidateblock", json!([block.hash]));
+            response.map(|_| None)
         })
     }
 
     fn reconsider(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let answer = client.call("reconsiderblock", json!([block.hash]));
-            answer.map(|_| None)
+            let response = client.call("reconsiderblock", json!([block.hash]));
+            response.map(|_| None)
         })
     }
 
@@ -225,20 +232,22 @@ impl Worker {
     /// fork ── a1 … ak
     ///  └───── b1 … bk+1     the tip
     /// ```
-    /// Returns the ends of both branches, and the first block of the second.
+    /// Builds both branches. Returns their tips and block `b1`.
     fn branches(&self, length: u64) -> Vec<Tip> {
         let one = self.extend(length);
-        self.invalidate(&one[1], &one[0]).expect("the node answers");
+        self.invalidate(&one[1], &one[0])
+            .expect("the RPC call succeeds");
         let other = self.extend(length + 1);
         let end = other[other.len() - 1].clone();
-        self.reconsider(&one[1], &end).expect("the node answers");
+        self.reconsider(&one[1], &end)
+            .expect("the RPC call succeeds");
         vec![one[one.len() - 1].clone(), end, other[1].clone()]
     }
 
-    /// Goes from one branch to the other and back.
+    /// Reorgs between the two branches until the node exits.
     fn toggle(&self, branches: &[Tip]) -> Result<(), ClientError> {
         let [one, other, first_of_other] = branches else {
-            unreachable!("as `branches` returns them")
+            unreachable!("`branches` returns three tips")
         };
         loop {
             self.invalidate(first_of_other, one)?;

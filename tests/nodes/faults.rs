@@ -1,25 +1,26 @@
-//! A network of mining nodes, each in a namespace of its own, through all that happens to machines: they come late, are restarted,
-//! are cut off from each other, stand still. It must be one network after each.
+//! A network of mining nodes, one per network namespace, goes through late joins, restarts,
+//! partitions and frozen processes. It must converge after each.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::cable::Weather;
+use crate::cable::LinkConditions;
 use crate::group::{
-    Spec, agree, assert_links_live, assert_memory, assert_payments_arrive, connected, connections,
-    end, highest, number,
+    Spec, agree, assert_links_live, assert_memory, assert_transaction_propagates, connected,
+    connections, end, highest, number,
 };
 use crate::lan::Lan;
 use crate::support::{Node, eventually};
 
-/// Nodes in the short form; `make real-network` takes more.
+/// Default number of nodes; `make real-network` uses more.
 const NODES: usize = 6;
-/// Cuts in the short form.
+/// Default number of partitions.
 const ROUNDS: usize = 1;
 
-/// Times of the short form, and of the long one.
+/// Timing of a run. All values are in seconds, except `late`, the height at which the last node
+/// joins.
 struct Times {
     spacing: u32,
     late: u64,
@@ -34,7 +35,8 @@ const SHORT: Times = Times {
     freeze: 12,
 };
 
-/// Some of the cuts and the freeze outlive the links, which are given up 20 to 40 s after the last sign of life.
+/// Timing of long runs. The freeze and some partitions outlast the connections, which time out
+/// after 20 to 40 s of silence.
 const LONG: Times = Times {
     spacing: 5,
     late: 40,
@@ -43,10 +45,10 @@ const LONG: Times = Times {
 };
 
 /// ```text
-/// 0 … n/2 ══ cable ══ n/2+1 … n      each mines; the last one comes late
+/// 0 … n/2 ══ cable ══ n/2+1 … n      every node mines; the last one joins late
 /// ```
 #[test]
-fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
+fn p17_network_converges_after_joins_restarts_partitions_and_freezes() {
     let (count, rounds) = (
         number("QUARRY_TEST_NODES", NODES),
         number("QUARRY_TEST_ROUNDS", ROUNDS),
@@ -56,22 +58,23 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
         return;
     };
     let spec = Spec::with_spacing("dev", times.spacing);
-    // All of them together take about one core.
+    // All miners together use about one core.
     let share = format!("{:.3}", 1.0 / count as f64);
-    // At the usual niceness other work on this machine would leave next to nothing of the hashes that difficulty counts on.
+    // At the default niceness, other processes could starve the miners, and difficulty would lag
+    // behind the lost hash rate.
     let flags = ["--threads", "1", "--cpu-share", &share, "--miner-nice", "0"];
     let node = |host| lan.node(host, &spec.path(), &flags);
     let mut nodes: Vec<Node> = (0..count - 1).map(node).collect();
-    // Up to 10 nodes everybody is connected to everybody.
-    let least = u64::try_from(count - 1).expect("small").min(8);
-    let tell = |what: String| println!("{count} nodes: {what}");
+    // Networks of up to 10 nodes are fully connected.
+    let least = u64::try_from(count - 1).expect("the value is small").min(8);
+    let report = |what: String| println!("{count} nodes: {what}");
 
     let start = Instant::now();
     nodes.iter_mut().for_each(|node| node.spawn(&[]));
     nodes.iter().for_each(Node::await_ready);
     connected(120, "they find each other", &nodes, least.min(least - 1));
-    let told = start.elapsed().as_secs_f64();
-    tell(format!("connected {told:.1} s after the start"));
+    let elapsed_seconds = start.elapsed().as_secs_f64();
+    report(format!("connected {elapsed_seconds:.1} s after the start"));
     eventually(300, "blocks for the late joiner", || {
         nodes[0].height() >= times.late
     });
@@ -85,35 +88,35 @@ fn p17_nodes_stay_one_network_through_late_joiners_restarts_cuts_and_freezes() {
     eventually(60, "the late joiner has the chain", || {
         late.height() >= height
     });
-    let told = start.elapsed().as_secs_f64();
-    tell(format!(
-        "a late joiner had {height} blocks {told:.1} s after its start"
+    let elapsed_seconds = start.elapsed().as_secs_f64();
+    report(format!(
+        "a late joiner had {height} blocks {elapsed_seconds:.1} s after its start"
     ));
     nodes.push(late);
     agree(60, "one tip with the late joiner", &nodes);
 
-    restart_all(&mut nodes, least, &tell);
+    restart_all(&mut nodes, least, &report);
     for round in 0..rounds {
         let lasts = times.cuts[round % times.cuts.len()];
-        cut(&lan, &nodes, lasts, &tell);
+        cut(&lan, &nodes, lasts, &report);
         connected(60, "connected again after a cut", &nodes, least);
     }
-    freeze(&nodes, times.freeze, least, &tell);
+    freeze(&nodes, times.freeze, least, &report);
 
-    // --- What is left of all that.
+    // --- Final checks.
     let took = agree(60, "one tip at the end", &nodes);
     let height = highest(&nodes);
-    tell(format!("one tip at height {height} ({took:.1} s)"));
+    report(format!("one tip at height {height} ({took:.1} s)"));
     let polls = Duration::from_secs(u64::from(times.spacing.max(5)) * 2 + 2);
     let links = assert_links_live(&nodes, polls);
-    tell(format!("all {links} links live"));
-    assert_payments_arrive(&nodes);
-    tell(format!("memory: {}", assert_memory(&nodes)));
+    report(format!("all {links} links live"));
+    assert_transaction_propagates(&nodes);
+    report(format!("memory: {}", assert_memory(&nodes)));
     end(&mut nodes);
 }
 
-/// One after the other is stopped, every other one by SIGKILL, and started again.
-fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
+/// Restarts each node in turn, alternating between graceful shutdown and SIGKILL.
+fn restart_all(nodes: &mut [Node], least: u64, report: &impl Fn(String)) {
     let mut slowest: f64 = 0.0;
     for host in 0..nodes.len() {
         if host % 2 == 0 {
@@ -131,24 +134,24 @@ fn restart_all(nodes: &mut [Node], least: u64, tell: &impl Fn(String)) {
         slowest = slowest.max(start.elapsed().as_secs_f64());
     }
     let took = agree(60, "one tip after the restarts", nodes);
-    tell(format!(
+    report(format!(
         "all restarted, each back after {slowest:.1} s at most; one tip {took:.1} s later"
     ));
 }
 
-/// Nothing passes between the halves for `lasts` seconds, and nobody is told.
+/// Silently drops all traffic between the two halves for `lasts` seconds.
 ///
 /// ```text
 /// ── a1 … am      the near half
 ///  └ b1 … bn      the far half; the one with the most work stays
 /// ```
-fn cut(lan: &Lan, nodes: &[Node], lasts: u64, tell: &impl Fn(String)) {
+fn cut(lan: &Lan, nodes: &[Node], lasts: u64, report: &impl Fn(String)) {
     let (near, far) = (&nodes[0], &nodes[nodes.len() - 1]);
     agree(60, "one tip before a cut", nodes);
     let start = Instant::now();
-    lan.cable().set(Weather {
+    lan.cable().set(LinkConditions {
         cut: true,
-        ..Weather::default()
+        ..LinkConditions::default()
     });
     let before = near.height().max(far.height());
     eventually(180, "both halves mine on", || {
@@ -159,19 +162,19 @@ fn cut(lan: &Lan, nodes: &[Node], lasts: u64, tell: &impl Fn(String)) {
     for (node, tip) in [(near, &far_tip), (far, &near_tip)] {
         assert!(
             node.rpc("getblockheader", &[tip]).is_err(),
-            "a block passed through a cable that is cut"
+            "a block crossed the partition"
         );
     }
     let lasted = start.elapsed().as_secs_f64();
-    lan.cable().set(Weather::default());
+    lan.cable().set(LinkConditions::default());
     let took = agree(120, "one tip after a cut", nodes);
-    tell(format!(
-        "cut in halves for {lasted:.0} s; one tip {took:.1} s after the cable was whole"
+    report(format!(
+        "partitioned for {lasted:.0} s; converged {took:.1} s after the heal"
     ));
 }
 
-/// One of them stands still for `lasts` seconds, with all its connections open.
-fn freeze(nodes: &[Node], lasts: u64, least: u64, tell: &impl Fn(String)) {
+/// Suspends one node with SIGSTOP for `lasts` seconds, leaving its connections open.
+fn freeze(nodes: &[Node], lasts: u64, least: u64, report: &impl Fn(String)) {
     let frozen = &nodes[1];
     let before = nodes[0].height();
     let start = Instant::now();
@@ -190,7 +193,7 @@ fn freeze(nodes: &[Node], lasts: u64, least: u64, tell: &impl Fn(String)) {
     });
     let took = thawed.elapsed().as_secs_f64();
     connected(60, "all are connected after the freeze", nodes, least);
-    tell(format!(
+    report(format!(
         "frozen for {lasted:.0} s; had the chain {took:.1} s after it was thawed"
     ));
 }

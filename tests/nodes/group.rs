@@ -1,4 +1,4 @@
-//! Several nodes of one network, looked at together.
+//! Assertions over all nodes of a test network.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,17 +10,17 @@ use tempfile::TempDir;
 
 use crate::support::{Node, eventually};
 
-/// A node is of use below this much resident memory, kB.
+/// Limit on a node's resident memory, in kB.
 const MAX_RESIDENT: u64 = 120_000;
 
-/// A built-in network as a spec file, with another time between blocks.
+/// A chain spec file: a built-in chain with a different target spacing.
 pub struct Spec {
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Spec {
     pub fn with_spacing(chain: &str, spacing: u32) -> Self {
-        let folder = TempDir::new().expect("a folder");
+        let dir = TempDir::new().expect("a directory can be created");
         let shown = Command::new(env!("CARGO_BIN_EXE_quarry"))
             .args(["--chain", chain, "chain", "show"])
             .output()
@@ -34,60 +34,64 @@ impl Spec {
             _ => line.to_owned(),
         };
         let text: Vec<_> = text.lines().map(line).collect();
-        std::fs::write(folder.path().join("spec.toml"), text.join("\n")).expect("a file");
-        Self { folder }
+        std::fs::write(dir.path().join("spec.toml"), text.join("\n"))
+            .expect("the file is accessible");
+        Self { dir }
     }
 
-    /// For `--chain`.
+    /// Returns the file's path, for `--chain`.
     pub fn path(&self) -> String {
-        let path: PathBuf = self.folder.path().join("spec.toml");
+        let path: PathBuf = self.dir.path().join("spec.toml");
         path.to_str().expect("a plain path").to_owned()
     }
 }
 
-/// What every node answers, asked at the same time: the next block is never far.
-fn ask<T: Send>(nodes: &[Node], question: impl Fn(&Node) -> T + Sync) -> Vec<T> {
-    let question = &question;
+/// Queries all nodes concurrently, so that a new block is unlikely to arrive between the queries.
+fn request<T: Send>(nodes: &[Node], query: impl Fn(&Node) -> T + Sync) -> Vec<T> {
+    let query = &query;
     scope(|scope| {
-        let asked = nodes.iter().map(|node| scope.spawn(move || question(node)));
+        let asked = nodes.iter().map(|node| scope.spawn(move || query(node)));
         let asked: Vec<_> = asked.collect();
         asked
             .into_iter()
-            .map(|answer| answer.join().expect("the question does not panic"))
+            .map(|response| response.join().expect("the query does not panic"))
             .collect()
     })
 }
 
-/// Waits until all have one tip; tells how long that took.
+/// Waits until all nodes have the same tip. Returns the seconds that this took.
 pub fn agree(seconds: u64, what: &str, nodes: &[Node]) -> f64 {
     let start = Instant::now();
     eventually(seconds, what, || {
-        let tips = ask(nodes, |node| node.rpc("getbestblockhash", &[]).ok());
+        let tips = request(nodes, |node| node.rpc("getbestblockhash", &[]).ok());
         tips[0].is_some() && tips.iter().all(|tip| *tip == tips[0])
     });
     start.elapsed().as_secs_f64()
 }
 
-/// Connections of a node.
+/// Returns a node's connection count.
 pub fn connections(node: &Node) -> u64 {
     let count = node.rpc("getconnectioncount", &[]).ok();
     count.and_then(|count| count.as_u64()).unwrap_or(0)
 }
 
-/// Waits until each has `least` connections.
+/// Waits until every node has at least `least` connections.
 pub fn connected(seconds: u64, what: &str, nodes: &[Node], least: u64) {
     eventually(seconds, what, || {
-        let counts = ask(nodes, connections);
+        let counts = request(nodes, connections);
         counts.iter().all(|count| *count >= least)
     });
 }
 
-/// The greatest height of all.
+/// Returns the greatest height of any node.
 pub fn highest(nodes: &[Node]) -> u64 {
-    ask(nodes, Node::height).into_iter().max().expect("nodes")
+    request(nodes, Node::height)
+        .into_iter()
+        .max()
+        .expect("nodes")
 }
 
-/// Links, each from both ends: who, with whom, and how many messages came from there.
+/// Messages received per connection, keyed by `(local peer ID, remote peer ID)`.
 type Links = BTreeMap<(String, String), u64>;
 
 fn links(nodes: &[Node]) -> Links {
@@ -105,11 +109,11 @@ fn links(nodes: &[Node]) -> Links {
         };
         peers.into_iter().map(link).collect::<Vec<_>>()
     };
-    ask(nodes, of_one).into_iter().flatten().collect()
+    request(nodes, of_one).into_iter().flatten().collect()
 }
 
-/// Every link is known at both ends, and messages come on it both ways: more within `pause` than there were. Answers how many
-/// there are.
+/// Asserts that both ends list every connection, and that each receives messages on it within
+/// `pause`. Returns the number of connections.
 pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
     eventually(60, "links are known at both ends", || {
         let links = links(nodes);
@@ -126,7 +130,7 @@ pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
                 now > received,
                 "nothing came on the link {ends:?} within {pause:?}: {received} messages, then {now}"
             ),
-            // Who has very many lets some go.
+            // In large networks, nodes with many peers evict some.
             None if nodes.len() > 15 => continue,
             None => panic!("the link {ends:?} is gone"),
         }
@@ -136,47 +140,49 @@ pub fn assert_links_live(nodes: &[Node], pause: Duration) -> usize {
     live / 2
 }
 
-/// A payment of one node's coins becomes known to all: payments travel by gossip alone.
-pub fn assert_payments_arrive(nodes: &[Node]) {
+/// Asserts that a transaction reaches all nodes. Transactions are relayed by gossip only, so this
+/// checks that gossip works.
+pub fn assert_transaction_propagates(nodes: &[Node]) {
     let address = |node: &Node| node.rpc("getnewaddress", &[]).ok();
     let payee = nodes.iter().rev().find_map(address);
-    let payee = payee.expect("somebody has a wallet");
+    let payee = payee.expect("some node has a wallet");
     let payee = payee.as_str().expect("an address");
     let pay = |node: &Node| node.rpc("sendtoaddress", &[payee, "0.25"]).ok();
     let txid = nodes.iter().find_map(pay);
-    let txid = txid.expect("somebody has coins");
+    let txid = txid.expect("some node has funds");
     let txid = txid.as_str().expect("a txid");
-    eventually(60, "all know the payment", || {
-        let known = ask(nodes, |node| {
+    eventually(60, "all nodes have the transaction", || {
+        let known = request(nodes, |node| {
             node.rpc("getrawtransaction", &[txid, "1"]).is_ok()
         });
         known.iter().all(|known| *known)
     });
 }
 
-/// Each takes little memory; tells the median and the most, now and so far, in MB.
+/// Asserts that every node's peak memory is below the limit. Returns a summary of the median and
+/// maximum of current and peak memory.
 pub fn assert_memory(nodes: &[Node]) -> String {
     let (mut now, mut most): (Vec<_>, Vec<_>) = nodes.iter().map(Node::resident).unzip();
     now.sort_unstable();
     most.sort_unstable();
-    let told = |sizes: &[u64]| {
+    let summary = |sizes: &[u64]| {
         let last = sizes.len() - 1;
         format!("{} to {}", sizes[last / 2] / 1_000, sizes[last] / 1_000)
     };
-    let told = format!("now {} MB, so far {} MB", told(&now), told(&most));
-    assert!(most.iter().all(|size| *size < MAX_RESIDENT), "{told}");
-    told
+    let summary = format!("current {} MB, peak {} MB", summary(&now), summary(&most));
+    assert!(most.iter().all(|size| *size < MAX_RESIDENT), "{summary}");
+    summary
 }
 
-/// Stops all, and recomputes their coins from their blocks.
+/// Stops all nodes and verifies each UTXO set against its blocks.
 pub fn end(nodes: &mut [Node]) {
     for node in nodes {
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
-/// The number in a variable, or the usual one.
+/// Reads an integer from an environment variable, defaulting to `usual`.
 pub fn number(variable: &str, usual: usize) -> usize {
     match std::env::var(variable) {
         Ok(text) => text.parse().expect("a number"),

@@ -1,4 +1,4 @@
-//! Real nodes, the real binary: several of them on loopback, and in network namespaces of their own.
+//! End-to-end tests with several `quarry` processes, on loopback and in network namespaces.
 
 #[cfg(target_os = "linux")]
 #[path = "../../benches/import/block.rs"]
@@ -13,6 +13,8 @@ mod group;
 mod lan;
 mod loopback;
 #[cfg(target_os = "linux")]
+mod lossy_link;
+#[cfg(target_os = "linux")]
 mod namespaces;
 mod reorg;
 #[cfg(target_os = "linux")]
@@ -23,5 +25,3 @@ mod stratum_client;
 mod support;
 #[path = "../shared/watchdog.rs"]
 mod watchdog;
-#[cfg(target_os = "linux")]
-mod weather;

@@ -1,4 +1,5 @@
-//! Nodes in network namespaces: a network of their own, with no configuration at all. Needs root and `ip`; skipped otherwise.
+//! Zero-configuration discovery between nodes in network namespaces. Requires root and `ip`;
+//! skipped otherwise.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use crate::lan::Lan;
 use crate::support::{Node, eventually};
 
 #[test]
-fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
+fn unconfigured_nodes_discover_each_other_mine_and_transact() {
     let Some(lan) = Lan::new(2) else {
         return;
     };
@@ -24,7 +25,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         start.elapsed().as_secs_f64()
     );
 
-    // Agreement: a block that one has is soon the other's too, whoever made it.
+    // Blocks propagate promptly in both directions.
     eventually(60, "they have one tip", || one.tip() == other.tip());
     let mut delays = Vec::new();
     for round in 0..6 {
@@ -38,7 +39,7 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         let seen = Instant::now();
         let hash = from.call("getblockhash", &[&(height + 1).to_string()]);
         let hash = hash.as_str().expect("a hash");
-        eventually(30, "the other node knows it", || {
+        eventually(30, "the other node has the block", || {
             to.rpc("getblockheader", &[hash]).is_ok()
         });
         delays.push(seen.elapsed().as_secs_f64());
@@ -53,13 +54,13 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
         .to_owned();
     let txid = one.call("sendtoaddress", &[&payee, "0.25"]);
     let txid = txid.as_str().expect("a txid").to_owned();
-    eventually(120, "the payment confirms on the other node", || {
+    eventually(120, "the transaction confirms on the other node", || {
         other
             .rpc("getrawtransaction", &[&txid, "1"])
             .is_ok_and(|tx| tx["confirmations"].as_u64() >= Some(1))
     });
 
-    // Cut apart, both mine on; joined again, they end on one chain.
+    // Both nodes keep mining while partitioned, and converge after the heal.
     lan.set_link(1, false);
     let cut_at = one.height().max(other.height());
     eventually(180, "each mines alone", || {
@@ -70,14 +71,14 @@ fn two_nodes_without_configuration_find_each_other_mine_and_pay() {
     eventually(90, "they agree again", || one.tip() == other.tip());
     for node in [&mut one, &mut other] {
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
-/// Whoever copied a data folder to a second machine had two nodes that never met, and neither said why: what finds peers by mDNS
-/// leaves out our own id.
+/// Two nodes with a copied data directory share a peer ID, so mDNS hides them from each other. The
+/// node must log why it finds no peer.
 #[test]
-fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
+fn trap10_duplicate_peer_id_on_the_lan_is_logged() {
     let Some(lan) = Lan::new(2) else {
         return;
     };
@@ -88,19 +89,21 @@ fn trap10_a_node_with_a_copied_identity_says_why_it_finds_nobody() {
         node.stop();
     }
     copy.copy_identity_of(&one);
-    let told = |node: &Node| {
+    let warnings = |node: &Node| {
         let log = node.log();
         log.matches("a node with our own identity answers").count()
     };
     one.up(&[]);
-    // It hears its own announcements.
+    // The node receives its own mDNS announcements, which must not trigger the warning.
     sleep(Duration::from_secs(8));
-    assert_eq!(told(&one), 0, "it is alone");
+    assert_eq!(warnings(&one), 0, "a lone node must not warn");
     copy.up(&[]);
-    eventually(30, "the copy says it", || told(&copy) > 0);
+    eventually(30, "the copy logs the duplicate peer ID", || {
+        warnings(&copy) > 0
+    });
     sleep(Duration::from_secs(8));
-    assert_eq!(told(&copy), 1);
-    assert!(told(&one) <= 1);
+    assert_eq!(warnings(&copy), 1);
+    assert!(warnings(&one) <= 1);
     for node in [&mut one, &mut copy] {
         node.stop();
     }

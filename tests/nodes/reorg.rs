@@ -1,6 +1,6 @@
-//! Deep reorganisations under a whole node (row B21): what mempool and wallet say of them, and what memory they take.
+//! Deep reorgs on a full node (scenario B21): mempool and wallet state, and memory usage.
 //!
-//! That every row of the database is right, is in `chain::tests::reorgs`.
+//! The chain module's unit tests check the database contents after reorgs.
 #![cfg(target_os = "linux")]
 
 use std::collections::BTreeSet;
@@ -15,50 +15,50 @@ use serde_json::{Value, json};
 use crate::block;
 use crate::support::Node;
 
-/// Payments on the branches, each of a coin from below the fork.
-const PAYMENTS: u64 = 40;
-/// Depths of the row; smaller ones are in the tests of mempool and wallet.
+/// Transactions per branch. Each spends a coinbase from below the fork point.
+const TRANSACTIONS: u64 = 40;
+/// Reorg depths to test. The mempool and wallet unit tests cover shallower ones.
 const DEPTHS: [u64; 2] = [100, 1_088];
-/// Blocks until a coinbase can be spent.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
-/// Anybody's address: nothing is ever spent from it.
-const SOMEBODY: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
-/// By how much a reorganisation may raise the most memory that the node has had, in KiB.
-const MOST_MORE_KIB: u64 = 48 << 10;
-/// Depth of a reorganisation of full blocks, and by how much it may raise that memory, whatever the depth. As one batch it takes
-/// twice as much.
+/// An address outside the test wallet. Nothing is ever spent from it.
+const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
+/// Allowed increase of the node's peak memory during a reorg, in KiB.
+const MAX_GROWTH_KIB: u64 = 48 << 10;
+/// Depth of the full-block reorg, and its allowed increase of peak memory, which does not depend on
+/// the depth. Applying the reorg as a single write batch would take twice as much.
 const FULL_BLOCKS: u32 = 60;
-const MOST_MORE_KIB_FULL: u64 = 768 << 10;
-/// Coins that a full block makes: as many as it may have signature operations.
+const MAX_GROWTH_KIB_FULL: u64 = 768 << 10;
+/// Outputs per full block: the maximum that the sigop limit allows.
 const FULL_OUTPUTS: usize = 20_000;
 
-/// A node with a wallet, asked directly.
-struct Scene {
+/// An RPC client for a node with a wallet.
+struct WalletNode {
     client: Client,
     address: String,
 }
 
-/// What depends on the active chain and on what waits.
+/// All observable state that depends on the active chain and the mempool.
 #[derive(Debug, PartialEq)]
 struct State {
     tip: Value,
     coins: Value,
     balances: Value,
     unspent: BTreeSet<String>,
-    waiting: BTreeSet<String>,
+    mempool: BTreeSet<String>,
 }
 
-impl Scene {
+impl WalletNode {
     fn call(&self, method: &str, params: Value) -> Value {
-        let answer = self.client.call(method, params);
-        answer.unwrap_or_else(|error| panic!("{method}: {error}"))
+        let response = self.client.call(method, params);
+        response.unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
     fn text(&self, method: &str, params: Value) -> String {
         text(&self.call(method, params))
     }
 
-    /// Mines; the hashes.
+    /// Mines `count` blocks and returns their hashes.
     fn mine(&self, count: u64, address: &str) -> Vec<String> {
         texts(&self.call("generatetoaddress", json!([count, address])))
     }
@@ -69,13 +69,14 @@ impl Scene {
             .expect("a height")
     }
 
-    fn waiting(&self) -> BTreeSet<String> {
+    fn mempool(&self) -> BTreeSet<String> {
         texts(&self.call("getrawmempool", json!([])))
             .into_iter()
             .collect()
     }
 
-    /// Pays somebody from the coinbase of a block, the rest but a fee to the wallet.
+    /// Spends the coinbase at `height`: one coin to an external address, and the change to the
+    /// wallet.
     fn pay_from(&self, height: u64) -> String {
         let hash = self.call("getblockhash", json!([height]));
         let block = self.call("getblock", json!([hash]));
@@ -85,14 +86,14 @@ impl Scene {
         let rest = format!("{:.8}", value - 1.001);
         let raw = self.call(
             "createrawtransaction",
-            json!([[{"txid": block["tx"][0], "vout": 0}], {SOMEBODY: "1", change: rest}]),
+            json!([[{"txid": block["tx"][0], "vout": 0}], {EXTERNAL_ADDRESS: "1", change: rest}]),
         );
         let signed = self.call("signrawtransactionwithwallet", json!([raw]));
         assert_eq!(signed["complete"], true, "{signed}");
         self.text("sendrawtransaction", json!([signed["hex"]]))
     }
 
-    /// The state; the wallet's part must be what a rescan finds.
+    /// Returns the current state, and asserts that a rescan does not change the wallet's part.
     fn state(&self) -> State {
         let look = || {
             let unspent = self.call("listunspent", json!([0]));
@@ -109,11 +110,7 @@ impl Scene {
         };
         let followed = look();
         self.call("rescanblockchain", json!([]));
-        assert_eq!(
-            followed,
-            look(),
-            "the wallet says something else than a rescan"
-        );
+        assert_eq!(followed, look(), "the wallet state differs from a rescan");
         let (balances, unspent) = followed;
         let mut coins = self.call("gettxoutsetinfo", json!([]));
         coins
@@ -125,7 +122,7 @@ impl Scene {
             coins,
             balances,
             unspent,
-            waiting: self.waiting(),
+            mempool: self.mempool(),
         }
     }
 }
@@ -139,76 +136,78 @@ fn texts(list: &Value) -> Vec<String> {
 }
 
 /// ```text
-/// 0 ── … ── fork ── a1 … an           payments of coins from below the fork, and one of a1's own coin
-///             └──── b1 … bn ── b(n+1)  the payments again, all in b1
+/// 0 ── … ── fork ── a1 … an            spends of pre-fork coinbases, and one of a1's coinbase
+///             └──── b1 … bn ── b(n+1)  the pre-fork spends again, all in b1
 /// ```
 #[test]
-fn b21_mempool_and_wallet_follow_reorganisations_of_any_depth() {
+fn b21_mempool_and_wallet_follow_deep_reorgs() {
     for depth in DEPTHS {
         let mut node = Node::on_loopback("regtest", &["--no-mine"]);
         let said = node.ok(&["create-wallet"]);
         let address = said.strip_prefix("New address: ").expect("an address");
         node.up(&[]);
-        let scene = Scene {
+        let wallet_node = WalletNode {
             client: node.client(),
             address: address.to_owned(),
         };
-        scene.mine(MATURITY + PAYMENTS, &scene.address);
-        let fork = scene.height();
+        wallet_node.mine(MATURITY + TRANSACTIONS, &wallet_node.address);
+        let fork = wallet_node.height();
 
-        let (mut a, mut payments) = (Vec::new(), BTreeSet::new());
+        let (mut a, mut txids) = (Vec::new(), BTreeSet::new());
         for number in 0..depth {
-            if number % (depth / PAYMENTS) == 0 && number / (depth / PAYMENTS) < PAYMENTS {
-                payments.insert(scene.pay_from(1 + number / (depth / PAYMENTS)));
+            if number % (depth / TRANSACTIONS) == 0
+                && number / (depth / TRANSACTIONS) < TRANSACTIONS
+            {
+                txids.insert(wallet_node.pay_from(1 + number / (depth / TRANSACTIONS)));
             }
-            a.extend(scene.mine(1, &scene.address));
+            a.extend(wallet_node.mine(1, &wallet_node.address));
         }
-        assert_eq!(payments.len() as u64, PAYMENTS);
-        // It depends on a coin of this branch, and must go with it.
+        assert_eq!(txids.len() as u64, TRANSACTIONS);
+        // This transaction spends a coinbase of branch a, so the reorg must drop it.
         let of_branch = (depth > MATURITY).then(|| {
-            let txid = scene.pay_from(fork + 1);
-            a.extend(scene.mine(1, &scene.address));
+            let txid = wallet_node.pay_from(fork + 1);
+            a.extend(wallet_node.mine(1, &wallet_node.address));
             txid
         });
         let length = a.len() as u64;
-        let on_a = scene.state();
-        assert!(on_a.waiting.is_empty());
+        let on_a = wallet_node.state();
+        assert!(on_a.mempool.is_empty());
 
         let (_, before) = node.resident();
-        scene.call("invalidateblock", json!([a[0]]));
-        assert_eq!(scene.height(), fork);
-        let between = scene.state();
-        assert_eq!(between.waiting, payments, "depth {depth}");
+        wallet_node.call("invalidateblock", json!([a[0]]));
+        assert_eq!(wallet_node.height(), fork);
+        let between = wallet_node.state();
+        assert_eq!(between.mempool, txids, "depth {depth}");
 
-        let b = scene.mine(length + 1, SOMEBODY);
-        let on_b = scene.state();
-        assert!(on_b.waiting.is_empty());
-        for txid in &payments {
-            let found = scene.call("gettransaction", json!([txid]));
+        let b = wallet_node.mine(length + 1, EXTERNAL_ADDRESS);
+        let on_b = wallet_node.state();
+        assert!(on_b.mempool.is_empty());
+        for txid in &txids {
+            let found = wallet_node.call("gettransaction", json!([txid]));
             assert_eq!(found["blockhash"], json!(b[0]), "{txid}");
         }
         if let Some(txid) = &of_branch {
-            let found = scene.client.call("getrawtransaction", json!([txid]));
+            let found = wallet_node.client.call("getrawtransaction", json!([txid]));
             assert!(found.is_err(), "{txid} spends a coin that is not there");
         }
-        scene.call("reconsiderblock", json!([a[0]]));
-        assert_eq!(scene.state(), on_b, "less work changes nothing");
+        wallet_node.call("reconsiderblock", json!([a[0]]));
+        assert_eq!(wallet_node.state(), on_b, "less work changes nothing");
 
-        // One transition each: n + 1 blocks back and n on; then the other way.
-        scene.call("invalidateblock", json!([b[0]]));
-        assert_eq!(scene.state(), on_a, "depth {depth}");
-        scene.call("reconsiderblock", json!([b[0]]));
-        assert_eq!(scene.state(), on_b, "depth {depth}");
+        // Each call is a single reorg: disconnect n + 1 blocks and connect n, then the reverse.
+        wallet_node.call("invalidateblock", json!([b[0]]));
+        assert_eq!(wallet_node.state(), on_a, "depth {depth}");
+        wallet_node.call("reconsiderblock", json!([b[0]]));
+        assert_eq!(wallet_node.state(), on_b, "depth {depth}");
         let more = node.resident().1.saturating_sub(before);
-        eprintln!("depth {length}: the most memory rose by {more} KiB from {before} KiB");
-        assert!(more < MOST_MORE_KIB, "{more} KiB");
-        drop(scene);
+        eprintln!("depth {length}: peak memory rose by {more} KiB from {before} KiB");
+        assert!(more < MAX_GROWTH_KIB, "{more} KiB");
+        drop(wallet_node);
         node.stop();
-        node.assert_sound();
+        node.assert_consistent();
     }
 }
 
-/// Blocks on the first one, each as full of coins as can be.
+/// Builds a chain on the genesis block whose blocks each create the maximum number of outputs.
 fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
     let spec = ChainSpec::regtest();
     let mut parent = spec.genesis_block().hash();
@@ -237,16 +236,16 @@ fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
 ///  └── b1 … b60 ── b61
 /// ```
 #[test]
-fn b21_a_reorganisation_of_full_blocks_takes_bounded_memory() {
+fn b21_reorg_of_full_blocks_uses_bounded_memory() {
     let mut node = Node::on_loopback("regtest", &["--no-mine"]);
     node.up(&[]);
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory can be created");
     let import = |blocks: &[Block]| {
-        let path = folder.path().join("blocks.dat");
-        let mut file = File::create(&path).expect("a file");
+        let path = dir.path().join("blocks.dat");
+        let mut file = File::create(&path).expect("the file is accessible");
         for block in blocks {
             let magic = ChainSpec::regtest().magic();
-            write_record(&mut file, magic, &block.to_bytes()).expect("written");
+            write_record(&mut file, magic, &block.to_bytes()).expect("the write succeeds");
         }
         node.ok(&["import-blocks", path.to_str().expect("text")]);
     };
@@ -260,8 +259,8 @@ fn b21_a_reorganisation_of_full_blocks_takes_bounded_memory() {
     import(std::slice::from_ref(last));
     assert_eq!(node.tip(), last.hash().to_string());
     let more = node.resident().1.saturating_sub(before);
-    eprintln!("{FULL_BLOCKS} full blocks: the most memory rose by {more} KiB from {before} KiB");
-    assert!(more < MOST_MORE_KIB_FULL, "{more} KiB");
+    eprintln!("{FULL_BLOCKS} full blocks: peak memory rose by {more} KiB from {before} KiB");
+    assert!(more < MAX_GROWTH_KIB_FULL, "{more} KiB");
     node.stop();
-    node.assert_sound();
+    node.assert_consistent();
 }

@@ -1,4 +1,5 @@
-//! A small miner that speaks Stratum, written from the protocol's description: it shares no code with the server.
+//! A minimal Stratum miner, written from the protocol description. It shares no code with the
+//! server.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,15 +8,15 @@ use std::time::Duration;
 use bitcoin::hashes::{Hash, sha256d};
 use serde_json::{Value, json};
 
-/// How long an answer or a job may take; a busy machine is slow.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for a response or a job. Generous, to allow for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A job as it was told.
+/// A job as received in `mining.notify`.
 #[derive(Debug, Clone)]
 pub struct Job {
     pub id: String,
     pub params: Value,
-    /// The difficulty that was told before it.
+    /// The share difficulty in force when the job was received.
     pub difficulty: f64,
     pub clean: bool,
 }
@@ -39,11 +40,11 @@ pub struct Miner {
 }
 
 impl Miner {
-    /// Connects and says nothing.
+    /// Connects without sending anything.
     pub fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the server listens");
         stream
-            .set_read_timeout(Some(PATIENCE))
+            .set_read_timeout(Some(TIMEOUT))
             .expect("a timeout above 0");
         Self {
             stream: BufReader::new(stream),
@@ -65,47 +66,47 @@ impl Miner {
     }
 
     pub fn subscribe(&mut self) {
-        let answer = self.ask("mining.subscribe", json!(["test miner/1"]));
-        self.extra_nonce1 = text(&answer["result"][1]);
-        assert_eq!(answer["result"][2], 4, "{answer}");
+        let response = self.request("mining.subscribe", json!(["test miner/1"]));
+        self.extra_nonce1 = text(&response["result"][1]);
+        assert_eq!(response["result"][2], 4, "{response}");
     }
 
     pub fn authorize(&mut self, name: &str, password: &str) -> Value {
         name.clone_into(&mut self.name);
-        self.ask("mining.authorize", json!([name, password]))
+        self.request("mining.authorize", json!([name, password]))
     }
 
     pub fn extra_nonce1(&self) -> &str {
         &self.extra_nonce1
     }
 
-    /// From now on sending fails where it would have to wait.
-    pub fn never_wait(&self) {
+    /// Makes the socket non-blocking, so that a write fails if the send buffer is full.
+    pub fn set_nonblocking(&self) {
         self.stream
             .get_ref()
             .set_nonblocking(true)
             .expect("a socket");
     }
 
-    /// Sends bytes as they are; the server may have closed the connection.
+    /// Sends raw bytes. Returns false if the write fails, for example on a closed connection.
     pub fn send_raw(&mut self, bytes: &[u8]) -> bool {
         self.stream.get_mut().write_all(bytes).is_ok()
     }
 
-    /// The next line; `None` once the server has closed the connection.
+    /// Reads the next message. Returns `None` once the server has closed the connection.
     pub fn line(&mut self) -> Option<Value> {
         let mut line = String::new();
         match self.stream.read_line(&mut line) {
             Ok(0) => None,
             Ok(_) => Some(serde_json::from_str(&line).expect("a line is JSON")),
-            // The server closed it with our bytes unread.
+            // The server closed the connection while it had unread input.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => None,
             Err(error) => panic!("no line: {error}"),
         }
     }
 
-    /// Takes in what was not asked for; gives back an answer.
-    fn learn(&mut self, message: Value) -> Option<Value> {
+    /// Applies a notification to the miner's state, or returns the message if it is a response.
+    fn handle_message(&mut self, message: Value) -> Option<Value> {
         match message["method"].as_str() {
             Some("mining.set_difficulty") => {
                 self.difficulty = message["params"][0].as_f64().expect("a number");
@@ -126,23 +127,23 @@ impl Miner {
         }
     }
 
-    /// Asks, and waits for the answer.
-    pub fn ask(&mut self, method: &str, params: Value) -> Value {
+    /// Sends a request and waits for its response.
+    pub fn request(&mut self, method: &str, params: Value) -> Value {
         self.next_id += 1;
         let id = self.next_id;
         let line = json!({ "id": id, "method": method, "params": params }).to_string() + "\n";
         assert!(self.send_raw(line.as_bytes()), "the connection is open");
         loop {
             let message = self.line().expect("the connection is open");
-            if let Some(answer) = self.learn(message)
-                && answer["id"] == id
+            if let Some(response) = self.handle_message(message)
+                && response["id"] == id
             {
-                return answer;
+                return response;
             }
         }
     }
 
-    /// Waits for a job other than the one it has.
+    /// Waits for a job other than the current one.
     pub fn next_job(&mut self) -> Job {
         let before = self.job.as_ref().map(|job| job.id.clone());
         loop {
@@ -152,11 +153,11 @@ impl Miner {
                 return job.clone();
             }
             let message = self.line().expect("the connection is open");
-            self.learn(message);
+            self.handle_message(message);
         }
     }
 
-    /// Waits for a job on another parent than this one's.
+    /// Waits for a job that builds on a different parent block than `old`.
     pub fn job_after(&mut self, old: &Job) -> Job {
         loop {
             match &self.job {
@@ -166,7 +167,7 @@ impl Miner {
         }
     }
 
-    /// The first share that `fits` says is one, of all nonces.
+    /// Scans nonces and returns the first share whose hash satisfies `fits`.
     pub fn search(&self, job: &Job, version_bits: u32, fits: impl Fn([u8; 32]) -> bool) -> Share {
         let field = |index: usize| hex::decode(text(&job.params[index])).expect("hex");
         let number = |index: usize| u32::from_str_radix(&text(&job.params[index]), 16);
@@ -202,13 +203,13 @@ impl Miner {
         panic!("no nonce fits");
     }
 
-    /// A share of the job's difficulty that is no block.
+    /// Finds a share that meets the share target but not the block target.
     pub fn solve(&self, job: &Job) -> Share {
         let (block, share) = (block_target(job), 4_294_901_760.0 / job.difficulty);
         self.search(job, 0, |hash| (block + 1.0..=share).contains(&top(hash)))
     }
 
-    /// A share that is a block.
+    /// Finds a share that meets the block target.
     pub fn solve_block(&self, job: &Job, version_bits: u32) -> Share {
         let target = block_target(job);
         self.search(job, version_bits, |hash| top(hash) < target)
@@ -226,18 +227,18 @@ impl Miner {
         if share.version_bits != 0 {
             params.push(json!(hex(share.version_bits)));
         }
-        self.ask("mining.submit", Value::Array(params))
+        self.request("mining.submit", Value::Array(params))
     }
 }
 
-/// The highest eight bytes of a block's target; those of the tests have hardly any bits below.
+/// Returns the top 64 bits of the job's block target. The lower bits are negligible in these tests.
 fn block_target(job: &Job) -> f64 {
     let bits = u32::from_str_radix(&text(&job.params[6]), 16).expect("hex");
     let shift = i32::try_from((bits >> 24) * 8).expect("a byte") - 24 - 192;
     f64::from(bits & 0x007f_ffff) * 2_f64.powi(shift)
 }
 
-/// The highest eight bytes of a hash, as a number.
+/// Returns the top 64 bits of a hash.
 fn top(mut hash: [u8; 32]) -> f64 {
     hash.reverse();
     let mut bytes = [0; 8];

@@ -1,7 +1,8 @@
-//! The blocks of a simulation, and what one host has of them.
+//! The simulation's global block store, and each host's view of the chain.
 //!
-//! Headers are real: they obey the rules of regtest, proof of work included (two hashes each). Bodies are a size. What a host
-//! stores is judged by the product's own rules through `weigh`; the rest of the chain (connecting, scripts, disk) is left out.
+//! Headers are valid under the regtest rules, including proof of work (about two hashes each). A
+//! body is only a size in bytes. Quarry's headers presync validates what a host stores; block
+//! connection, scripts and disk I/O are not simulated.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,35 +11,35 @@ use quarry::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
 use quarry::network::sync::{BlockVerdict, Ends, Facts, HeadersVerdict, PeerStatus};
 use quarry::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
-/// Bodies that sync looks ahead for, as the product does.
+/// Size of the block download window, as in Quarry.
 pub const MISSING_WINDOW: usize = 2_048;
-/// Headers in an answer.
+/// Maximum headers per response.
 const MAX_HEADERS: usize = 2_000;
-/// Blocks whose bodies are smaller are gossiped whole.
+/// Blocks up to this size in bytes are gossiped in full.
 const GOSSIPED_WHOLE: u64 = 64 << 10;
 
-/// A block that somebody made.
-pub struct Made {
+/// A block that some host has mined.
+pub struct MinedBlock {
     pub header: BlockHeader,
-    /// The chain that ends in it.
+    /// The header chain that ends at this block.
     pub chain: HeaderChain,
-    /// What its body weighs.
+    /// Size of the block body.
     pub bytes: u64,
 }
 
-/// Every block there is.
-pub struct Ledger {
+/// Every block in the simulation.
+pub struct BlockStore {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
-    made: HashMap<BlockHash, Made>,
+    made: HashMap<BlockHash, MinedBlock>,
 }
 
-impl Ledger {
+impl BlockStore {
     pub fn new() -> Self {
         let spec = Arc::new(ChainSpec::regtest());
         let chain = HeaderChain::of_genesis(&spec);
         let genesis = chain.hash();
-        let first = Made {
+        let first = MinedBlock {
             header: spec.genesis_block().header,
             chain,
             bytes: 300,
@@ -50,7 +51,7 @@ impl Ledger {
         }
     }
 
-    pub fn get(&self, hash: &BlockHash) -> &Made {
+    pub fn get(&self, hash: &BlockHash) -> &MinedBlock {
         &self.made[hash]
     }
 
@@ -70,7 +71,7 @@ impl Ledger {
         self.get(hash).bytes <= GOSSIPED_WHOLE
     }
 
-    /// The chain up to a block, as a peer would claim it.
+    /// Returns the status that a peer with this tip would advertise.
     pub fn status(&self, hash: &BlockHash) -> PeerStatus {
         PeerStatus {
             best_hash: *hash,
@@ -79,7 +80,8 @@ impl Ledger {
         }
     }
 
-    /// A new block after `parent`, dated `time` or as early as may be after that.
+    /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
+    /// later.
     pub fn make(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
         let mut chain = self.get(parent).chain.clone();
         let earliest = chain.end().median_time_past + 1;
@@ -99,7 +101,7 @@ impl Ledger {
         }
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
-        let made = Made {
+        let made = MinedBlock {
             header,
             chain,
             bytes,
@@ -109,14 +111,14 @@ impl Ledger {
     }
 }
 
-/// What a host has stored.
+/// The headers and blocks that one host has stored.
 #[derive(Clone)]
 pub struct Chain {
     headers: HashSet<BlockHash>,
     bodies: HashSet<BlockHash>,
-    /// Blocks whose bodies are here down to the first block.
+    /// Blocks whose own and ancestors' bodies are all stored.
     linked: HashSet<BlockHash>,
-    /// Bodies that wait for their parent's.
+    /// Stored bodies whose parent is not yet linked, keyed by parent.
     waiting: HashMap<BlockHash, Vec<BlockHash>>,
     best: BlockHash,
     active: Vec<BlockHash>,
@@ -151,39 +153,44 @@ impl Chain {
         self.headers.len()
     }
 
-    /// Stores a header, at the host's time.
-    pub fn take_header(
+    /// Validates and stores a header. `now` is the host's clock.
+    pub fn accept_header(
         &mut self,
-        ledger: &Ledger,
+        block_store: &BlockStore,
         hash: &BlockHash,
         now: u64,
     ) -> Result<(), HeadersVerdict> {
-        let made = ledger.get(hash);
+        let made = block_store.get(hash);
         if self.has_header(hash) {
             return Ok(());
         }
         if !self.has_header(&made.header.prev_block) {
             return Err(HeadersVerdict::Unconnected);
         }
-        if u64::from(made.header.time) > now + u64::from(ledger.spec.max_future_drift) {
+        if u64::from(made.header.time) > now + u64::from(block_store.spec.max_future_drift) {
             return Err(HeadersVerdict::Future);
         }
         self.headers.insert(*hash);
-        if made.chain.work() > ledger.work(&self.best) {
+        if made.chain.work() > block_store.work(&self.best) {
             self.best = *hash;
         }
         Ok(())
     }
 
-    /// Stores a body. Whether the tip is another one then is told by [`Chain::tip`].
-    pub fn take_body(&mut self, ledger: &Ledger, hash: &BlockHash, now: u64) -> BlockVerdict {
-        match self.take_header(ledger, hash, now) {
+    /// Stores a block body and activates the best chain. Use [`Chain::tip`] to detect a tip change.
+    pub fn accept_body(
+        &mut self,
+        block_store: &BlockStore,
+        hash: &BlockHash,
+        now: u64,
+    ) -> BlockVerdict {
+        match self.accept_header(block_store, hash, now) {
             Ok(()) => {}
             Err(HeadersVerdict::Future) => return BlockVerdict::Future,
             Err(_) => return BlockVerdict::UnknownParent,
         }
         self.bodies.insert(*hash);
-        let parent = ledger.get(hash).header.prev_block;
+        let parent = block_store.get(hash).header.prev_block;
         if !self.linked.contains(&parent) {
             self.waiting.entry(parent).or_default().push(*hash);
             return BlockVerdict::Accepted;
@@ -192,18 +199,18 @@ impl Chain {
         while let Some(hash) = queue.pop() {
             self.linked.insert(hash);
             queue.extend(self.waiting.remove(&hash).unwrap_or_default());
-            if ledger.work(&hash) > ledger.work(&self.tip()) {
-                self.activate(ledger, hash);
+            if block_store.work(&hash) > block_store.work(&self.tip()) {
+                self.activate(block_store, hash);
             }
         }
         BlockVerdict::Accepted
     }
 
-    fn activate(&mut self, ledger: &Ledger, tip: BlockHash) {
+    fn activate(&mut self, block_store: &BlockStore, tip: BlockHash) {
         let mut path = vec![tip];
         loop {
-            let parent = ledger.get(&path[path.len() - 1]).header.prev_block;
-            let height = ledger.height(&parent) as usize;
+            let parent = block_store.get(&path[path.len() - 1]).header.prev_block;
+            let height = block_store.height(&parent) as usize;
             if self.active.get(height) == Some(&parent) {
                 self.active.truncate(height + 1);
                 break;
@@ -213,51 +220,51 @@ impl Chain {
         self.active.extend(path.iter().rev());
     }
 
-    /// The block of the active chain at a height.
+    /// Returns the active chain's block at a height.
     pub fn active_at(&self, height: u32) -> BlockHash {
         self.active[height as usize]
     }
 
-    pub fn is_active(&self, ledger: &Ledger, hash: &BlockHash) -> bool {
-        self.active.get(ledger.height(hash) as usize) == Some(hash)
+    pub fn is_active(&self, block_store: &BlockStore, hash: &BlockHash) -> bool {
+        self.active.get(block_store.height(hash) as usize) == Some(hash)
     }
 
-    pub fn facts(&self, ledger: &Ledger, ends: &Ends, stamp: u64) -> Facts {
+    pub fn facts(&self, block_store: &BlockStore, ends: &Ends, stamp: u64) -> Facts {
         let tip = self.tip();
-        let tip_work = ledger.work(&tip);
+        let tip_work = block_store.work(&tip);
         let goal = ends
             .had
             .iter()
-            .filter(|end| self.has_header(end) && ledger.work(end) > tip_work)
-            .filter(|end| !ends.is_stuck(|| self.missing(ledger, end).first().map(|at| at.1)))
-            .max_by_key(|end| (ledger.work(end), **end == self.best))
+            .filter(|end| self.has_header(end) && block_store.work(end) > tip_work)
+            .filter(|end| !ends.is_stuck(|| self.missing(block_store, end).first().map(|at| at.1)))
+            .max_by_key(|end| (block_store.work(end), **end == self.best))
             .copied()
             .unwrap_or(tip);
-        let mut missing = self.missing(ledger, &goal);
+        let mut missing = self.missing(block_store, &goal);
         missing.truncate(MISSING_WINDOW);
         Facts {
             stamp,
-            tip_height: ledger.height(&tip),
+            tip_height: block_store.height(&tip),
             best_header: self.best,
-            best_header_height: ledger.height(&self.best),
-            best_header_work: ledger.work(&self.best),
+            best_header_height: block_store.height(&self.best),
+            best_header_work: block_store.work(&self.best),
             goal,
-            goal_height: ledger.height(&goal),
-            goal_work: ledger.work(&goal),
+            goal_height: block_store.height(&goal),
+            goal_work: block_store.work(&goal),
             locator: self.locator(),
             missing,
         }
     }
 
-    /// The blocks up to `end` whose bodies are not here, lowest first.
-    fn missing(&self, ledger: &Ledger, end: &BlockHash) -> Vec<(u32, BlockHash)> {
+    /// Returns the blocks up to `end` whose bodies are missing, lowest first.
+    fn missing(&self, block_store: &BlockStore, end: &BlockHash) -> Vec<(u32, BlockHash)> {
         let mut missing = Vec::new();
         let mut at = *end;
         while !self.linked.contains(&at) {
             if !self.has_body(&at) {
-                missing.push((ledger.height(&at), at));
+                missing.push((block_store.height(&at), at));
             }
-            at = ledger.get(&at).header.prev_block;
+            at = block_store.get(&at).header.prev_block;
         }
         missing.reverse();
         missing
@@ -280,10 +287,16 @@ impl Chain {
         }
     }
 
-    /// Headers of the active chain after the first of `locator` that is in it.
-    pub fn headers_after(&self, ledger: &Ledger, locator: &[BlockHash]) -> Vec<BlockHeader> {
+    /// Returns the active chain's headers after the first `locator` hash that is on it.
+    pub fn headers_after(
+        &self,
+        block_store: &BlockStore,
+        locator: &[BlockHash],
+    ) -> Vec<BlockHeader> {
         let place = |hash: &BlockHash| {
-            let known = self.has_header(hash).then(|| ledger.height(hash) as usize);
+            let known = self
+                .has_header(hash)
+                .then(|| block_store.height(hash) as usize);
             known.filter(|height| self.active.get(*height) == Some(hash))
         };
         let start = locator.iter().find_map(place).unwrap_or(0) + 1;
@@ -291,7 +304,7 @@ impl Chain {
             .iter()
             .skip(start)
             .take(MAX_HEADERS)
-            .map(|hash| ledger.get(hash).header)
+            .map(|hash| block_store.get(hash).header)
             .collect()
     }
 }

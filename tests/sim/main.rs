@@ -1,9 +1,15 @@
-//! Whole networks in virtual time: the product's sync machine, peer scores and header weighing on 5 to 200 hosts, over links with
-//! latency, loss and bandwidth, with partitions, crashes, wrong clocks and hostile hosts.
+//! Deterministic network simulation in virtual time. Runs Quarry's sync state machine, peer scoring
+//! and headers presync on 5 to 200 hosts, with latency, loss, limited bandwidth, partitions,
+//! crashes, clock skew and malicious hosts.
 //!
-//! A seed says everything. Laws, for each: connected and quiet for a while, all honest hosts have one tip; no honest host bans an
-//! honest one; nothing grows beyond its limit; the same seed leaves the same trace. `make sim SEEDS=…` runs more of them, and
-//! docs/simulation.md tells what is in them.
+//! The seed determines the whole run. Every seed must satisfy these invariants:
+//!
+//! - Once the network is connected and quiet, all honest hosts converge on one tip.
+//! - No honest host is banned.
+//! - No buffer exceeds its limit.
+//! - The same seed produces the same trace.
+//!
+//! `make sim SEEDS=…` runs more seeds; see `docs/dev/testing.md`.
 
 mod chain;
 mod host;
@@ -20,43 +26,46 @@ use std::time::Instant;
 use plan::{LAST_BLOCKS, SECOND};
 use world::{Report, World};
 
-/// How many seeds are run, and from which on; a number each.
+/// Environment variable and default for the number of seeds, and for the first seed.
 const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 32);
 const FIRST: (&str, u64) = ("QUARRY_SIM_FIRST", 1);
-/// How often a long run tells what it has seen, in seeds: it may be ended early.
-const TOLD_EVERY: usize = 500;
+/// Interval of progress reports, in seeds, so that an interrupted run still shows results.
+const REPORT_EVERY: usize = 500;
 
 fn setting((name, default): (&str, u64)) -> u64 {
     match std::env::var(name) {
         Ok(text) => text
             .parse()
-            .unwrap_or_else(|_| panic!("{name} is no number: {text}")),
+            .unwrap_or_else(|_| panic!("{name} is not a number: {text}")),
         Err(_) => default,
     }
 }
 
-/// Runs a network to its end and checks what must hold there; the rest is checked on the way.
+/// Runs one simulation and checks convergence. The other invariants are checked during the run.
 fn run(seed: u64, hosts: Option<usize>) -> World {
     let mut world = World::new(seed, hosts);
     world.run();
     let tips = world.tips();
-    let heights: Vec<_> = tips.iter().map(|tip| world.ledger.height(tip)).collect();
+    let heights: Vec<_> = tips
+        .iter()
+        .map(|tip| world.block_store.height(tip))
+        .collect();
     let agree = tips.iter().all(|tip| *tip == tips[0]);
     assert!(
         agree,
-        "no one tip at the end, heights {heights:?}\n{}",
+        "honest hosts did not converge, heights {heights:?}\n{}",
         world.describe()
     );
     for host in &world.hosts {
         assert!(host.up, "plans end with all hosts up");
-        assert!(host.chain.header_count() <= world.ledger.len());
+        assert!(host.chain.header_count() <= world.block_store.len());
     }
     world
 }
 
-/// P17: whatever went wrong, in the end there is one tip.
+/// P17: after any combination of failures, the network converges on one tip.
 #[test]
-fn p17_networks_agree_whatever_the_seed() {
+fn p17_networks_converge_for_every_seed() {
     let (first, count) = (setting(FIRST), setting(SEEDS));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
@@ -75,36 +84,39 @@ fn p17_networks_agree_whatever_the_seed() {
                     match result {
                         Ok(outcome) => results.outcomes.push(outcome),
                         Err(_) => {
-                            eprintln!("seed {seed} broke a law");
+                            eprintln!("seed {seed} violated an invariant");
                             results.failed.push(seed);
                         }
                     }
-                    if results.count().is_multiple_of(TOLD_EVERY) {
-                        results.tell(started);
+                    if results.count().is_multiple_of(REPORT_EVERY) {
+                        results.print_summary(started);
                     }
                 }
             });
         }
     });
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    results.tell(started);
+    results.print_summary(started);
     let failed = results.failed;
-    assert!(failed.is_empty(), "seeds that broke a law: {failed:?}");
+    assert!(
+        failed.is_empty(),
+        "seeds that violated an invariant: {failed:?}"
+    );
 }
 
-/// What became of the seeds so far.
+/// Results of the seeds run so far.
 #[derive(Default)]
 struct Results {
     outcomes: Vec<Outcome>,
-    /// Seeds that broke a law.
+    /// Seeds that violated an invariant.
     failed: Vec<u64>,
 }
 
-/// What is told of a run.
+/// Summary of one successful run.
 struct Outcome {
     hosts: usize,
-    /// Seconds from the last regular block until there was one tip.
-    agreed_after: Option<u64>,
+    /// Seconds from the end of regular mining until convergence.
+    converged_after: Option<u64>,
     report: Report,
 }
 
@@ -113,7 +125,7 @@ impl Outcome {
         let after = |time: u64| time.saturating_sub(LAST_BLOCKS) / SECOND;
         Self {
             hosts: world.hosts.len(),
-            agreed_after: world.agreed_at.map(after),
+            converged_after: world.converged_at.map(after),
             report: world.report.clone(),
         }
     }
@@ -124,7 +136,7 @@ impl Results {
         self.outcomes.len() + self.failed.len()
     }
 
-    fn tell(&self, started: Instant) {
+    fn print_summary(&self, started: Instant) {
         let hosts: usize = self.outcomes.iter().map(|outcome| outcome.hosts).sum();
         let mut all = Report::default();
         for outcome in &self.outcomes {
@@ -132,19 +144,19 @@ impl Results {
         }
         let seconds = started.elapsed().as_secs_f64();
         println!(
-            "{} networks, {hosts} hosts, in {seconds:.1} s, {} broke a law {:?}: {all:?}",
+            "{} networks, {hosts} hosts, in {seconds:.1} s, {} failed {:?}: {all:?}",
             self.count(),
             self.failed.len(),
             self.failed,
         );
         let outcomes = self.outcomes.iter();
         let mut after: Vec<_> = outcomes
-            .filter_map(|outcome| outcome.agreed_after)
+            .filter_map(|outcome| outcome.converged_after)
             .collect();
         after.sort_unstable();
         let at = |percent: usize| after.get(after.len().saturating_sub(1) * percent / 100);
         println!(
-            "seconds from the last regular block to one tip: half {:?}, 95 % {:?}, all {:?}",
+            "seconds from the last regular block to convergence: median {:?}, p95 {:?}, max {:?}",
             at(50),
             at(95),
             at(100)
@@ -152,23 +164,23 @@ impl Results {
     }
 }
 
-/// Seeds that broke a law once: hosts waited for blocks that their miner withheld, or that never were, while their neighbours had a
-/// chain that comes.
+/// Regression seeds: hosts must not keep waiting for withheld or nonexistent blocks while their
+/// peers offer a chain that can be downloaded.
 #[test]
-fn p17_seeds_that_broke_a_law_agree() {
+fn p17_regression_seeds_converge() {
     for seed in [72, 284, 762, 1239] {
         run(seed, None);
     }
 }
 
 #[test]
-fn two_hundred_hosts_agree() {
+fn two_hundred_hosts_converge() {
     let world = run(7, Some(200));
     assert_eq!(world.hosts.len(), 200);
 }
 
 #[test]
-fn the_same_seed_leaves_the_same_trace() {
+fn same_seed_produces_the_same_trace() {
     for seed in [1, 2, 3] {
         let (one, other) = (run(seed, Some(12)), run(seed, Some(12)));
         assert_eq!(one.trace, other.trace, "seed {seed}");
@@ -176,13 +188,13 @@ fn the_same_seed_leaves_the_same_trace() {
     }
 }
 
-/// Seeds bring about what they are for; a simulation in which nothing goes wrong shows nothing.
+/// Checks that the seeds actually exercise reorgs, headers presync and bans.
 #[test]
-fn seeds_bring_about_what_can_go_wrong() {
+fn seeds_exercise_reorgs_presync_and_bans() {
     let mut all = Report::default();
     for seed in 1..=12 {
         all.add(&run(seed, None).report);
     }
     assert!(all.reorgs >= 20 && all.deepest_reorg >= 3, "{all:?}");
-    assert!(all.weighed > 0 && all.bans > 0, "{all:?}");
+    assert!(all.presyncs > 0 && all.bans > 0, "{all:?}");
 }

@@ -1,24 +1,25 @@
-//! What a seed stands for: hosts, links, and what goes wrong when.
+//! Derives a scenario from a seed: hosts, links and a schedule of failures.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-/// Milliseconds of a second.
+/// One second, in the simulation's unit of milliseconds.
 pub const SECOND: u64 = 1_000;
-/// Nothing new goes wrong after this, and nothing stays wrong.
-pub const CALM: u64 = 300 * SECOND;
-/// Blocks are found up to this time.
+/// Time by which all scheduled failures have ended.
+pub const FAILURES_END: u64 = 300 * SECOND;
+/// Time at which regular mining stops.
 pub const LAST_BLOCKS: u64 = 320 * SECOND;
-/// One more block decides between tips of equal work.
-pub const DECIDER: u64 = 480 * SECOND;
-/// By then there is one tip. Peers that were silent are given up for a minute, and again for two; that much is allowed.
+/// Time of one final block, which breaks ties between tips of equal work.
+pub const TIE_BREAKER: u64 = 480 * SECOND;
+/// Deadline for convergence. It allows for an unresponsive peer to be backed off for one minute and
+/// then for two.
 pub const END: u64 = 720 * SECOND;
 
-/// A source of chance, the same on every machine.
+/// A seeded random number generator that gives the same sequence on every machine.
 #[derive(Clone)]
-pub struct Chance(ChaCha8Rng);
+pub struct SimRng(ChaCha8Rng);
 
-impl Chance {
+impl SimRng {
     pub fn new(seed: u64) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed))
     }
@@ -27,7 +28,7 @@ impl Chance {
         self.0.next_u64()
     }
 
-    /// From 0 to `end` − 1.
+    /// Returns a number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
@@ -40,149 +41,150 @@ impl Chance {
         self.below(n) == 0
     }
 
-    /// Time until the next of events that come `mean` apart on average.
+    /// Returns an exponentially distributed delay with the given mean.
     pub fn wait(&mut self, mean: u64) -> u64 {
         let unit = (self.next() >> 11) as f64 / (1_u64 << 53) as f64;
-        // A chain of blocks differs by milliseconds at most where the logarithm's last bit does: rounded, it is the same
-        // everywhere.
+        // `libm` and rounding to milliseconds keep the result identical on every platform.
         (-libm::log(1.0 - unit) * mean as f64).round() as u64
     }
 }
 
-/// How a host behaves.
+/// The behaviour of a host: honest, or one kind of attack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behaviour {
     Honest,
-    /// Greets, and answers nothing else.
+    /// Exchanges status messages but responds to nothing else.
     Silent,
-    /// Announces blocks by header and sends no body.
+    /// Announces headers but never serves block bodies.
     Withholds,
-    /// Sends bodies that are not those of their headers.
+    /// Serves bodies that do not match their headers.
     Mutates,
-    /// Claims twice the work that it has.
-    Boasts,
-    /// Claims much, and answers with headers that it has just made up.
+    /// Advertises twice the work that it has.
+    InflatesWork,
+    /// Advertises inflated work and responds with fabricated low-work headers.
     Floods,
 }
 
-/// What goes wrong, or right again.
+/// A scheduled failure or recovery.
 #[derive(Debug, Clone)]
 pub enum Fault {
-    /// Only hosts of the same side reach each other.
+    /// Partitions the network. The flags give each host's side.
     Split(Vec<bool>),
     Heal,
-    /// The process is gone; with its disk or without.
+    /// Crashes a host, which may also lose its stored chain.
     Crash {
         host: usize,
         keeps_disk: bool,
     },
     Start(usize),
-    /// A host's clock is wrong by so many seconds.
+    /// Offsets a host's clock by `error` seconds.
     Clock {
         host: usize,
         error: i64,
     },
 }
 
-/// One simulated network.
+/// The scenario of one simulation.
 pub struct Plan {
-    pub manners: Vec<Manner>,
-    /// Hash shares, not normed.
+    pub behaviours: Vec<Behaviour>,
+    /// Relative hash rate of each host.
     pub shares: Vec<u64>,
-    /// Pairs of hosts with a link: latency, rate, loss.
+    /// Links as `(hosts, latency, bandwidth, loss)`.
     pub links: Vec<([usize; 2], u64, u64, u64)>,
-    /// By time.
+    /// Scheduled failures, sorted by time.
     pub faults: Vec<(u64, Fault)>,
-    /// Blocks that all but the late hosts have from the start.
+    /// Length of the initial chain, which all hosts except late joiners start with.
     pub history: u64,
-    /// These are large: a few fill an answer, and take seconds on most lines.
+    /// Whether the initial blocks are large: a few fill a response and take seconds on most links.
     pub is_heavy: bool,
-    /// Mean time between blocks.
+    /// Mean block interval, in milliseconds.
     pub spacing: u64,
 }
 
 impl Plan {
-    /// The network of a seed; `hosts` of it, or as many as the seed says.
-    pub fn new(chance: &mut Chance, hosts: Option<usize>) -> Self {
-        let count = hosts.unwrap_or_else(|| match chance.below(20) {
-            0 => chance.between(21, 40) as usize,
-            _ => chance.between(5, 20) as usize,
+    /// Generates a scenario with `hosts` hosts, or with a random number of them.
+    pub fn new(rng: &mut SimRng, hosts: Option<usize>) -> Self {
+        let count = hosts.unwrap_or_else(|| match rng.below(20) {
+            0 => rng.between(21, 40) as usize,
+            _ => rng.between(5, 20) as usize,
         });
-        let manners: Vec<_> = (0..count)
-            .map(|host| match chance.below(24) {
+        let behaviours: Vec<_> = (0..count)
+            .map(|host| match rng.below(24) {
                 // There are at least four honest hosts.
-                _ if host < 4 => Manner::Honest,
-                0 => Manner::Silent,
-                1 => Manner::Withholds,
-                2 => Manner::Mutates,
-                3 => Manner::Boasts,
-                4 => Manner::Floods,
-                _ => Manner::Honest,
+                _ if host < 4 => Behaviour::Honest,
+                0 => Behaviour::Silent,
+                1 => Behaviour::Withholds,
+                2 => Behaviour::Mutates,
+                3 => Behaviour::InflatesWork,
+                4 => Behaviour::Floods,
+                _ => Behaviour::Honest,
             })
             .collect();
-        let shares = (0..count).map(|_| chance.below(10).pow(2)).collect();
+        let shares = (0..count).map(|_| rng.below(10).pow(2)).collect();
         let mut plan = Self {
-            links: links(chance, &manners),
-            manners,
+            links: links(rng, &behaviours),
+            behaviours,
             shares,
             faults: Vec::new(),
-            history: match chance.below(8) {
-                0 => chance.between(2_001, 4_500),
-                1..4 => chance.between(100, 600),
-                _ => chance.below(20),
+            history: match rng.below(8) {
+                0 => rng.between(2_001, 4_500),
+                1..4 => rng.between(100, 600),
+                _ => rng.below(20),
             },
             is_heavy: false,
-            spacing: chance.between(2, 12) * SECOND,
+            spacing: rng.between(2, 12) * SECOND,
         };
-        plan.add_faults(chance);
-        // More of them would take longer by the slowest lines than there is time.
-        plan.is_heavy = plan.history < 20 && chance.clone().one_in(2);
+        plan.add_faults(rng);
+        // A longer chain of large blocks could not sync over the slowest links before the deadline.
+        plan.is_heavy = plan.history < 20 && rng.clone().one_in(2);
         plan
     }
 
-    fn add_faults(&mut self, chance: &mut Chance) {
-        let count = self.manners.len() as u64;
-        for _ in 0..chance.below(3) {
-            let side = chance.between(2, 4);
-            let sides = (0..count).map(|_| chance.one_in(side)).collect();
-            let from = chance.between(20 * SECOND, CALM - 60 * SECOND);
+    fn add_faults(&mut self, rng: &mut SimRng) {
+        let count = self.behaviours.len() as u64;
+        for _ in 0..rng.below(3) {
+            let side = rng.between(2, 4);
+            let sides = (0..count).map(|_| rng.one_in(side)).collect();
+            let from = rng.between(20 * SECOND, FAILURES_END - 60 * SECOND);
             self.faults.push((from, Fault::Split(sides)));
-            let until = chance.between(from + SECOND, CALM);
+            let until = rng.between(from + SECOND, FAILURES_END);
             self.faults.push((until, Fault::Heal));
         }
         for host in 0..count as usize {
-            if chance.one_in(4) {
-                let from = chance.between(5 * SECOND, CALM - 60 * SECOND);
-                let keeps_disk = !chance.one_in(3);
+            if rng.one_in(4) {
+                let from = rng.between(5 * SECOND, FAILURES_END - 60 * SECOND);
+                let keeps_disk = !rng.one_in(3);
                 self.faults.push((from, Fault::Crash { host, keeps_disk }));
-                let until = chance.between(from + 100, CALM);
+                let until = rng.between(from + 100, FAILURES_END);
                 self.faults.push((until, Fault::Start(host)));
             }
-            if chance.one_in(8) {
-                let from = chance.between(1, CALM - 60 * SECOND);
-                // Blocks that are dated further ahead than the drift are rightly refused for hours.
-                let error = chance.between(0, 17_000) as i64 - 10_000;
+            if rng.one_in(8) {
+                let from = rng.between(1, FAILURES_END - 60 * SECOND);
+                // Limit the positive offset: blocks beyond the future drift limit would be rejected
+                // for hours, correctly.
+                let error = rng.between(0, 17_000) as i64 - 10_000;
                 self.faults.push((from, Fault::Clock { host, error }));
-                let until = chance.between(from, CALM);
+                let until = rng.between(from, FAILURES_END);
                 self.faults.push((until, Fault::Clock { host, error: 0 }));
             }
         }
-        // Later ones of the same moment stay behind earlier ones.
+        // The sort is stable, so simultaneous events keep their order.
         self.faults.sort_by_key(|(time, _)| *time);
     }
 }
 
-/// A ring of the honest hosts, chords between any, so that honest ones reach each other over honest ones.
-fn links(chance: &mut Chance, manners: &[Manner]) -> Vec<([usize; 2], u64, u64, u64)> {
-    let honest: Vec<usize> = (0..manners.len())
-        .filter(|host| manners[*host] == Manner::Honest)
+/// Generates the topology: a ring of the honest hosts, which keeps them connected without relying
+/// on attackers, plus random links between any hosts.
+fn links(rng: &mut SimRng, behaviours: &[Behaviour]) -> Vec<([usize; 2], u64, u64, u64)> {
+    let honest: Vec<usize> = (0..behaviours.len())
+        .filter(|host| behaviours[*host] == Behaviour::Honest)
         .collect();
     let next = honest.iter().cycle().skip(1);
     let mut pairs: Vec<[usize; 2]> = honest.iter().zip(next).map(|(a, b)| [*a, *b]).collect();
-    let chords = manners.len() as u64 * chance.between(1, 3);
+    let chords = behaviours.len() as u64 * rng.between(1, 3);
     for _ in 0..chords {
-        let count = manners.len() as u64;
-        pairs.push([chance.below(count) as usize, chance.below(count) as usize]);
+        let count = behaviours.len() as u64;
+        pairs.push([rng.below(count) as usize, rng.below(count) as usize]);
     }
     for pair in &mut pairs {
         pair.sort_unstable();
@@ -193,16 +195,16 @@ fn links(chance: &mut Chance, manners: &[Manner]) -> Vec<([usize; 2], u64, u64, 
     pairs
         .into_iter()
         .map(|pair| {
-            let latency = match chance.below(4) {
-                0 => chance.between(100, 500),
-                _ => chance.between(1, 80),
+            let latency = match rng.below(4) {
+                0 => rng.between(100, 500),
+                _ => rng.between(1, 80),
             };
-            let rate = match chance.below(4) {
-                0 => chance.between(100, 1_000),
-                _ => chance.between(1_000, 100_000),
+            let rate = match rng.below(4) {
+                0 => rng.between(100, 1_000),
+                _ => rng.between(1_000, 100_000),
             };
-            let loss = match chance.below(4) {
-                0 => chance.between(1, 100),
+            let loss = match rng.below(4) {
+                0 => rng.between(1, 100),
                 _ => 0,
             };
             (pair, latency, rate, loss)

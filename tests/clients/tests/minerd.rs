@@ -1,6 +1,7 @@
-//! pooler's cpuminer, as it is: it mines by Stratum and by `getblocktemplate`, and a second node takes the blocks that it finds.
+//! Unmodified pooler cpuminer mines over Stratum and `getblocktemplate`, and a second node accepts
+//! its blocks.
 //!
-//! Where there is none, the test says so and does nothing.
+//! The test is skipped with a notice if `minerd` is not installed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,19 +10,19 @@ use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::{Minerd, Mining, Node, skipped};
 use serde_json::{Value, json};
 
-/// Who is paid.
+/// The coinbase payout address.
 const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
-/// How long something may take. The miner's thread has the lowest priority there is: on a busy machine it has little time.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Timeout for each step. cpuminer runs at the lowest priority, so it is slow on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A node and its RPC.
-struct Asked {
+/// A node and an RPC client connected to it.
+struct RpcNode {
     node: Node,
     client: Client,
 }
 
-impl Asked {
+impl RpcNode {
     fn start(flags: &[&str]) -> Self {
         let node = Node::start_with(flags);
         let url = format!("http://{}", node.address());
@@ -45,9 +46,9 @@ impl Asked {
     }
 }
 
-fn is_in_time(condition: impl Fn() -> bool) -> bool {
+fn wait_until(condition: impl Fn() -> bool) -> bool {
     let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < TIMEOUT {
         if condition() {
             return true;
         }
@@ -56,14 +57,14 @@ fn is_in_time(condition: impl Fn() -> bool) -> bool {
     false
 }
 
-/// The miner finds blocks, and the other node has them in the end, with the reward where it belongs.
-fn assert_mines(mining: Mining, served: &Asked, other: &Asked) {
+/// Asserts that the miner finds a block, and that the other node syncs it with the right payout.
+fn assert_mines(mining: Mining, served: &RpcNode, other: &RpcNode) {
     let before = served.height();
-    let found = is_in_time(|| served.height() > before);
-    assert!(found, "minerd finds no block:\n{}", mining.said());
+    let found = wait_until(|| served.height() > before);
+    assert!(found, "minerd found no block:\n{}", mining.output_text());
     drop(mining);
-    let followed = is_in_time(|| other.tip() == served.tip());
-    assert!(followed, "the other node has another tip");
+    let followed = wait_until(|| other.tip() == served.tip());
+    assert!(followed, "the second node did not sync to the same tip");
     let block = other.call("getblock", &[other.tip(), json!(2)]);
     let payee = &block["tx"][0]["vout"][0]["scriptPubKey"]["address"];
     assert_eq!(*payee, json!(ADDRESS));
@@ -75,12 +76,15 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
         Ok(minerd) => minerd,
         Err(why) => return skipped("mining with pooler's cpuminer", &why),
     };
-    let served = Asked::start(&["--stratum-listen", "127.0.0.1:0"]);
-    let other = Asked::start(&["--peer", served.node.peer_address()]);
+    let served = RpcNode::start(&["--stratum-listen", "127.0.0.1:0"]);
+    let other = RpcNode::start(&["--peer", served.node.peer_address()]);
 
     let info = served.call("getstratuminfo", &[]);
-    let place = info["listening"].as_str().expect("an address");
-    let (url, worker) = (format!("stratum+tcp://{place}"), format!("{ADDRESS}.rig"));
+    let stratum_address = info["listening"].as_str().expect("an address");
+    let (url, worker) = (
+        format!("stratum+tcp://{stratum_address}"),
+        format!("{ADDRESS}.rig"),
+    );
     let mining = minerd.mine(&["-o", &url, "-u", &worker, "-p", "x"]);
     assert_mines(mining, &served, &other);
     let info = served.call("getstratuminfo", &[]);
@@ -89,7 +93,8 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
     assert!(known["blocks_found"].as_u64() > Some(0), "{known}");
 
     let url = format!("http://{}", served.node.address());
-    let cookie = std::fs::read_to_string(served.node.cookie_file()).expect("it is readable");
+    let cookie =
+        std::fs::read_to_string(served.node.cookie_file()).expect("the cookie is readable");
     let payee = format!("--coinbase-addr={ADDRESS}");
     let mining = minerd.mine(&["-o", &url, "-O", cookie.trim(), &payee]);
     assert_mines(mining, &served, &other);

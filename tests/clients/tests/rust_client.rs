@@ -1,4 +1,5 @@
-//! `bitcoincore-rpc`, a Rust client for Bitcoin Core, as it is: each call is read into the client's own types.
+//! Tests with the unmodified `bitcoincore-rpc` crate, which deserializes each result into its own
+//! types.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,11 +10,11 @@ use bitcoincore_rpc::json::{GetBlockTemplateModes, GetBlockTemplateRules};
 use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::Node;
 
-/// Blocks after which the first coinbase may be spent in the next one.
+/// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
 
-/// An address whose key nobody here has.
-const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+/// An address that belongs to no wallet in the test.
+const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 fn client(node: &Node) -> Client {
     let url = format!("http://{}", node.address());
@@ -27,27 +28,28 @@ fn on_regtest(address: Address<NetworkUnchecked>) -> Address {
 }
 
 #[test]
-fn a_payment_goes_from_the_wallet_to_a_block() {
+fn wallet_transaction_is_broadcast_and_confirmed() {
     let node = Node::start();
     let client = client(&node);
-    // The node has no wallet until one is made, as Bitcoin Core has none until createwallet.
+    // As in Bitcoin Core, the node has no wallet until one is created.
     let mut words = std::process::Command::new(quarry_clients::program());
     words
         .arg("--datadir")
-        .arg(node.folder())
+        .arg(node.directory())
         .args(["--chain", "regtest", "create-wallet"]);
     assert!(words.output().expect("the program starts").status.success());
     let mine = on_regtest(client.get_new_address(None, None).expect("getnewaddress"));
     client
         .generate_to_address(MATURITY + 1, &mine)
         .expect("generatetoaddress");
-    // As Bitcoin Core's wallet counts: the second coin may be spent by the rule, and has a block to wait.
+    // Like Bitcoin Core's wallet, Quarry's counts a coinbase as mature one block later than
+    // consensus does, so only the first coinbase is in the balance.
     assert_eq!(
         client.get_balance(None, None).expect("getbalance"),
         Amount::from_int_btc(50)
     );
 
-    let other = on_regtest(STRANGER.parse().expect("an address"));
+    let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_btc(1.5).expect("an amount");
     let txid = client
         .send_to_address(&other, amount, None, None, None, None, None, None)
@@ -76,9 +78,9 @@ fn a_payment_goes_from_the_wallet_to_a_block() {
     assert_eq!(client.get_mempool_info().expect("getmempoolinfo").size, 0);
 }
 
-/// The client reads every answer into a type of its own, and fails where one lacks a field.
+/// The client deserializes each result into a struct, and fails if a required field is missing.
 #[test]
-fn answers_fit_the_types_of_the_client() {
+fn results_deserialize_into_client_types() {
     let node = Node::start();
     let _other = Node::start_with(&["--peer", node.peer_address()]);
     let client = client(&node);
@@ -88,7 +90,7 @@ fn answers_fit_the_types_of_the_client() {
     let blocks = client
         .generate_to_address(MATURITY + 1, &mine)
         .expect("generatetoaddress");
-    let other = on_regtest(STRANGER.parse().expect("an address"));
+    let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_int_btc(1);
     let txid = client
         .send_to_address(&other, amount, None, None, None, None, None, None)
@@ -138,7 +140,10 @@ fn answers_fit_the_types_of_the_client() {
 
     let begun = Instant::now();
     while client.get_connection_count().expect("getconnectioncount") == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(60), "nobody comes");
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "no peer connected"
+        );
         sleep(Duration::from_millis(50));
     }
     let peers = client.get_peer_info().expect("getpeerinfo");

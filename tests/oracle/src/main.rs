@@ -1,4 +1,5 @@
-//! `oracle`: random chains before three judges, and recorded ones again.
+//! The `oracle` command: runs differential tests on random chains, or replays a recorded
+//! divergence.
 
 mod run;
 
@@ -6,10 +7,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use quarry_oracle::harness::Harness;
 use quarry_oracle::record;
-use quarry_oracle::trial::Trial;
 
-/// Compares Quarry's consensus with Bitcoin Core's kernel and with a naive model.
+/// Compare Quarry's consensus with Bitcoin Core's kernel library and a reference model.
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -21,12 +22,12 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Feed the steps of a saved divergence once more.
+    /// Replay the steps of a saved divergence.
     Replay {
-        /// The file that a run saved.
+        /// The step file that a failed run saved.
         file: PathBuf,
     },
-    /// Make some of a run's chains; what a run starts, one a job.
+    /// Generate one job's share of the chains (started internally).
     #[command(hide = true)]
     Worker(run::Worker),
 }
@@ -48,19 +49,19 @@ fn replay(file: &std::path::Path) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let mut trial = Trial::regtest(true);
+    let mut harness = Harness::regtest(true);
     let last = steps.len();
     for (number, step) in (1..).zip(steps) {
-        match trial.step(step, &signed) {
+        match harness.step(step, &signed) {
             Err(divergence) => {
                 println!("step {number} of {last}: {divergence}");
                 return ExitCode::FAILURE;
             }
-            Ok(verdict) if number == last => println!("step {number} of {last}: {verdict:?}"),
+            Ok(outcome) if number == last => println!("step {number} of {last}: {outcome:?}"),
             Ok(_) => {}
         }
     }
-    match trial.compare_all() {
+    match harness.compare_all() {
         Ok(()) => {
             println!("{last} steps, no divergence");
             ExitCode::SUCCESS

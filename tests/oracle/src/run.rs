@@ -1,5 +1,5 @@
-//! A run: chains by number until enough was compared, each job a process of its own, because the kernel locks itself as a whole
-//! and ends the process when an assertion of its own fails.
+//! Generates numbered chains until enough blocks have been compared. Each job is a separate
+//! process, because `bitcoinkernel` has a global lock and aborts on a failed assertion.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -8,35 +8,35 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use quarry_oracle::coverage::Coverage;
 use quarry_oracle::generator::{Generator, Shape};
 use quarry_oracle::record;
-use quarry_oracle::tally::Tally;
 use serde::{Deserialize, Serialize};
 
-/// What to run.
+/// Options of a differential test run.
 #[derive(Args)]
 pub struct Run {
-    /// Blocks to compare at least.
+    /// Minimum number of blocks to compare.
     #[arg(long, default_value_t = 10_000)]
     blocks: u64,
-    /// Payments to compare at least.
+    /// Minimum number of transactions to compare.
     #[arg(long, default_value_t = 0)]
     transactions: u64,
-    /// The run's seed; equal seeds make equal chains.
+    /// Random seed; the same seed generates the same chains.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Processes at once.
+    /// Number of worker processes.
     #[arg(long, default_value_t = 2)]
     jobs: u64,
-    /// The number of the first chain; to make one chain of a run again.
+    /// Number of the first chain; use it to reproduce one chain of a run.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Where a divergence is saved.
+    /// Directory in which to save a divergence.
     #[arg(long, default_value = ".")]
     save: PathBuf,
 }
 
-/// One job's part.
+/// Options of one worker process.
 #[derive(Args)]
 pub struct Worker {
     #[arg(long)]
@@ -49,23 +49,23 @@ pub struct Worker {
     save: PathBuf,
 }
 
-/// What a job tells after each chain.
+/// A worker's report after each chain.
 #[derive(Serialize, Deserialize)]
-struct Told {
+struct Report {
     number: u64,
-    tally: Tally,
+    coverage: Coverage,
     divergence: Option<String>,
     saved: Option<PathBuf>,
 }
 
-/// Makes chains until it is killed or finds a divergence.
+/// Generates chains until the worker is killed or finds a divergence.
 pub fn work(worker: &Worker) -> ExitCode {
     for number in (worker.first..).step_by(usize::try_from(worker.step).unwrap_or(1)) {
         let mut generator = Generator::new(worker.seed, number, Shape::DEFAULT);
         let outcome = generator.run();
-        let mut told = Told {
+        let mut report = Report {
             number,
-            tally: generator.trial.tally.clone(),
+            coverage: generator.harness.coverage.clone(),
             divergence: None,
             saved: None,
         };
@@ -73,13 +73,13 @@ pub fn work(worker: &Worker) -> ExitCode {
             let path = worker
                 .save
                 .join(format!("divergence-{}-{number}.steps", worker.seed));
-            let saved = record::save(&path, &generator.trial.steps, &generator.forge.signed);
-            told.divergence = Some(divergence.to_string());
-            told.saved = saved.is_ok().then_some(path);
+            let saved = record::save(&path, &generator.harness.steps, &generator.factory.signed);
+            report.divergence = Some(divergence.to_string());
+            report.saved = saved.is_ok().then_some(path);
         }
-        let line = serde_json::to_string(&told).expect("counts are JSON");
+        let line = serde_json::to_string(&report).expect("counts are JSON");
         let mut out = std::io::stdout().lock();
-        // Nobody listens any more: the run has what it wants.
+        // A closed pipe means that the parent has compared enough.
         if writeln!(out, "{line}").and_then(|()| out.flush()).is_err() {
             return ExitCode::SUCCESS;
         }
@@ -90,11 +90,11 @@ pub fn work(worker: &Worker) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Starts the jobs and adds up what they tell.
+/// Starts the workers and aggregates their reports.
 pub fn run(run: &Run) -> ExitCode {
     let scratch = quarry_oracle::scratch();
     let start = Instant::now();
-    let (sender, told) = mpsc::channel();
+    let (sender, report) = mpsc::channel();
     let mut jobs: Vec<Child> = Vec::new();
     for job in 0..run.jobs.max(1) {
         let mut child = start_job(run, job, scratch.path());
@@ -102,37 +102,38 @@ pub fn run(run: &Run) -> ExitCode {
         let sender = sender.clone();
         std::thread::spawn(move || {
             for line in out.lines().map_while(Result::ok) {
-                let told =
-                    serde_json::from_str::<Told>(&line).map_err(|error| format!("{error}: {line}"));
-                let _ = sender.send(told);
+                let report = serde_json::from_str::<Report>(&line)
+                    .map_err(|error| format!("{error}: {line}"));
+                let _ = sender.send(report);
             }
             let _ = sender.send(Err(format!("job {job} ended")));
         });
         jobs.push(child);
     }
-    let mut tally = Tally::default();
+    let mut coverage = Coverage::default();
     let mut failure = None;
     let mut shown = Instant::now();
     let mut last_of_job = vec![None; jobs.len()];
-    while failure.is_none() && (tally.blocks < run.blocks || tally.transactions < run.transactions)
+    while failure.is_none()
+        && (coverage.blocks < run.blocks || coverage.transactions < run.transactions)
     {
-        match told.recv() {
-            Ok(Ok(told)) => {
-                tally.add(&told.tally);
-                let job = (told.number - run.first) % run.jobs.max(1);
-                last_of_job[usize::try_from(job).unwrap_or(0)] = Some(told.number);
-                if let Some(divergence) = told.divergence {
+        match report.recv() {
+            Ok(Ok(report)) => {
+                coverage.add(&report.coverage);
+                let job = (report.number - run.first) % run.jobs.max(1);
+                last_of_job[usize::try_from(job).unwrap_or(0)] = Some(report.number);
+                if let Some(divergence) = report.divergence {
                     failure = Some(describe(
                         run,
-                        told.number,
+                        report.number,
                         &divergence,
-                        told.saved.as_deref(),
+                        report.saved.as_deref(),
                     ));
                 }
             }
             Ok(Err(text)) => {
                 failure = Some(format!(
-                    "{text}; the jobs' last whole chains: {last_of_job:?}"
+                    "{text}; last completed chain per job: {last_of_job:?}"
                 ));
             }
             Err(_) => failure = Some("no job is left".into()),
@@ -141,8 +142,8 @@ pub fn run(run: &Run) -> ExitCode {
             shown = Instant::now();
             let seconds = start.elapsed().as_secs();
             println!(
-                "{seconds:>6} s  {} chains  {} blocks  {} payments",
-                tally.chains, tally.blocks, tally.transactions
+                "{seconds:>6} s  {} chains  {} blocks  {} transactions",
+                coverage.chains, coverage.blocks, coverage.transactions
             );
         }
     }
@@ -150,7 +151,7 @@ pub fn run(run: &Run) -> ExitCode {
         let _ = job.kill();
         let _ = job.wait();
     }
-    println!("{}", tally.table());
+    println!("{}", coverage.table());
     println!("divergences           {:>12}", u8::from(failure.is_some()));
     println!(
         "seed {}, {} jobs, {:.1} s",
@@ -187,7 +188,7 @@ fn describe(run: &Run, number: u64, divergence: &str, saved: Option<&Path>) -> S
         |path| format!("oracle replay {}", path.display()),
     );
     format!(
-        "divergence in chain {number} of seed {}: {divergence}\nmake it again: oracle --seed {} --first {number} --jobs 1\nreplay it:     {replay}",
+        "divergence in chain {number} of seed {}: {divergence}\nreproduce: oracle --seed {} --first {number} --jobs 1\nreplay:    {replay}",
         run.seed, run.seed
     )
 }

@@ -1,4 +1,5 @@
-//! Every rule is broken by a fault that breaks nothing else, and every judge says so.
+//! Every consensus rule has a mutation that violates only that rule, and all implementations agree
+//! on it.
 
 use std::collections::BTreeSet;
 
@@ -7,62 +8,65 @@ use quarry_oracle::generator::Generator;
 use quarry_oracle::mutations::{self, Core};
 
 #[test]
-fn every_rule_is_reached_by_a_fault() {
+fn every_rule_has_a_mutation() {
     let mut chain = Generator::ready(3);
     let mut reached = BTreeSet::new();
-    for fault in mutations::all() {
-        fault
+    for mutation in mutations::all() {
+        mutation
             .try_on(&mut chain)
             .unwrap_or_else(|divergence| panic!("{divergence}"));
-        reached.insert(fault.rule);
-        if fault.core == Core::Takes {
-            chain.grow(2).expect("two blocks lead the kernel back");
+        reached.insert(mutation.rule);
+        if mutation.core == Core::Accepts {
+            chain
+                .grow(2)
+                .expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
     chain
-        .trial
+        .harness
         .compare_all()
-        .expect("a refused block changes nothing");
+        .expect("a rejected block changes nothing");
     let all: BTreeSet<&str> = RuleError::NAMES.iter().copied().collect();
     assert_eq!(
         reached, all,
-        "rules that no fault reaches, or faults of no rule"
+        "some rule has no mutation, or some mutation names no rule"
     );
 }
 
-/// What Bitcoin Core takes and Quarry refuses is in the table of restrictions.
+/// Every rule that Quarry enforces and Bitcoin Core does not is a documented restriction.
 #[test]
-fn every_restriction_is_written_down() {
-    let document = include_str!("../../../docs/consensus.md");
+fn every_restriction_is_documented() {
+    let document = include_str!("../../../docs/reference/consensus.md");
     let (_, restrictions) = document
         .split_once("\n## Deliberate restrictions\n")
         .expect("there is a section");
     let (restrictions, _) = restrictions.split_once("\n## ").expect("others follow");
-    for fault in mutations::all() {
-        if fault.core == Core::Takes {
-            let rule = format!("`{}`", fault.rule);
+    for mutation in mutations::all() {
+        if mutation.core == Core::Accepts {
+            let rule = format!("`{}`", mutation.rule);
             assert!(restrictions.contains(&rule), "{rule} is missing");
         }
     }
 }
 
-// A fault that shows late is found on a side branch too, and the old chain comes back.
+// A block that fails only on connection is also detected on a side branch, and the old tip is
+// restored.
 #[test]
-fn late_faults_are_found_when_their_branch_wins() {
-    for fault in mutations::all() {
-        let mutations::How::Block(mutations::Stage::Connected, _) = fault.how else {
+fn invalid_side_branch_is_detected_on_reorg() {
+    for mutation in mutations::all() {
+        let mutations::How::Block(mutations::Stage::Connected, _) = mutation.how else {
             continue;
         };
         let mut chain = Generator::ready(4);
         chain
-            .late_fault_on_a_branch(&fault)
-            .unwrap_or_else(|divergence| panic!("{}: {divergence}", fault.name));
-        if fault.core == Core::Takes {
+            .mutate_side_branch(&mutation)
+            .unwrap_or_else(|divergence| panic!("{}: {divergence}", mutation.name));
+        if mutation.core == Core::Accepts {
             continue;
         }
         chain
-            .trial
+            .harness
             .compare_all()
-            .expect("the old chain is back whole");
+            .expect("the old chain is fully restored");
     }
 }

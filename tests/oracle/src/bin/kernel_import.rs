@@ -1,6 +1,8 @@
-//! Imports a block file with Bitcoin Core's kernel, for `make bench-import`: `kernel_import FILE FOLDER`.
+//! Imports a block file with Bitcoin Core's `bitcoinkernel` library, as the baseline for `make
+//! bench-import`. Usage: `kernel_import FILE DATADIR`.
 //!
-//! What a node's import does: databases on the disk, every signature checked (regtest assumes nothing valid), on all cores.
+//! Like a node's import, it uses on-disk databases and verifies every signature on all cores
+//! (regtest has no `assumevalid`).
 
 use std::env;
 use std::fs::File;
@@ -20,11 +22,11 @@ const MAGIC: [u8; 4] = [0xfa, 0xbf, 0xb5, 0xda];
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [file, folder] = &arguments[..] else {
-        eprintln!("kernel_import FILE FOLDER");
+    let [file, dir] = &arguments[..] else {
+        eprintln!("usage: kernel_import FILE DATADIR");
         return ExitCode::from(2);
     };
-    match import(file, folder) {
+    match import(file, dir) {
         Ok(text) => {
             println!("{text}");
             ExitCode::SUCCESS
@@ -36,7 +38,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>> {
+fn import(file: &str, dir: &str) -> Result<String, Box<dyn std::error::Error>> {
     disable_logging();
     let invalid = Arc::new(AtomicU64::new(0));
     let heard = Arc::clone(&invalid);
@@ -49,8 +51,8 @@ fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>
         })
         .build()?;
     let cores = i32::try_from(std::thread::available_parallelism()?.get())?;
-    let blocks = format!("{folder}/blocks");
-    let chain = ChainstateManager::builder(&context, folder, &blocks)?
+    let blocks = format!("{dir}/blocks");
+    let chain = ChainstateManager::builder(&context, dir, &blocks)?
         .worker_threads(cores)
         .build()?;
     chain.import_blocks()?;
@@ -70,7 +72,7 @@ fn import(file: &str, folder: &str) -> Result<String, Box<dyn std::error::Error>
         let mut raw = vec![0; usize::try_from(u32::from_le_bytes(length))?];
         input.read_exact(&mut raw)?;
         if chain.process_block(&Block::new(&raw)?).is_rejected() {
-            return Err(format!("block {count} of the file was refused").into());
+            return Err(format!("block {count} of the file was rejected").into());
         }
         count += 1;
     }

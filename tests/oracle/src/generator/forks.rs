@@ -1,18 +1,18 @@
-//! Forks and faults: branches in every order, blocks that break one rule, blocks that come again.
+//! Generates forks in varying delivery orders, invalid blocks and duplicate submissions.
 
 use std::rc::Rc;
 
 use quarry::primitives::BlockHash;
 
 use super::Generator;
-use crate::forge::finish;
+use crate::factory::finish;
+use crate::harness::{Divergence, Outcome};
 use crate::mutations::{self, Core, How, Mutation, Stage};
-use crate::trial::{Divergence, Verdict};
 use crate::view::{Spend, View};
 
 impl Generator {
-    /// A branch from some blocks back, that wins, ties or loses, perhaps with a fault; its blocks come in order, out of order,
-    /// or after their headers.
+    /// Forks below the tip with a branch that wins, ties or loses, and may contain an invalid
+    /// block. Delivers it in order, shuffled, or headers first.
     pub(super) fn fork(&mut self) -> Result<(), Divergence> {
         let tip = self.current();
         let deepest = self.shape.depth.min(tip.height as usize - 1);
@@ -27,13 +27,13 @@ impl Generator {
             3 => depth + 2,
             _ => depth + 1,
         };
-        let active = self.trial.model.active();
+        let active = self.harness.model.active();
         let base = BlockHash::from_bytes(active[active.len() - 1 - depth]);
         let stale: Vec<Spend> = active[active.len() - depth..]
             .iter()
             .flat_map(|hash| self.made[&BlockHash::from_bytes(*hash)].payments.clone())
             .collect();
-        let fault_at = match self.rng.below(8) {
+        let invalid_at = match self.rng.below(8) {
             0 => Some(1),
             1 => Some(length - 1),
             _ => None,
@@ -42,16 +42,16 @@ impl Generator {
         let mut stale = stale.chunks(stale.len().div_ceil(length).max(1));
         let mut branch = Vec::new();
         for place in 0..length {
-            let faulty = (fault_at == Some(place))
-                .then(|| self.faulty(&mut view))
+            let invalid_block = (invalid_at == Some(place))
+                .then(|| self.invalid_block(&mut view))
                 .flatten();
-            let hash = faulty.unwrap_or_else(|| {
+            let hash = invalid_block.unwrap_or_else(|| {
                 let reuse = stale.next().unwrap_or_default().to_vec();
                 self.make(&mut view, &reuse)
             });
             branch.push(hash);
         }
-        // Sometimes the last block has a twin of the same height.
+        // Sometimes add a competing sibling of the last block.
         if self.rng.chance(15) && length > 1 {
             let mut beside = self.view_at(branch[length - 2]);
             branch.push(self.make(&mut beside, &[]));
@@ -59,26 +59,28 @@ impl Generator {
         self.deliver(&branch)
     }
 
-    /// A block with a fault that shows when it is connected, for a branch. The coins after it are as if it spent nothing.
-    fn faulty(&mut self, view: &mut View) -> Option<BlockHash> {
+    /// Builds a branch block that fails only when it is connected. The view treats it as neither
+    /// spending nor creating coins.
+    fn invalid_block(&mut self, view: &mut View) -> Option<BlockHash> {
         let late: Vec<Mutation> = self
-            .faults
+            .block_mutations
             .iter()
-            .filter(|fault| {
-                matches!(fault.how, How::Block(Stage::Connected, _)) && fault.core != Core::Takes
+            .filter(|mutation| {
+                matches!(mutation.how, How::Block(Stage::Connected, _))
+                    && mutation.core != Core::Accepts
             })
             .copied()
             .collect();
-        let fault = late[self.rng.below(late.len())];
-        let How::Block(_, make) = fault.how else {
+        let mutation = late[self.rng.below(late.len())];
+        let How::Block(_, make) = mutation.how else {
             return None;
         };
         let before = view.clone();
-        let (mut draft, mut bench) = mutations::draft(&mut self.forge, &before, &mut self.rng)?;
-        if !make(&mut draft, &mut bench) {
+        let (mut draft, mut ctx) = mutations::draft(&mut self.factory, &before, &mut self.rng)?;
+        if !make(&mut draft, &mut ctx) {
             return None;
         }
-        self.trial.tally.mutations += 1;
+        self.harness.coverage.mutations += 1;
         finish(&mut draft.block);
         let hash = self.keep(&before, view, &draft.block, Vec::new());
         let made = self
@@ -93,17 +95,17 @@ impl Generator {
     fn deliver(&mut self, branch: &[BlockHash]) -> Result<(), Divergence> {
         let mut shuffled = branch.to_vec();
         match self.rng.below(5) {
-            // Before their parents: refused, and fed again in order.
+            // Shuffled: blocks that precede their parent are rejected, and resubmitted below.
             0 => {
                 self.rng.shuffle(&mut shuffled);
                 for hash in &shuffled {
                     self.feed(hash)?;
                 }
             }
-            // After their headers, in any order.
+            // Headers first, then bodies in random order.
             1 => {
                 for hash in branch {
-                    self.trial.header(self.made[hash].raw[..80].to_vec())?;
+                    self.harness.header(self.made[hash].raw[..80].to_vec())?;
                 }
                 self.rng.shuffle(&mut shuffled);
                 for hash in &shuffled {
@@ -118,61 +120,63 @@ impl Generator {
         Ok(())
     }
 
-    /// A block with a single fault at the tip, then honest blocks.
-    pub(super) fn fault(&mut self) -> Result<(), Divergence> {
-        let fault = self.faults[self.rng.below(self.faults.len())];
-        if self.try_fault(&fault)? && fault.core == Core::Takes {
-            // The kernel went astray; two blocks lead it back.
+    /// Submits a block with one random mutation at the tip.
+    pub(super) fn mutation(&mut self) -> Result<(), Divergence> {
+        let mutation = self.block_mutations[self.rng.below(self.block_mutations.len())];
+        if self.try_mutation(&mutation)? && mutation.core == Core::Accepts {
+            // Only Bitcoin Core accepted the block. Two valid blocks reorg it back to the common
+            // chain.
             self.grow(2)?;
         }
         Ok(())
     }
 
-    /// Feeds a fault at the tip. False where it cannot be made here.
+    /// Submits a mutated block at the tip. Returns false if the mutation is not applicable there.
     ///
     /// # Errors
-    /// A divergence.
-    pub fn try_fault(&mut self, fault: &Mutation) -> Result<bool, Divergence> {
-        let (How::Block(_, make) | How::Heavy(make)) = fault.how else {
+    /// If the implementations diverge.
+    pub fn try_mutation(&mut self, mutation: &Mutation) -> Result<bool, Divergence> {
+        let (How::Block(_, make) | How::Heavy(make)) = mutation.how else {
             return Ok(false);
         };
         let view = self.current();
-        let Some((mut draft, mut bench)) = mutations::draft(&mut self.forge, &view, &mut self.rng)
+        let Some((mut draft, mut ctx)) = mutations::draft(&mut self.factory, &view, &mut self.rng)
         else {
             return Ok(false);
         };
-        if !make(&mut draft, &mut bench) {
+        if !make(&mut draft, &mut ctx) {
             return Ok(false);
         }
-        fault.run(&mut self.trial, draft.into_bytes(), &self.forge)?;
+        mutation.run(&mut self.harness, draft.into_bytes(), &self.factory)?;
         Ok(true)
     }
 
-    /// A fault on a branch that starts two blocks back and wins with its third: taken unseen, found when the branch wins.
+    /// Puts an invalid block at the start of a side branch. It is stored without being connected,
+    /// and must be detected when the branch's third block triggers a reorg.
     ///
     /// ```text
-    ///  base ── a ── tip
-    ///     └── fault ── b ── c
+    /// base ── a ── tip
+    ///    └── invalid ── b ── c
     /// ```
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     ///
     /// # Panics
-    /// Where the fault cannot be made here.
-    pub fn late_fault_on_a_branch(&mut self, fault: &Mutation) -> Result<(), Divergence> {
-        let How::Block(Stage::Connected, make) = fault.how else {
+    /// If the mutation is not applicable at this point of the chain.
+    pub fn mutate_side_branch(&mut self, mutation: &Mutation) -> Result<(), Divergence> {
+        let How::Block(Stage::Connected, make) = mutation.how else {
             return Ok(());
         };
         let base = self.current();
         self.grow(2)?;
-        let tip = self.trial.model.tip();
+        let tip = self.harness.model.tip();
         let found = (0..50).find_map(|_| {
-            let (mut draft, mut bench) = mutations::draft(&mut self.forge, &base, &mut self.rng)?;
-            make(&mut draft, &mut bench).then_some(draft)
+            let (mut draft, mut ctx) = mutations::draft(&mut self.factory, &base, &mut self.rng)?;
+            make(&mut draft, &mut ctx).then_some(draft)
         });
-        let faulty = self.adopt(&base, found.expect("the fault can be made here"));
-        let mut branch = vec![faulty.hash()];
+        let invalid_block = self.adopt(&base, found.expect("the mutation is applicable"));
+        let mut branch = vec![invalid_block.hash()];
         for _ in 0..2 {
             let mut view = self.view_at(branch[branch.len() - 1]);
             branch.push(self.make(&mut view, &[]));
@@ -181,19 +185,19 @@ impl Generator {
         for hash in branch {
             self.feed_valid(&hash)?;
         }
-        if fault.core == Core::Takes {
+        if mutation.core == Core::Accepts {
             let raw = self.made[&last].raw.clone();
-            self.trial.restricted(raw, &self.forge.signed)?;
-        } else if self.feed(&last)? == Verdict::Accepted {
-            return Err(Divergence("the branch won".into()));
+            self.harness.restricted(raw, &self.factory.signed)?;
+        } else if self.feed(&last)? == Outcome::Accepted {
+            return Err(Divergence("the invalid branch became active".into()));
         }
-        if self.trial.model.tip() != tip {
-            return Err(Divergence("the old tip did not come back".into()));
+        if self.harness.model.tip() != tip {
+            return Err(Divergence("the old tip was not restored".into()));
         }
         Ok(())
     }
 
-    /// A block that was fed before, valid or not, or a child of one.
+    /// Resubmits an earlier block, valid or not, and sometimes a new child of a recent block.
     pub(super) fn repeat(&mut self) -> Result<(), Divergence> {
         let old = self.order[self.rng.below(self.order.len())];
         self.feed(&old)?;

@@ -1,33 +1,35 @@
-//! Seeded random chains. Equal seeds make equal bytes: block times are counted from a fixed day, not from now.
+//! Generates random chains from a seed. Timestamps start at a fixed date, so the same seed always
+//! produces the same bytes.
 
 mod forks;
-mod payments;
+mod transactions;
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint};
 
-use crate::forge::Forge;
-use crate::mutations::{self, Bench, Draft, How, Mutation};
+use crate::coverage::Coverage;
+use crate::factory::Factory;
+use crate::harness::{Divergence, Harness, Outcome};
+use crate::mutations::{self, Draft, How, Mutation, MutationContext};
 use crate::rng::Rng;
-use crate::tally::Tally;
-use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{MATURITY, Owned, Spend, View};
 
-/// What a run's chains are like.
+/// Parameters of a generated chain.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
-    /// Steps of a chain after its first spendable coin.
+    /// Number of random steps after the first coinbases have matured.
     pub steps: usize,
-    /// Payments in a block, on average.
+    /// Mean number of transactions per block.
     pub payments: usize,
-    /// How many blocks a fork may go back.
+    /// Maximum fork depth, in blocks.
     pub depth: usize,
 }
 
 impl Shape {
-    /// Chains of a few hundred blocks: regtest's kernel looks at all of them at every block.
+    /// Chains of a few hundred blocks. On regtest, Bitcoin Core checks its whole block index after
+    /// every block, so longer chains are slow.
     pub const DEFAULT: Self = Self {
         steps: 200,
         payments: 10,
@@ -35,8 +37,8 @@ impl Shape {
     };
 }
 
-/// A block that was made.
-struct Made {
+/// A generated block.
+struct GeneratedBlock {
     raw: Vec<u8>,
     parent: BlockHash,
     height: u32,
@@ -44,27 +46,27 @@ struct Made {
     created: Vec<Owned>,
     spent: Vec<OutPoint>,
     payments: Vec<Spend>,
-    /// All judges took it.
+    /// Set once all implementations have accepted the block and it has been counted.
     counted: bool,
 }
 
-/// One chain and whoever makes it.
+/// Generates one chain and feeds it to all implementations.
 pub struct Generator {
-    /// Keys and signatures.
-    pub forge: Forge,
-    /// The judges.
-    pub trial: Trial,
+    /// The transaction and block builder.
+    pub factory: Factory,
+    /// The implementations being compared.
+    pub harness: Harness,
     rng: Rng,
     shape: Shape,
-    made: HashMap<BlockHash, Rc<Made>>,
+    made: HashMap<BlockHash, Rc<GeneratedBlock>>,
     order: Vec<BlockHash>,
     genesis: View,
     view: View,
-    faults: Vec<Mutation>,
+    block_mutations: Vec<Mutation>,
 }
 
 impl Generator {
-    /// Chain `number` of the run with this seed.
+    /// Creates the generator for chain `number` of the run with this seed.
     pub fn new(seed: u64, number: u64, shape: Shape) -> Self {
         let genesis = quarry::consensus::ChainSpec::regtest().genesis_block();
         let view = View {
@@ -73,66 +75,71 @@ impl Generator {
             times: vec![genesis.header.time],
             coins: Vec::new(),
         };
-        let faults = mutations::all()
+        let block_mutations = mutations::all()
             .into_iter()
-            .filter(|fault| matches!(fault.how, How::Block(..)))
+            .filter(|mutation| matches!(mutation.how, How::Block(..)))
             .collect();
         Self {
-            forge: Forge::new(),
-            // Every eighth chain keeps the kernel on disk too, so that both are closed and opened.
-            trial: Trial::regtest(number.is_multiple_of(8)),
+            factory: Factory::new(),
+            // Every eighth chain keeps Bitcoin Core's databases on disk, so that restarts cover
+            // both implementations.
+            harness: Harness::regtest(number.is_multiple_of(8)),
             rng: Rng::new(seed, number),
             shape,
             made: HashMap::new(),
             order: Vec::new(),
             genesis: view.clone(),
             view,
-            faults,
+            block_mutations,
         }
     }
 
-    /// A chain with a few coins that can be spent, for a test that goes on from there.
+    /// Creates a chain with a few mature coins, as a starting point for a test.
     ///
     /// # Panics
-    /// With a divergence.
+    /// If the implementations diverge.
     pub fn ready(seed: u64) -> Self {
         let mut chain = Self::new(seed, 1, Shape::DEFAULT);
         chain
             .grow(MATURITY as usize + 5)
-            .expect("an honest chain is agreed on");
+            .expect("all implementations accept a valid chain");
         chain
     }
 
-    /// A block after the active tip with one payment, changed and then finished.
+    /// Builds a block with one transaction on the active tip, applies `change`, and mines it.
     ///
     /// # Panics
-    /// Where too few coins can be spent.
-    pub fn block_with(&mut self, change: impl FnOnce(&mut Draft, &mut Bench<'_>)) -> Vec<u8> {
+    /// If there are too few mature coins.
+    pub fn block_with(
+        &mut self,
+        change: impl FnOnce(&mut Draft, &mut MutationContext<'_>),
+    ) -> Vec<u8> {
         let view = self.current();
         self.block_after(&view, change)
     }
 
-    /// The same after another block.
+    /// Like [`Self::block_with`], on the tip of `view`.
     ///
     /// # Panics
-    /// Where too few coins can be spent.
+    /// If there are too few mature coins.
     pub fn block_after(
         &mut self,
         view: &View,
-        change: impl FnOnce(&mut Draft, &mut Bench<'_>),
+        change: impl FnOnce(&mut Draft, &mut MutationContext<'_>),
     ) -> Vec<u8> {
-        let made = mutations::draft(&mut self.forge, view, &mut self.rng);
-        let (mut draft, mut bench) = made.expect("the chain has coins to spend");
-        change(&mut draft, &mut bench);
+        let made = mutations::draft(&mut self.factory, view, &mut self.rng);
+        let (mut draft, mut ctx) = made.expect("the chain has coins to spend");
+        change(&mut draft, &mut ctx);
         let block = self.adopt(view, draft);
         block.to_bytes()
     }
 
-    /// Finishes a block and remembers it, so that others can follow it; its coins are left alone.
+    /// Mines a draft and records it, so that other blocks can build on it. Its outputs are not
+    /// tracked as spendable.
     fn adopt(&mut self, view: &View, draft: Draft) -> Block {
         let raw = draft.into_bytes();
         let block = Block::from_bytes(&raw).expect("a block that was just encoded");
-        let made = Made {
+        let made = GeneratedBlock {
             raw,
             parent: view.tip,
             height: view.height + 1,
@@ -151,37 +158,37 @@ impl Generator {
         block
     }
 
-    /// Feeds bytes to all judges.
+    /// Submits a serialized block to all implementations.
     ///
     /// # Errors
-    /// A divergence.
-    pub fn submit(&mut self, raw: &[u8]) -> Result<Verdict, Divergence> {
-        self.trial.block(raw.to_vec(), &self.forge.signed)
+    /// If the implementations diverge.
+    pub fn submit(&mut self, raw: &[u8]) -> Result<Outcome, Divergence> {
+        self.harness.block(raw.to_vec(), &self.factory.signed)
     }
 
-    /// Makes and judges the whole chain.
+    /// Generates the whole chain, comparing the implementations throughout.
     ///
     /// # Errors
-    /// The first divergence.
-    pub fn run(&mut self) -> Result<Tally, Divergence> {
+    /// Returns the first divergence.
+    pub fn run(&mut self) -> Result<Coverage, Divergence> {
         self.grow(MATURITY as usize + 5)?;
         for step in 0..self.shape.steps {
             match self.rng.below(100) {
                 0..=4 => self.fork()?,
-                5..=9 => self.fault()?,
+                5..=9 => self.mutation()?,
                 10..=11 => self.repeat()?,
-                12 if step % 3 == 0 => self.trial.reopen()?,
+                12 if step % 3 == 0 => self.harness.reopen()?,
                 _ => self.grow(1)?,
             }
         }
-        self.trial.compare_all()?;
-        Ok(self.trial.tally.clone())
+        self.harness.compare_all()?;
+        Ok(self.harness.coverage.clone())
     }
 
-    /// Appends blocks to the active chain.
+    /// Appends valid blocks to the active chain.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     pub fn grow(&mut self, count: usize) -> Result<(), Divergence> {
         for _ in 0..count {
             let mut view = self.current();
@@ -192,16 +199,16 @@ impl Generator {
         Ok(())
     }
 
-    /// The view of the active tip.
+    /// Returns the view at the active tip.
     pub fn current(&mut self) -> View {
-        let tip = BlockHash::from_bytes(self.trial.model.tip());
+        let tip = BlockHash::from_bytes(self.harness.model.tip());
         if self.view.tip != tip {
             self.view = self.view_at(tip);
         }
         self.view.clone()
     }
 
-    /// The coins after a block, folded from the first one.
+    /// Returns the view at a block, by replaying its chain from genesis.
     pub fn view_at(&self, hash: BlockHash) -> View {
         let mut path = Vec::new();
         let mut at = hash;
@@ -227,24 +234,26 @@ impl Generator {
 
     fn feed_valid(&mut self, hash: &BlockHash) -> Result<(), Divergence> {
         match self.feed(hash)? {
-            Verdict::Accepted => Ok(()),
+            Outcome::Accepted => Ok(()),
             other => Err(Divergence(format!("a valid block {hash}: {other:?}"))),
         }
     }
 
-    /// Feeds a block that was made.
-    fn feed(&mut self, hash: &BlockHash) -> Result<Verdict, Divergence> {
+    /// Submits a generated block.
+    fn feed(&mut self, hash: &BlockHash) -> Result<Outcome, Divergence> {
         let made = Rc::clone(&self.made[hash]);
-        let verdict = self.trial.block(made.raw.clone(), &self.forge.signed)?;
-        if verdict == Verdict::Accepted && !made.counted {
-            self.trial.tally.blocks += 1;
-            self.trial.tally.transactions += made.payments.len() as u64;
+        let outcome = self.harness.block(made.raw.clone(), &self.factory.signed)?;
+        if outcome == Outcome::Accepted && !made.counted {
+            self.harness.coverage.blocks += 1;
+            self.harness.coverage.transactions += made.payments.len() as u64;
             let inputs: usize = made.payments.iter().map(|(tx, _)| tx.inputs.len()).sum();
-            self.trial.tally.inputs += inputs as u64;
+            self.harness.coverage.inputs += inputs as u64;
             drop(made);
             let again = self.made.get_mut(hash).and_then(Rc::get_mut);
-            again.expect("nobody else holds it").counted = true;
+            again
+                .expect("there is no other reference to the block")
+                .counted = true;
         }
-        Ok(verdict)
+        Ok(outcome)
     }
 }

@@ -1,84 +1,85 @@
-//! The faults: each a valid block with one thing wrong, the rule that it breaks, and what Bitcoin Core says of it.
+//! Mutations: each makes a valid block violate one consensus rule, and records how Bitcoin Core is
+//! expected to treat it.
 
 mod body;
 mod direct;
 mod headers;
-mod payments;
 mod rich;
 mod scripts;
+mod transactions;
 
 pub use scripts::high_s;
 
 use quarry::consensus::{ChainSpec, check_transaction_in_isolation};
 use quarry::primitives::{Block, Encode, Transaction};
 
-use crate::forge::{Forge, Payment, finish, mine};
+use crate::factory::{Factory, TxSpec, finish, mine};
 use crate::generator::Generator;
+use crate::harness::{Divergence, Harness, Outcome};
 use crate::kernel;
 use crate::rng::Rng;
-use crate::trial::{Divergence, Trial, Verdict};
 use crate::view::{Owned, View};
 
-/// What Bitcoin Core says of a fault.
+/// Bitcoin Core's expected result for a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Core {
-    /// It refuses the block for the reason that our RPC names.
+    /// Core rejects the block with the same reject reason as Quarry's RPC.
     Same,
-    /// It refuses the block, and its reason begins so.
-    Refuses(&'static str),
-    /// It takes the block: the rule is a deliberate restriction.
-    Takes,
+    /// Core rejects the block with a reason that starts with this prefix.
+    Rejects(&'static str),
+    /// Core accepts the block: the rule is one of Quarry's deliberate restrictions.
+    Accepts,
 }
 
-/// When a fault shows.
+/// The validation stage that detects a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// As soon as the block is there.
+    /// When the block is received.
     Received,
-    /// When the block is connected; until then it may lie on a side branch.
+    /// When the block is connected. Until then it may be stored on a side branch.
     Connected,
 }
 
-/// A valid block in the making.
+/// A valid block that has not been mined yet.
 pub struct Draft {
-    /// The block. Transaction 1 is a payment.
+    /// The block. Transaction 1 is an ordinary spend.
     pub block: Block,
-    /// Whether the merkle root is computed anew.
+    /// Whether to recompute the merkle root before mining.
     pub commit: bool,
-    /// Whether the nonce is to meet the target.
+    /// Whether the proof of work must be valid.
     pub meet: bool,
 }
 
-/// What a fault is made with.
-pub struct Bench<'a> {
-    /// Keys and signatures.
-    pub forge: &'a mut Forge,
-    /// Where the block goes.
+/// The context available to a mutation.
+pub struct MutationContext<'a> {
+    /// The transaction and block builder.
+    pub factory: &'a mut Factory,
+    /// The branch that the block extends.
     pub view: &'a View,
-    /// The choices.
+    /// The random number generator.
     pub rng: &'a mut Rng,
     /// The coins that transaction 1 spends.
     pub spent: Vec<Owned>,
-    /// Mature coins that the block leaves.
+    /// Mature coins that the block does not spend.
     pub left: Vec<Owned>,
 }
 
-impl Bench<'_> {
+impl MutationContext<'_> {
     /// The height of the block.
     pub const fn height(&self) -> u32 {
         self.view.height + 1
     }
 
-    /// A payment of transaction 1's coins, changed before it is signed.
-    pub fn repay(&mut self, draft: &mut Draft, change: impl FnOnce(&mut Payment)) {
-        let mut payment = Payment::plain(&self.spent, 0, 0);
+    /// Rebuilds transaction 1 from its coins, applying `change` before signing.
+    pub fn respend(&mut self, draft: &mut Draft, change: impl FnOnce(&mut TxSpec)) {
+        let mut payment = TxSpec::plain(&self.spent, 0, 0);
         change(&mut payment);
-        draft.block.transactions[1] = self.forge.pay(&payment).0;
+        draft.block.transactions[1] = self.factory.pay(&payment).0;
     }
 
-    /// A payment whose lock rules can matter: version 2, its input not final.
-    pub fn repay_locked(&mut self, draft: &mut Draft, lock_time: u32, sequence: u32) {
-        self.repay(draft, |payment| {
+    /// Rebuilds transaction 1 as version 2 with the given lock time and sequence number.
+    pub fn respend_locked(&mut self, draft: &mut Draft, lock_time: u32, sequence: u32) {
+        self.respend(draft, |payment| {
             payment.lock_time = lock_time;
             for input in &mut payment.inputs {
                 input.1 = sequence;
@@ -87,32 +88,32 @@ impl Bench<'_> {
     }
 }
 
-/// Makes the fault; false where it cannot be made here.
-pub type Make = fn(&mut Draft, &mut Bench<'_>) -> bool;
+/// Applies a mutation. Returns false if it is not applicable to this draft.
+pub type Make = fn(&mut Draft, &mut MutationContext<'_>) -> bool;
 
-/// How a rule is broken.
+/// The way in which a mutation is tested.
 #[derive(Clone, Copy)]
 pub enum How {
-    /// By a block on regtest.
+    /// With a regtest block.
     Block(Stage, Make),
-    /// By a block that takes long to judge, on regtest.
+    /// With a regtest block that is slow to validate.
     Heavy(Make),
-    /// On a chain with so much money that sums can overflow; without the kernel.
-    Rich(fn() -> Result<Vec<Verdict>, Divergence>),
-    /// By a transaction alone, because no block can reach the rule.
+    /// On a chain with enough money for sums to exceed `MAX_MONEY`; without Bitcoin Core.
+    Rich(fn() -> Result<Vec<Outcome>, Divergence>),
+    /// With a standalone transaction, because no block can reach the rule.
     Direct(fn() -> Transaction),
 }
 
-/// One fault.
+/// One way to violate a consensus rule.
 #[derive(Clone, Copy)]
 pub struct Mutation {
-    /// What is wrong.
+    /// Description of the defect.
     pub name: &'static str,
-    /// The variant of `RuleError`.
+    /// Name of the expected `RuleError` variant.
     pub rule: &'static str,
-    /// What Bitcoin Core says.
+    /// Bitcoin Core's expected result.
     pub core: Core,
-    /// How it is made.
+    /// How the mutation is applied.
     pub how: How,
 }
 
@@ -143,12 +144,12 @@ const fn heavy(name: &'static str, rule: &'static str, make: Make) -> Mutation {
     }
 }
 
-/// All faults.
+/// Returns all mutations.
 pub fn all() -> Vec<Mutation> {
     [
         headers::ALL,
         body::ALL,
-        payments::ALL,
+        transactions::ALL,
         scripts::ALL,
         rich::ALL,
         direct::ALL,
@@ -156,12 +157,13 @@ pub fn all() -> Vec<Mutation> {
     .concat()
 }
 
-/// A block after the view's tip with one payment, or nothing where no coin is mature.
+/// Drafts a block with one transaction on the view's tip. Returns `None` if too few coins are
+/// mature.
 pub fn draft<'a>(
-    forge: &'a mut Forge,
+    factory: &'a mut Factory,
     view: &'a View,
     rng: &'a mut Rng,
-) -> Option<(Draft, Bench<'a>)> {
+) -> Option<(Draft, MutationContext<'a>)> {
     let mut mature: Vec<Owned> = view
         .coins
         .iter()
@@ -173,10 +175,10 @@ pub fn draft<'a>(
     }
     rng.shuffle(&mut mature);
     let spent = vec![mature.pop()?];
-    let payment = forge.pay(&Payment::plain(&spent, 1, 0));
+    let payment = factory.pay(&TxSpec::plain(&spent, 1, 0));
     let height = view.height + 1;
-    let coinbase = forge.coinbase(height, &[(0, subsidy(height))]);
-    let block = forge.block(view, view.median() + 600, vec![coinbase, payment.0]);
+    let coinbase = factory.coinbase(height, &[(0, subsidy(height))]);
+    let block = factory.block(view, view.median() + 600, vec![coinbase, payment.0]);
     let draft = Draft {
         block,
         commit: true,
@@ -184,8 +186,8 @@ pub fn draft<'a>(
     };
     Some((
         draft,
-        Bench {
-            forge,
+        MutationContext {
+            factory,
             view,
             rng,
             spent,
@@ -194,13 +196,13 @@ pub fn draft<'a>(
     ))
 }
 
-/// What a block may create on regtest.
+/// Returns the regtest block subsidy at a height, in satoshis.
 pub const fn subsidy(height: u32) -> u64 {
     5_000_000_000 >> (height / 150)
 }
 
 impl Draft {
-    /// Commits, mines and encodes.
+    /// Sets the merkle root, mines the block and serializes it.
     pub fn into_bytes(mut self) -> Vec<u8> {
         match (self.commit, self.meet) {
             (true, true) => finish(&mut self.block),
@@ -215,33 +217,36 @@ impl Draft {
 }
 
 impl Mutation {
-    /// Makes the fault on a chain that is ready for it and compares all judges, the engine's rule and the kernel's reason.
+    /// Applies the mutation on a chain with mature coins. Checks that the implementations agree,
+    /// and checks Quarry's rule and Bitcoin Core's reject reason.
     ///
     /// # Errors
-    /// A divergence.
+    /// If the implementations diverge.
     ///
     /// # Panics
-    /// Where the fault cannot be made there.
+    /// If the mutation is not applicable on this chain.
     pub fn try_on(&self, chain: &mut Generator) -> Result<(), Divergence> {
         match self.how {
             How::Block(..) | How::Heavy(_) => {
-                // A fault that needs a coin of some age may meet one of another.
+                // Retry, because some mutations need a coin of a particular age.
                 for _ in 0..50 {
-                    if chain.try_fault(self)? {
+                    if chain.try_mutation(self)? {
                         return Ok(());
                     }
                 }
-                panic!("{}: cannot be made here", self.name)
+                panic!("{}: the mutation is not applicable", self.name)
             }
-            How::Rich(run) => run()?.last().map_or(Ok(()), |verdict| self.judge(verdict)),
+            How::Rich(run) => run()?
+                .last()
+                .map_or(Ok(()), |outcome| self.check_outcome(outcome)),
             How::Direct(make) => {
                 let tx = make();
                 let ours = check_transaction_in_isolation(&ChainSpec::regtest(), &tx);
-                let is_taken = kernel::takes_transaction(&tx.to_bytes());
+                let is_accepted = kernel::accepts_transaction(&tx.to_bytes());
                 match ours {
-                    Err(rule) if rule.name() == self.rule && !is_taken => Ok(()),
+                    Err(rule) if rule.name() == self.rule && !is_accepted => Ok(()),
                     _ => Err(Divergence(format!(
-                        "{}: the engine says {ours:?}, the kernel takes it: {is_taken}",
+                        "{}: Quarry returned {ours:?}, accepted by Bitcoin Core: {is_accepted}",
                         self.name
                     ))),
                 }
@@ -249,47 +254,53 @@ impl Mutation {
         }
     }
 
-    /// Feeds the faulty bytes at the tip and compares all judges, the engine's rule and the kernel's reason.
+    /// Submits the mutated block. Checks that the implementations agree, and checks Quarry's rule
+    /// and Bitcoin Core's reject reason.
     ///
     /// # Errors
-    /// A divergence.
-    pub fn run(&self, trial: &mut Trial, raw: Vec<u8>, forge: &Forge) -> Result<(), Divergence> {
-        trial.tally.mutations += 1;
-        let verdict = if self.core == Core::Takes {
-            trial.restricted(raw, &forge.signed)?
+    /// If the implementations diverge.
+    pub fn run(
+        &self,
+        harness: &mut Harness,
+        raw: Vec<u8>,
+        factory: &Factory,
+    ) -> Result<(), Divergence> {
+        harness.coverage.mutations += 1;
+        let outcome = if self.core == Core::Accepts {
+            harness.restricted(raw, &factory.signed)?
         } else {
-            trial.block(raw, &forge.signed)?
+            harness.block(raw, &factory.signed)?
         };
-        self.judge(&verdict)
+        self.check_outcome(&outcome)
     }
 
-    /// Compares a verdict with what the fault should lead to.
+    /// Checks a validation result against this mutation's expectations.
     ///
     /// # Errors
-    /// A divergence.
-    pub fn judge(&self, verdict: &Verdict) -> Result<(), Divergence> {
-        let Verdict::Refused {
+    /// If the rule or the reject reason differs.
+    pub fn check_outcome(&self, outcome: &Outcome) -> Result<(), Divergence> {
+        let Outcome::Rejected {
             rule,
             reason,
             kernel,
-        } = verdict
+        } = outcome
         else {
-            return Err(Divergence(format!("{}: {verdict:?}", self.name)));
+            return Err(Divergence(format!("{}: {outcome:?}", self.name)));
         };
         if *rule != self.rule {
             return Err(Divergence(format!(
-                "{}: refused by {rule}, not by {}",
+                "{}: rejected by {rule}, expected {}",
                 self.name, self.rule
             )));
         }
         let expected = match self.core {
             Core::Same => reason,
-            Core::Refuses(reason) => reason,
-            Core::Takes => return Ok(()),
+            Core::Rejects(reason) => reason,
+            Core::Accepts => return Ok(()),
         };
         match kernel {
             Some(kernel) if !kernel.starts_with(expected) => Err(Divergence(format!(
-                "{}: the kernel's reason is '{kernel}', not '{expected}'",
+                "{}: Bitcoin Core's reject reason is '{kernel}', expected '{expected}'",
                 self.name
             ))),
             _ => Ok(()),
