@@ -177,7 +177,7 @@ fn invalid_specs_and_config_files_are_rejected() {
         (
             "name = \"dev\"",
             "name = \"wallets\"",
-            "'wallets' cannot name a network",
+            "invalid network name 'wallets'",
         ),
     ] {
         std::fs::write(&file, spec.replacen(from, to, 1)).expect("write the file");
@@ -210,7 +210,7 @@ fn init_rejects_an_existing_network_and_invalid_names() {
     for name in ["dev", "regtest", "network", "wallets", "Mine", "../up", ""] {
         empty
             .run(&["init-blockchain", "--address", &a, "--name", name])
-            .fails(2, &["--name", "cannot name a network", "a-z"]);
+            .fails(2, &["--name", "invalid network name", "a-z"]);
     }
     assert_eq!((datadir.snapshot(), empty.snapshot()), (before, vec![]));
 }

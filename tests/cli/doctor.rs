@@ -216,10 +216,10 @@ fn corrupt_node_json_does_not_block_startup() {
     for words in [["rpc", "getblockcount"], ["peers", "list-banned"]] {
         datadir
             .run(&words)
-            .fails(1, &["node.json", "it is damaged"]);
+            .fails(1, &["node.json", "the file is corrupt"]);
     }
     datadir
         .run(&["health"])
-        .fails(1, &["node.json", "it is damaged"]);
+        .fails(1, &["node.json", "the file is corrupt"]);
     datadir.up(&["--no-mine"]);
 }

@@ -61,9 +61,9 @@ fn unwritable_fee_file_is_not_reported_as_a_mempool_failure() {
     assert_eq!(node.wait(), Some(0));
     let log = std::fs::read_to_string(datadir.file("test.log")).expect("read the log");
     assert!(
-        log.contains("the file of fees cannot be written")
+        log.contains("cannot save fee estimates")
             && log.contains(&fees.display().to_string())
-            && !log.contains("waiting transactions are not kept"),
+            && !log.contains("cannot save the mempool"),
         "{log}"
     );
 }
@@ -186,7 +186,7 @@ fn health_status_and_peers() {
     drop(node);
     datadir
         .run(&["peers"])
-        .fails(1, &["no node answers", "restart it with", " up`"]);
+        .fails(1, &["cannot connect to", "restart it with", " up`"]);
 }
 
 /// The image's health check runs without the container's arguments, such as `--chain`.
@@ -396,5 +396,5 @@ fn remote_rpc_authenticates_with_user_and_password() {
     away.run(&["rpc", "--connect", &address, "uptime"])
         .fails(2, &["--user"]);
     drop(node);
-    away.run(&ask).fails(1, &["no node answers"]);
+    away.run(&ask).fails(1, &["cannot connect to"]);
 }

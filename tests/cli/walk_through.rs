@@ -220,7 +220,7 @@ fn future_drift_limit_reports_the_mined_and_remaining_blocks() {
     assert_eq!(run.status, 1);
     for part in [
         format!("only {mined} of 500 blocks"),
-        "20 s; each second of waiting makes room for six blocks".to_owned(),
+        "(limit 20 s); wait and retry: each second allows six more blocks".to_owned(),
         format!("mine {}", 500 - mined),
     ] {
         assert!(run.stderr.contains(&part), "'{part}' is not in {run:?}");

@@ -20,7 +20,7 @@ fn await_logged_jump(node: &mut Process, logged: usize, offset: i64) -> usize {
     let start = Instant::now();
     loop {
         let output_text = node.output_text();
-        let count = output_text.matches("clock was set").count();
+        let count = output_text.matches("system clock jumped").count();
         if count > logged {
             return count;
         }
@@ -112,7 +112,7 @@ fn h08_clock_jumps_are_logged_and_survived() {
     let output_text = node.output_text();
     assert!(!output_text.contains("panicked"), "{output_text}");
     assert!(
-        output_text.contains("is behind the best chain"),
+        output_text.contains("is behind the chain tip"),
         "{output_text}"
     );
     drop((client, peer_client));

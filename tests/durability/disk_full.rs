@@ -85,7 +85,7 @@ fn d04_reindex_and_full_verify_check_free_space_first() {
         let output_text = text_of(&output);
         assert!(!output.status.success(), "{words:?}: {output_text}");
         assert!(
-            output_text.contains("make room first"),
+            output_text.contains("not enough disk space"),
             "{words:?}: {output_text}"
         );
     }

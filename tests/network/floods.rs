@@ -175,7 +175,7 @@ fn p13_unread_responses_do_not_starve_other_peers() {
                 "memory grew from {before} to {under_flood} MiB"
             );
         }
-        let cut = fixture.test_env.lines_with("others wait for the room");
+        let cut = fixture.test_env.lines_with("are blocking other peers' requests");
         assert!(
             cut.is_empty(),
             "peers were disconnected despite free budget: {cut:#?}"
@@ -223,7 +223,7 @@ fn p13_non_reading_peers_are_disconnected_when_the_budget_is_full() {
             _ = flood => panic!("the flood never completes"),
             served = sync => served,
         };
-        let cut = test_env.lines_with("others wait for the room");
+        let cut = test_env.lines_with("are blocking other peers' requests");
         println!(
             "{} peers were disconnected; the new peer synced in {time:?}",
             cut.len()

@@ -443,7 +443,7 @@ fn trap10_duplicate_peer_id_is_logged_once() {
         assert_eq!(a.network.local_peer_id(), b.network.local_peer_id());
         let observed = || {
             test_env
-                .lines_with("a node with our own identity answers")
+                .lines_with("has our own peer ID")
                 .len()
         };
         until("the duplicate peer ID is logged", || observed() > 0).await;

@@ -38,7 +38,7 @@ fn only_nodes_with_the_psk_connect_and_a_mismatch_is_logged_once() {
         // Manual peers are redialled about once per second, but the hint must be logged only once.
         let hints = || {
             test_env
-                .lines_with("needs the same --network-key-file")
+                .lines_with("give it the same --network-key-file")
                 .len()
         };
         until("the hint is logged", || hints() > 0).await;

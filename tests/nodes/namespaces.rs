@@ -91,7 +91,7 @@ fn trap10_duplicate_peer_id_on_the_lan_is_logged() {
     copy.copy_identity_of(&one);
     let warnings = |node: &Node| {
         let log = node.log();
-        log.matches("a node with our own identity answers").count()
+        log.matches("has our own peer ID").count()
     };
     one.up(&[]);
     // The node receives its own mDNS announcements, which must not trigger the warning.

@@ -146,7 +146,7 @@ fn rejected_shares_get_standard_error_codes() {
     assert!(
         nobody["error"][1]
             .to_string()
-            .contains("must be an address")
+            .contains("use your payout address as the worker name")
     );
 }
 

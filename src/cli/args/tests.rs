@@ -152,7 +152,7 @@ fn invalid_values_are_rejected_with_the_expected_format() {
         ),
         (
             vec!["quarry", "up", "--miner-nice", "20"],
-            "0 (like any program) to 19",
+            "0 (normal priority) to 19",
         ),
         (vec!["quarry", "mine", "0"], "positive whole number"),
         (
@@ -169,11 +169,11 @@ fn invalid_values_are_rejected_with_the_expected_format() {
         ),
         (
             vec!["quarry", "up", "--bootnode", "a:1,b:0"],
-            "no port from 1 to 65535",
+            "expected 1 to 65535",
         ),
         (
             vec!["quarry", "up", "--external-address", "a.example:1"],
-            "it has a name or an id",
+            "DNS names and peer IDs are not allowed",
         ),
         (
             vec!["quarry", "up", "--allow-host", "a b"],

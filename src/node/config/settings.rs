@@ -345,7 +345,7 @@ mod tests {
             ("threads = 0", "from 1 to 1024"),
             ("threads = 100000", "from 1 to 1024"),
             ("cpu-share = 25", "such as 0.25"),
-            ("miner-nice = 20", "0 (like any program) to 19"),
+            ("miner-nice = 20", "0 (normal priority) to 19"),
             ("minimum-chain-work = \"much\"", "hexadecimal"),
             ("miner-kernel = \"abacus\"", "expected one of sha2"),
             ("rpc-listen = \"here\"", "IP:PORT"),
