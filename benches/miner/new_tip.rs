@@ -14,8 +14,9 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quarry::chain::{ChainEvent, Event, EventReader, system_clock};
+use quarry::chain::system_clock;
 use quarry::consensus::{ChainSpec, GenesisPayout};
+use quarry::events::{ChainEvent, Event, EventReader};
 use quarry::keys::{SecretKey, sign_input};
 use quarry::mempool::TxSource;
 use quarry::miner::{

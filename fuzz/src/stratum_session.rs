@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use bitcoin::hashes::{Hash, sha256d};
 use quarry::consensus::ChainSpec;
 use quarry::keys::Address;
-use quarry::miner::{Payouts, Rehearsal, SessionReply};
+use quarry::miner::{Payouts, SessionHarness, SessionReply};
 use quarry::primitives::{CompactTarget, PubkeyHash};
 use serde_json::{Value, json};
 
@@ -85,7 +85,7 @@ struct Share {
 }
 
 struct Miner {
-    session: Rehearsal,
+    session: SessionHarness,
     extra_nonce1: Vec<u8>,
     difficulty: Option<f64>,
     /// The most recent jobs. All build on the same parent block.
@@ -117,7 +117,7 @@ impl Miner {
             node: (kind / 6).is_multiple_of(2).then_some(PubkeyHash::ZERO),
         };
         Self {
-            session: Rehearsal::new(spec, payouts, base),
+            session: SessionHarness::new(spec, payouts, base),
             extra_nonce1: Vec::new(),
             difficulty: None,
             jobs: Vec::new(),

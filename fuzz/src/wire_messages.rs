@@ -5,12 +5,11 @@ use quarry::primitives::Encode;
 use quarry::primitives::{BlockHash, ChainId, ShortId, Work};
 use quarry::wire::limits::{
     MAX_ADDRESSES, MAX_AGENT, MAX_BATCH_TRANSACTIONS, MAX_BLOCK_TRANSACTIONS, MAX_BLOCKS,
-    MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_WAITING,
+    MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_MEMPOOL_PAGE_TRANSACTIONS,
 };
 use quarry::wire::{
-    BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, PeerAddress, Protocol,
-    Request, Response, Status, WaitingTransactions, decode_transaction_batch,
-    encode_transaction_batch,
+    BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, MempoolPage, PeerAddress,
+    Protocol, Request, Response, Status, decode_transaction_batch, encode_transaction_batch,
 };
 use std::sync::Arc;
 
@@ -87,7 +86,9 @@ fn response(protocol: Protocol, bytes: &[u8]) {
         Response::Blocks(blocks) => assert!(blocks.len() <= MAX_BLOCKS),
         Response::RawBlocks(_) => panic!("raw blocks are only sent"),
         Response::BlockTransactions(list) => assert!(list.len() <= MAX_BLOCK_TRANSACTIONS),
-        Response::Mempool(page) => assert!(page.transactions.len() <= MAX_WAITING),
+        Response::Mempool(page) => {
+            assert!(page.transactions.len() <= MAX_MEMPOOL_PAGE_TRANSACTIONS)
+        }
         Response::Addresses(list) => assert!(list.len() <= MAX_ADDRESSES),
         Response::RateLimited => {}
     }
@@ -237,7 +238,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         (
             "answer-mempool",
             13,
-            Response::Mempool(WaitingTransactions {
+            Response::Mempool(MempoolPage {
                 transactions: spends.iter().take(2).cloned().map(Arc::new).collect(),
                 next: Some([3; 32]),
             })

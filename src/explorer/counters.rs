@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::{ChainEvent, Event, EventReader};
+use crate::events::{ChainEvent, Event, EventReader};
 use crate::primitives::{BlockHash, unix_now};
 
 /// Number of recent reorgs kept for the home page.

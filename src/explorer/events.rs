@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::chain::{
+use crate::events::{
     ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
 };
 

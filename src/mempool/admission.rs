@@ -15,8 +15,8 @@ use super::priority::FeeDeltas;
 use super::rate::fee_at;
 use super::rbf;
 use crate::consensus::{
-    ChainSpec, RuleError, SpendContext, check_transaction_in_isolation,
-    check_transaction_in_utxo_context, is_final,
+    ChainSpec, RuleError, SpendContext, check_transaction_context_free, check_transaction_inputs,
+    is_final,
 };
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, UtxoView};
 
@@ -56,7 +56,7 @@ impl MempoolCoins<'_> {
             median_time_past: view.median_time_past,
             median_time_at: view.median_time_at,
         };
-        check_transaction_in_utxo_context(view.spec, tx, &context, self)
+        check_transaction_inputs(view.spec, tx, &context, self)
     }
 }
 
@@ -131,7 +131,7 @@ impl Validator<'_> {
         tip_height: u32,
         median_time_past: u32,
     ) -> Result<(), RejectError> {
-        check_transaction_in_isolation(spec, tx)?;
+        check_transaction_context_free(spec, tx)?;
         if tx.is_coinbase() {
             return Err(RejectError::Coinbase);
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::rate::{FeeRate, Rank};
-use crate::chain::MempoolEvent;
 use crate::consensus::{ChainSpec, ScriptChecks, has_relative_lock, is_final};
+use crate::events::MempoolEvent;
 use crate::primitives::{Amount, Coin, OutPoint, Transaction, TxIn, Txid};
 
 /// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)

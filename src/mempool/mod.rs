@@ -66,7 +66,7 @@ pub use rate::FeeRate;
 pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource, TxSubmission};
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 
-pub use crate::chain::{MempoolEvent, RemovalReason};
+pub use crate::events::{MempoolEvent, RemovalReason};
 
 #[allow(deprecated)]
 pub use compat::*;

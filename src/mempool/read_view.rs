@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::chain::MempoolEvent;
+use crate::events::MempoolEvent;
 use crate::primitives::{Transaction, Txid};
 
 /// The mempool's transactions as of the last published event. Clones share the same data.

@@ -144,7 +144,7 @@ fn add_blocks(
         let accepted = if is_last {
             chain.submit_block_blocking(block)?
         } else {
-            chain.submit_followed_block_blocking(block)?
+            chain.submit_unsynced_block_blocking(block)?
         };
         match accepted {
             BlockAccepted::NewTip { .. } => found.push(hash),

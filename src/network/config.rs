@@ -1,6 +1,8 @@
 //! Configuration of the network layer.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::primitives::Work;
 

@@ -1,6 +1,7 @@
 //! Errors of the network layer.
 
-use std::{io, path::PathBuf};
+use std::io;
+use std::path::PathBuf;
 
 use thiserror::Error;
 

@@ -2,13 +2,11 @@
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{
-    discovery::Route,
-    error::AddressError,
-    info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo},
-    peers::BanTarget,
-    transport::{Bandwidth, ByteCounts},
-};
+use super::discovery::Route;
+use super::error::AddressError;
+use super::info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo};
+use super::peers::BanTarget;
+use super::transport::{Bandwidth, ByteCounts};
 
 /// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{sync::SyncState, transport::ByteCounts};
+use super::sync::SyncState;
+use super::transport::ByteCounts;
 use crate::primitives::{BlockHash, Work};
 
 /// A connected peer that has completed the status handshake.

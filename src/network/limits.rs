@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
-use crate::{
-    util::TokenBucket,
-    wire::{Protocol, limits::MAX_BLOCKS},
-};
+use crate::util::TokenBucket;
+use crate::wire::Protocol;
+use crate::wire::limits::MAX_BLOCKS;
 
 /// Target number of automatic outbound connections. Manual and recently lost peers are extra.
 pub(super) const OUTBOUND_TARGET: usize = 8;

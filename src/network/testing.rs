@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::{
-    Multiaddr, Swarm,
-    swarm::{NetworkBehaviour, SwarmEvent},
-};
+use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
+use libp2p::{Multiaddr, Swarm};
 
 /// Listens on a free loopback port and returns the address.
 pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiaddr {

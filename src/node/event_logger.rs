@@ -5,9 +5,9 @@
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
-use crate::network::LogBudget;
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 use crate::primitives::BlockHash;
+use crate::util::LogLimiter;
 
 /// Capacity of the notice channel. A slower receiver loses the oldest notices.
 pub(super) const NOTICE_CAPACITY: usize = 64;
@@ -42,8 +42,8 @@ pub(super) async fn report(
 ) -> Result<(), std::convert::Infallible> {
     let started = std::time::Instant::now();
     let mut budgets = Budgets {
-        peers: LogBudget::about("peer connections", LINES_PER_HOUR),
-        rejected: LogBudget::about("rejected blocks", LINES_PER_HOUR),
+        peers: LogLimiter::new("peer connections", LINES_PER_HOUR),
+        rejected: LogLimiter::new("rejected blocks", LINES_PER_HOUR),
     };
     loop {
         let event = tokio::select! {
@@ -67,8 +67,8 @@ pub(super) async fn report(
 
 /// Rate limits for the log lines that remote peers can trigger.
 struct Budgets {
-    peers: LogBudget,
-    rejected: LogBudget,
+    peers: LogLimiter,
+    rejected: LogLimiter,
 }
 
 impl Budgets {
@@ -151,8 +151,8 @@ mod tests {
     #[test]
     fn p19_peer_triggered_log_lines_are_rate_limited() {
         let mut budgets = Budgets {
-            peers: LogBudget::about("peers", LINES_PER_HOUR),
-            rejected: LogBudget::about("blocks", LINES_PER_HOUR),
+            peers: LogLimiter::new("peers", LINES_PER_HOUR),
+            rejected: LogLimiter::new("blocks", LINES_PER_HOUR),
         };
         let gone = Event::Peer(PeerEvent::Disconnected {
             peer: String::new(),

@@ -116,7 +116,7 @@ pub(super) async fn gate(
         loop {
             let sync = status.borrow_and_update().sync;
             let wait = start.waits_until(&sync, began.elapsed());
-            let may_work = wait.is_none() && !sync.is_catching_up();
+            let may_work = wait.is_none() && !sync.is_initial_block_download();
             if works != Some(may_work) {
                 if mines {
                     miner.set_enabled(may_work);

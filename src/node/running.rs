@@ -209,7 +209,7 @@ impl RunningNode {
             tracing::error!(%error, "stopping");
         }
         cancel.cancel();
-        self.parts.chain.begin_end();
+        self.parts.chain.begin_shutdown();
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let shut_down = self.shut_down(&mut failure);
         // A task that hangs at any shutdown step must not keep the process alive.
@@ -313,7 +313,7 @@ mod tests {
                 listen: loopback(),
                 payout: None,
             }),
-            cpu_share: CpuShare::WHOLE,
+            cpu_share: CpuShare::FULL,
             miner_nice: Niceness::default(),
         }
     }
@@ -404,6 +404,6 @@ mod tests {
                 .expect("the database is unlocked");
             chain.audit(&mut |_| {}).expect("read the database")
         });
-        assert!(audit.await.expect("no panic").is_sound());
+        assert!(audit.await.expect("no panic").is_consistent());
     }
 }

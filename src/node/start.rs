@@ -32,9 +32,8 @@ use crate::explorer::{self, ExplorerConfig, ExplorerContext};
 use crate::mempool::{self, MempoolHandle, Policy};
 use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
 use crate::network::{self, NetworkConfig, NetworkError, NetworkHandle};
-use crate::rpc::{
-    self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, WalletService,
-};
+use crate::rpc::{self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext};
+use crate::wallet_service::WalletService;
 
 /// How long opening the database may continue after shutdown is requested. The attempt is then
 /// abandoned, which is safe for the database.
@@ -198,7 +197,7 @@ impl Starting {
 
         let wallet = WalletService::new(config.folder.path());
         let loading = wallet.clone();
-        let load = move || loading.load_at_the_start();
+        let load = move || loading.load_startup_wallets();
         blocking(load).await.map_err(system("the wallets"))?;
         self.check_cancelled()?;
         let cookie = Arc::new(Cookie::create(dir.path())?);
@@ -220,7 +219,7 @@ impl Starting {
             database: dir.database(),
             set_debug_log: telemetry::set_debug,
         });
-        let follower = rpc::follow_wallets(Arc::clone(&context), self.cancel.clone());
+        let follower = rpc::sync_wallets(Arc::clone(&context), self.cancel.clone());
         self.tasks.spawn("wallets", follower);
         let rpc = rpc::serve(
             listener(rpc_port.listener, "the RPC")?,

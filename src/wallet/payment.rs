@@ -153,7 +153,7 @@ pub fn sign_prepared(
         ..
     } = prepared;
     sign(&mut tx, &coins, key_for)?;
-    consensus::check_transaction_in_isolation(spec, &tx).map_err(PaymentError::Invalid)?;
+    consensus::check_transaction_context_free(spec, &tx).map_err(PaymentError::Invalid)?;
     let txid = tx.txid();
     Ok(SignedPayment {
         tx,

@@ -75,7 +75,7 @@ fn find_relevant_in_chunk(
     after: BlockId,
     end: Option<BlockId>,
 ) -> Result<Option<RelevantBlocks>, Error> {
-    let retreats = reader.retreats();
+    let retreats = reader.rollback_count();
     let tip = settled_tip(reader)?.filter(|_| is_active(reader, after));
     let Some(end) = tip.and_then(|tip| last_active(reader, end.unwrap_or(tip))) else {
         return Ok(None);
@@ -87,7 +87,7 @@ fn find_relevant_in_chunk(
         heights.extend(all.filter(|height| *height <= end.1));
     }
     let is_settled = settled_tip(reader)?.is_some();
-    let has_only_grown = is_settled && reader.retreats() == retreats;
+    let has_only_grown = is_settled && reader.rollback_count() == retreats;
     Ok(has_only_grown.then_some(RelevantBlocks { heights, end }))
 }
 

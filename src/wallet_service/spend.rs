@@ -263,7 +263,7 @@ fn prepare_with_unconfirmed(
         };
         let size = prepared.signed_bytes()?;
         let chosen = prepared.coins.iter().map(|coin| coin.outpoint.txid);
-        if mempool.has_room_below_blocking(chosen.collect(), size) {
+        if mempool.fits_chain_limits_blocking(chosen.collect(), size) {
             return Ok(prepared);
         }
         let is_free = |coin: &&WalletCoin| {
@@ -272,7 +272,7 @@ fn prepare_with_unconfirmed(
         let unconfirmed = prepared.coins.iter().filter(is_free);
         let deepest = unconfirmed.max_by_key(|coin| {
             let txid = coin.outpoint.txid;
-            let alone = mempool.has_room_below_blocking(BTreeSet::from([txid]), size);
+            let alone = mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
             let entry = mempool.entry_blocking(txid);
             (!alone, entry.map_or(0, |entry| entry.ancestors.count))
         });

@@ -15,7 +15,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::{ChainEvent, Event, EventReader, MempoolEvent};
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
 use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 

@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 
 use quarry::consensus::{
-    BLOCK_VERSION, ChainSpec, MEDIAN_TIME_SPAN, ParentContext, RuleError,
-    check_header_in_parent_context, median_time, required_bits,
+    BLOCK_VERSION, ChainSpec, MEDIAN_TIME_SPAN, ParentContext, RuleError, check_header_contextual,
+    median_time, required_bits,
 };
 use quarry::primitives::{BlockHeader, CompactTarget, MerkleRoot};
 use rand_chacha::ChaCha8Rng;
@@ -297,7 +297,7 @@ impl Simulation {
             bits: required.bits,
             nonce: 0,
         };
-        match check_header_in_parent_context(&self.spec, &header, &self.parent, self.now()) {
+        match check_header_contextual(&self.spec, &header, &self.parent, self.now()) {
             Ok(()) => {}
             Err(RuleError::TimeTooNew { .. }) => {
                 self.miners[by].rejected += 1;

@@ -175,7 +175,9 @@ fn p13_unread_responses_do_not_starve_other_peers() {
                 "memory grew from {before} to {under_flood} MiB"
             );
         }
-        let cut = fixture.test_env.lines_with("are blocking other peers' requests");
+        let cut = fixture
+            .test_env
+            .lines_with("are blocking other peers' requests");
         assert!(
             cut.is_empty(),
             "peers were disconnected despite free budget: {cut:#?}"

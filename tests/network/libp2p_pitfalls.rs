@@ -207,10 +207,10 @@ async fn trap04_gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
     .await;
     agree("the initial state", &[&node, &peer]).await;
     tokio::time::sleep(2 * short.restart_age).await;
-    let folder = peer.crash().await;
+    let datadir = peer.crash().await;
     assert_eq!(node.peers(), 1, "the node noticed the crash too early");
 
-    let peer = Node::start(spec(), Some(folder), &[&node]).await;
+    let peer = Node::start(spec(), Some(datadir), &[&node]).await;
     until("the nodes reconnect", || peer.peers() == 1).await;
     for (number, coin) in coins.iter().enumerate() {
         let (from, to) = if number % 2 == 0 {
@@ -433,7 +433,7 @@ fn trap10_duplicate_peer_id_is_logged_once() {
         let a = Node::new(&[]).await;
         let copy = tempfile::TempDir::new().expect("a directory can be created");
         let file = copy.path().join("node.key");
-        std::fs::copy(a.folder.dir.path().join("node.key"), &file).expect("a key to copy");
+        std::fs::copy(a.datadir.dir.path().join("node.key"), &file).expect("a key to copy");
         let address = a.socket().to_string();
         let b = Node::start_with(spec(), None, |config| {
             config.identity_file = file;
@@ -441,11 +441,7 @@ fn trap10_duplicate_peer_id_is_logged_once() {
         })
         .await;
         assert_eq!(a.network.local_peer_id(), b.network.local_peer_id());
-        let observed = || {
-            test_env
-                .lines_with("has our own peer ID")
-                .len()
-        };
+        let observed = || test_env.lines_with("has our own peer ID").len();
         until("the duplicate peer ID is logged", || observed() > 0).await;
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(

@@ -37,7 +37,7 @@ pub fn key() -> SecretKey {
 }
 
 /// A node's data directory and port, which persist across restarts.
-pub struct Folder {
+pub struct DataDir {
     pub dir: TempDir,
     /// The listen port; 0 until the first start has picked one.
     pub port: u16,
@@ -51,7 +51,7 @@ pub struct Node {
     pub network: NetworkHandle,
     pub task: JoinHandle<Result<(), NetworkError>>,
     pub cancel: CancellationToken,
-    pub folder: Folder,
+    pub datadir: DataDir,
     pub spec: ChainSpec,
 }
 
@@ -60,22 +60,22 @@ impl Node {
         Self::start(spec(), None, peers).await
     }
 
-    pub async fn start(spec: ChainSpec, folder: Option<Folder>, peers: &[&Self]) -> Self {
+    pub async fn start(spec: ChainSpec, datadir: Option<DataDir>, peers: &[&Self]) -> Self {
         let peers = peers.iter().map(|peer| peer.address()).collect();
-        Self::start_with(spec, folder, |config| config.peers = peers).await
+        Self::start_with(spec, datadir, |config| config.peers = peers).await
     }
 
     /// Starts a node whose network configuration is adjusted by `change`.
     pub async fn start_with(
         spec: ChainSpec,
-        folder: Option<Folder>,
+        datadir: Option<DataDir>,
         change: impl FnOnce(&mut NetworkConfig),
     ) -> Self {
-        let mut folder = folder.unwrap_or_else(|| Folder {
+        let mut datadir = datadir.unwrap_or_else(|| DataDir {
             dir: TempDir::new().expect("a temporary directory can be created"),
             port: 0,
         });
-        let path: PathBuf = folder.dir.path().join("db");
+        let path: PathBuf = datadir.dir.path().join("db");
         let options = ChainOptions {
             sync_writes: false,
             ..ChainOptions::default()
@@ -84,9 +84,9 @@ impl Node {
         let (mempool, mempool_task) =
             mempool::spawn(chain.clone(), Policy::default(), system_clock())
                 .expect("the mempool starts");
-        let listen = format!("127.0.0.1:{}", folder.port);
+        let listen = format!("127.0.0.1:{}", datadir.port);
         let listen = vec![listen.parse().expect("an address")];
-        let mut config = NetworkConfig::new(folder.dir.path(), listen);
+        let mut config = NetworkConfig::new(datadir.dir.path(), listen);
         config.mdns = false;
         // Disable address exchange, so that the test fully controls the topology.
         config.ask_addresses = false;
@@ -101,7 +101,7 @@ impl Node {
         })
         .await;
         let port = on_loopback(&network).split('/').nth(4).map(str::parse);
-        folder.port = port.expect("a port").expect("a number");
+        datadir.port = port.expect("a port").expect("a number");
         Self {
             chain,
             writer,
@@ -110,7 +110,7 @@ impl Node {
             network,
             task,
             cancel,
-            folder,
+            datadir,
             spec,
         }
     }
@@ -128,7 +128,7 @@ impl Node {
 
     /// Returns the loopback listen address.
     pub fn socket(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.folder.port))
+        SocketAddr::from(([127, 0, 0, 1], self.datadir.port))
     }
 
     pub fn tip(&self) -> (u32, BlockHash) {
@@ -231,21 +231,21 @@ impl Node {
 
     /// Aborts the network task without closing its connections gracefully, as a crash would. Then
     /// shuts down the mempool and the chain normally.
-    pub async fn crash(self) -> Folder {
+    pub async fn crash(self) -> DataDir {
         self.task.abort();
         let _ = self.task.await;
         Self::end(self.chain, self.writer, self.mempool, self.mempool_task).await;
-        self.folder
+        self.datadir
     }
 
-    pub async fn stop(self) -> Folder {
+    pub async fn stop(self) -> DataDir {
         self.cancel.cancel();
         self.task
             .await
             .expect("the task does not panic")
             .expect("the network task stops cleanly");
         Self::end(self.chain, self.writer, self.mempool, self.mempool_task).await;
-        self.folder
+        self.datadir
     }
 
     pub async fn end(

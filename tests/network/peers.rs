@@ -15,7 +15,7 @@ use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 use crate::{
     isolated::{TestEnv, isolated},
     mock_peer::{MockPeer, honest},
-    node::{Folder, LIMIT, Node, agree, spec, until},
+    node::{DataDir, LIMIT, Node, agree, spec, until},
 };
 
 /// Starts a node with address exchange enabled and `peers` as its bootnodes.
@@ -55,15 +55,15 @@ async fn p15_anchors_are_dialled_after_a_restart() {
     let a = Node::new(&[]).await;
     let b = discovering_node(&[&a]).await;
     until("they are connected", || b.peers() == 1).await;
-    let folder = b.stop().await;
-    let file = std::fs::read_to_string(folder.dir.path().join("peers.json"))
+    let datadir = b.stop().await;
+    let file = std::fs::read_to_string(datadir.dir.path().join("peers.json"))
         .expect("the file is accessible");
     let file: serde_json::Value = serde_json::from_str(&file).expect("JSON");
     let id = a.network.local_peer_id();
     assert_eq!(file["anchors"], serde_json::json!([id]));
     assert!(file["peers"][id]["reached"].as_u64() > Some(0));
     // Restart without any configured peer.
-    let b = Node::start(spec(), Some(folder), &[]).await;
+    let b = Node::start(spec(), Some(datadir), &[]).await;
     until("the node reconnects to its anchor", || b.peers() == 1).await;
     let infos = b.network.peers().await;
     assert!(!infos[0].inbound);
@@ -85,10 +85,10 @@ async fn undialable_address_is_backed_off() {
     });
     let file = json!({ "version": 1, "peers": { id: known } });
     std::fs::write(&path, file.to_string()).expect("the file is accessible");
-    let node = Node::start(spec(), Some(Folder { dir, port: 0 }), &[]).await;
+    let node = Node::start(spec(), Some(DataDir { dir, port: 0 }), &[]).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let folder = node.stop().await;
-    let file = std::fs::read_to_string(folder.dir.path().join("peers.json"))
+    let datadir = node.stop().await;
+    let file = std::fs::read_to_string(datadir.dir.path().join("peers.json"))
         .expect("the file is accessible");
     let file: serde_json::Value = serde_json::from_str(&file).expect("JSON");
     assert_eq!(file["peers"][id]["failures"], 1, "{file}");
@@ -101,7 +101,7 @@ async fn dns_address_grants_manual_status_only_to_its_peer_id() {
     let a = Node::new(&[]).await;
     let id = a.network.local_peer_id().to_owned();
     for (expected, is_manual) in [(id, true), (PeerId::random().to_string(), false)] {
-        let name = format!("/dns4/localhost/tcp/{}/p2p/{expected}", a.folder.port);
+        let name = format!("/dns4/localhost/tcp/{}/p2p/{expected}", a.datadir.port);
         let b = Node::start_with(spec(), None, |config| config.peers = vec![name]).await;
         // A peer with another ID still connects, as an ordinary peer.
         until("the nodes connect", || b.peers() == 1).await;
@@ -146,8 +146,8 @@ async fn manual_ban_persists_until_it_is_lifted() {
     .await;
     assert_eq!(a.network.bans().await[0].target, id);
     // Bans persist across restarts.
-    let folder = a.stop().await;
-    let a = Node::start(spec(), Some(folder), &[]).await;
+    let datadir = a.stop().await;
+    let a = Node::start(spec(), Some(datadir), &[]).await;
     assert_eq!(a.network.bans().await.len(), 1);
     assert_eq!(a.peers(), 0);
     assert!(a.network.unban(target).await && !a.network.unban(target).await);

@@ -118,9 +118,9 @@ async fn restarted_node_rejoins_gossip() {
     until("the nodes connect", || a.peers() == 1 && b.peers() == 1).await;
     a.mine_many(0, 5).await;
     agree("the initial state", &[&a, &b]).await;
-    let folder = b.crash().await;
+    let datadir = b.crash().await;
     a.mine_many(1, 5).await;
-    let b = Node::start(rarely_polled(), Some(folder), &[&a]).await;
+    let b = Node::start(rarely_polled(), Some(datadir), &[&a]).await;
     agree("the restarted node syncs", &[&a, &b]).await;
     for salt in 0..3 {
         a.mine(salt, 0).await;
@@ -140,9 +140,9 @@ async fn known_peers_are_dialled_after_a_restart() {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
     until("the nodes connect", || a.peers() == 1 && b.peers() == 1).await;
-    let folder = b.stop().await;
+    let datadir = b.stop().await;
     until("the peer disconnects", || a.peers() == 0).await;
-    let b = Node::start(spec(), Some(folder), &[]).await;
+    let b = Node::start(spec(), Some(datadir), &[]).await;
     until("the nodes reconnect", || a.peers() == 1 && b.peers() == 1).await;
     a.stop().await;
     b.stop().await;
@@ -324,7 +324,7 @@ async fn withheld_bodies_do_not_stop_block_relay() {
 async fn port_in_use_has_its_own_error() {
     let a = Node::new(&[]).await;
     let dir = TempDir::new().expect("a temporary directory can be created");
-    let listen = format!("127.0.0.1:{}", a.folder.port);
+    let listen = format!("127.0.0.1:{}", a.datadir.port);
     let config = NetworkConfig {
         mdns: false,
         ..NetworkConfig::new(dir.path(), vec![listen.parse().expect("an address")])

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::{
     mock_peer::{MockPeer, honest},
-    node::{Folder, Node, agree, spec, until},
+    node::{DataDir, Node, agree, spec, until},
     skipped::skipped,
 };
 
@@ -63,7 +63,7 @@ async fn quic_nodes_use_quic_and_others_use_tcp() {
 }
 
 /// Creates a data directory whose address book lists `peer` at these addresses.
-fn datadir_with_peer(peer: &Node, addresses: &[String]) -> Folder {
+fn datadir_with_peer(peer: &Node, addresses: &[String]) -> DataDir {
     let dir = TempDir::new().expect("a directory can be created");
     let id = peer.network.local_peer_id();
     let now = unix_now();
@@ -71,7 +71,7 @@ fn datadir_with_peer(peer: &Node, addresses: &[String]) -> Folder {
     let file = json!({ "version": 1, "peers": { id: known } });
     std::fs::write(dir.path().join("peers.json"), file.to_string())
         .expect("the file is accessible");
-    Folder { dir, port: 0 }
+    DataDir { dir, port: 0 }
 }
 
 fn without_id(address: &str) -> String {
@@ -94,8 +94,8 @@ async fn quic_is_preferred_with_tcp_fallback() {
         (true, [by_tcp.clone(), dead], "tcp"),
         (false, [by_quic, by_tcp], "tcp"),
     ] {
-        let folder = datadir_with_peer(&a, &addresses);
-        let b = Node::start_with(spec(), Some(folder), |config| config.quic = quic).await;
+        let datadir = datadir_with_peer(&a, &addresses);
+        let b = Node::start_with(spec(), Some(datadir), |config| config.quic = quic).await;
         let took = until("the nodes connect", || b.peers() == 1).await;
         println!("{expected} after {took:?}");
         assert_eq!(transport(&b).await, expected, "{addresses:?}");

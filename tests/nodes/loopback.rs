@@ -167,5 +167,8 @@ fn quic_is_rejected_in_a_private_network() {
     let refused = node.run_up(&["--no-mine", "--quic", "--network-key-file", made.trim()]);
     assert!(!refused.status.success());
     let message = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(message.contains("cannot be combined with --network-key-file"), "{message}");
+    assert!(
+        message.contains("cannot be combined with --network-key-file"),
+        "{message}"
+    );
 }

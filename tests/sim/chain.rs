@@ -8,7 +8,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use quarry::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
-use quarry::network::sync::{BlockVerdict, Ends, Facts, HeadersVerdict, PeerStatus};
+use quarry::network::sync::{
+    BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerStatus,
+};
 use quarry::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
 /// Size of the block download window, as in Quarry.
@@ -159,16 +161,16 @@ impl Chain {
         block_store: &BlockStore,
         hash: &BlockHash,
         now: u64,
-    ) -> Result<(), HeadersVerdict> {
+    ) -> Result<(), HeadersValidationResult> {
         let made = block_store.get(hash);
         if self.has_header(hash) {
             return Ok(());
         }
         if !self.has_header(&made.header.prev_block) {
-            return Err(HeadersVerdict::Unconnected);
+            return Err(HeadersValidationResult::Unconnected);
         }
         if u64::from(made.header.time) > now + u64::from(block_store.spec.max_future_drift) {
-            return Err(HeadersVerdict::Future);
+            return Err(HeadersValidationResult::Future);
         }
         self.headers.insert(*hash);
         if made.chain.work() > block_store.work(&self.best) {
@@ -183,17 +185,17 @@ impl Chain {
         block_store: &BlockStore,
         hash: &BlockHash,
         now: u64,
-    ) -> BlockVerdict {
+    ) -> BlockValidationResult {
         match self.accept_header(block_store, hash, now) {
             Ok(()) => {}
-            Err(HeadersVerdict::Future) => return BlockVerdict::Future,
-            Err(_) => return BlockVerdict::UnknownParent,
+            Err(HeadersValidationResult::Future) => return BlockValidationResult::Future,
+            Err(_) => return BlockValidationResult::UnknownParent,
         }
         self.bodies.insert(*hash);
         let parent = block_store.get(hash).header.prev_block;
         if !self.linked.contains(&parent) {
             self.waiting.entry(parent).or_default().push(*hash);
-            return BlockVerdict::Accepted;
+            return BlockValidationResult::Accepted;
         }
         let mut queue = vec![*hash];
         while let Some(hash) = queue.pop() {
@@ -203,7 +205,7 @@ impl Chain {
                 self.activate(block_store, hash);
             }
         }
-        BlockVerdict::Accepted
+        BlockValidationResult::Accepted
     }
 
     fn activate(&mut self, block_store: &BlockStore, tip: BlockHash) {
@@ -229,7 +231,12 @@ impl Chain {
         self.active.get(block_store.height(hash) as usize) == Some(hash)
     }
 
-    pub fn facts(&self, block_store: &BlockStore, ends: &Ends, stamp: u64) -> Facts {
+    pub fn facts(
+        &self,
+        block_store: &BlockStore,
+        ends: &CandidateTips,
+        stamp: u64,
+    ) -> ChainSnapshot {
         let tip = self.tip();
         let tip_work = block_store.work(&tip);
         let goal = ends
@@ -242,7 +249,7 @@ impl Chain {
             .unwrap_or(tip);
         let mut missing = self.missing(block_store, &goal);
         missing.truncate(MISSING_WINDOW);
-        Facts {
+        ChainSnapshot {
             stamp,
             tip_height: block_store.height(&tip),
             best_header: self.best,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use libp2p::PeerId;
 use quarry::network::Scores;
-use quarry::network::sync::{Ends, Event, Facts, PeerKey, PeerStatus, Sync};
+use quarry::network::sync::{CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, Sync};
 use quarry::primitives::{BlockHash, Work};
 
 use crate::chain::{BlockStore, Chain};
@@ -27,7 +27,7 @@ pub struct Host {
     pub chain: Chain,
     pub sync: Sync,
     stamp: u64,
-    pub ends: Ends,
+    pub ends: CandidateTips,
     /// The link index of each connected peer.
     pub peers: BTreeMap<PeerKey, usize>,
     /// Blocks sent or received by gossip, and whether in full.
@@ -58,10 +58,10 @@ impl Host {
             up: true,
             incarnation: 0,
             started: 0,
-            sync: Sync::new(chain.facts(block_store, &Ends::default(), 0)),
+            sync: Sync::new(chain.facts(block_store, &CandidateTips::default(), 0)),
             chain,
             stamp: 0,
-            ends: Ends::default(),
+            ends: CandidateTips::default(),
             peers: BTreeMap::new(),
             gossiped: HashSet::new(),
             facts_due: false,
@@ -92,13 +92,13 @@ impl Host {
         self.incarnation += 1;
         self.started = now;
         self.stamp = 0;
-        self.ends = Ends::default();
+        self.ends = CandidateTips::default();
         self.gossiped.clear();
         self.facts_due = false;
         self.syncing = false;
         self.scores = Scores::default();
         self.banned.clear();
-        self.sync = Sync::new(self.chain.facts(block_store, &Ends::default(), 0));
+        self.sync = Sync::new(self.chain.facts(block_store, &CandidateTips::default(), 0));
     }
 
     /// Returns the host's uptime in milliseconds.
@@ -113,7 +113,7 @@ impl Host {
 
     /// Takes a chain snapshot for the sync state machine. `end` is a tip that a peer has just
     /// proved to have.
-    pub fn facts(&mut self, block_store: &BlockStore, end: Option<BlockHash>) -> Facts {
+    pub fn facts(&mut self, block_store: &BlockStore, end: Option<BlockHash>) -> ChainSnapshot {
         self.stamp += 1;
         self.ends.had.extend(end);
         self.chain.facts(block_store, &self.ends, self.stamp)

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use quarry::network::sync::{
-    Action, BlockVerdict, Ends, Event, HeadersVerdict, PeerKey, RequestId, SyncFault, Weighed,
-    Weighing, WeighingError, oldest_news, weigh,
+    Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
+    PeerKey, PresyncError, PresyncOutcome, RequestId, SyncMisbehavior, check_headers_work,
+    min_relay_height,
 };
-use quarry::network::{Fault, Verdict};
+use quarry::network::{BanAction, Misbehavior};
 use quarry::primitives::{Block, BlockHash, BlockHeader, Transaction, Work as ChainWork};
 use quarry::wire::limits::BLOCKS_SOFT_LIMIT;
 
@@ -29,7 +30,7 @@ pub enum Work {
         peer: PeerKey,
         headers: Vec<BlockHeader>,
         least: ChainWork,
-        weighing: Option<Box<Weighing>>,
+        weighing: Option<Box<HeadersPresync>>,
     },
     Blocks(Vec<Arc<Block>>),
     /// A gossiped block that has been relayed and awaits validation.
@@ -158,16 +159,16 @@ impl World {
     }
 
     /// Penalizes a peer, and checks the invariant that no honest peer is banned.
-    fn punish(&mut self, host: usize, peer: PeerKey, fault: SyncFault) {
+    fn punish(&mut self, host: usize, peer: PeerKey, fault: SyncMisbehavior) {
         let Some(link) = self.hosts[host].peers.get(&peer).copied() else {
             return;
         };
         let other = self.links[link].other(host);
         self.record_trace(&[self.now, 5, host as u64, other as u64]);
         let time = self.hosts[host].own_time(self.now);
-        let fault = Fault::Sync(fault);
+        let fault = Misbehavior::Sync(fault);
         let verdict = self.hosts[host].scores.punish(time, peer_id(other), fault);
-        if verdict == Verdict::Ban {
+        if verdict == BanAction::Ban {
             let is_honest = self.hosts[other].is_honest();
             assert!(
                 !is_honest,
@@ -192,7 +193,7 @@ impl World {
         assert!(sizes.requests <= 10 * peers, "{sizes:?} with {peers} peers");
         assert!(sizes.wanted <= MISSING_WINDOW, "{sizes:?}");
         assert!(
-            sizes.weighing_bytes <= Weighing::MOST_BYTES * peers,
+            sizes.weighing_bytes <= HeadersPresync::MOST_BYTES * peers,
             "{sizes:?}"
         );
         let report = &mut self.report;
@@ -221,13 +222,13 @@ impl World {
         peer: PeerKey,
         headers: Vec<BlockHeader>,
         least: ChainWork,
-        weighing: Option<Box<Weighing>>,
+        weighing: Option<Box<HeadersPresync>>,
     ) {
         let now = self.hosts[host].unix(self.now);
-        let (mut verdict, mut end) = (HeadersVerdict::Accepted, None);
+        let (mut verdict, mut end) = (HeadersValidationResult::Accepted, None);
         let mut presync = None;
         match self.weigh(host, headers, least, weighing, now) {
-            Ok(Weighed { store, weighing }) => {
+            Ok(PresyncOutcome { store, weighing }) => {
                 self.report.presyncs += u64::from(weighing.is_some());
                 presync = weighing;
                 for header in store {
@@ -242,12 +243,12 @@ impl World {
                     }
                 }
             }
-            Err(WeighingError::Unconnected) => verdict = HeadersVerdict::Unconnected,
-            Err(WeighingError::OtherChain | WeighingError::TooLong) => {
-                verdict = HeadersVerdict::OtherChain;
+            Err(PresyncError::Unconnected) => verdict = HeadersValidationResult::Unconnected,
+            Err(PresyncError::OtherChain | PresyncError::TooLong) => {
+                verdict = HeadersValidationResult::OtherChain;
             }
             // Simulated headers can violate only the future timestamp rule.
-            Err(WeighingError::Rule(_)) => verdict = HeadersVerdict::Future,
+            Err(PresyncError::Rule(_)) => verdict = HeadersValidationResult::Future,
         }
         let event = Event::HeadersJudged {
             peer,
@@ -259,18 +260,18 @@ impl World {
         self.sync_event(host, event);
     }
 
-    fn weigh(
+    fn check_headers_work(
         &self,
         host: usize,
         headers: Vec<BlockHeader>,
         least: ChainWork,
-        weighing: Option<Box<Weighing>>,
+        weighing: Option<Box<HeadersPresync>>,
         now: u64,
-    ) -> Result<Weighed, WeighingError> {
+    ) -> Result<PresyncOutcome, PresyncError> {
         if let Some(mut weighing) = weighing {
             let store = weighing.take(&headers, now)?;
             let weighing = Some(weighing).filter(|weighing| !weighing.is_done());
-            return Ok(Weighed { store, weighing });
+            return Ok(PresyncOutcome { store, weighing });
         }
         let chain = &self.hosts[host].chain;
         let known = headers
@@ -278,17 +279,17 @@ impl World {
             .take_while(|header| chain.has_header(&header.hash()));
         let known = known.count();
         let Some(first) = headers.get(known) else {
-            return Ok(Weighed {
+            return Ok(PresyncOutcome {
                 store: headers,
                 weighing: None,
             });
         };
         if !chain.has_header(&first.prev_block) {
-            return Err(WeighingError::Unconnected);
+            return Err(PresyncError::Unconnected);
         }
         let start = self.block_store.get(&first.prev_block).chain.clone();
         let new = headers[known..].to_vec();
-        weigh(&self.block_store.spec, SALT, least, start, new, now)
+        check_headers_work(&self.block_store.spec, SALT, least, start, new, now)
     }
 
     fn validate_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
@@ -300,10 +301,10 @@ impl World {
             let chain = &mut self.hosts[host].chain;
             let verdict = match block.transactions.is_empty() {
                 true => chain.accept_body(&self.block_store, &hash, now),
-                false => BlockVerdict::Mutated,
+                false => BlockValidationResult::Mutated,
             };
             verdicts.push((hash, verdict));
-            if verdict != BlockVerdict::Accepted {
+            if verdict != BlockValidationResult::Accepted {
                 break;
             }
         }
@@ -335,7 +336,7 @@ impl World {
         self.refresh_facts(host);
         let facts = self.hosts[host]
             .chain
-            .facts(&self.block_store, &Ends::default(), 0);
+            .facts(&self.block_store, &CandidateTips::default(), 0);
         let ahead = facts.best_header_height.saturating_sub(facts.tip_height) > 1;
         let gossiped = &self.hosts[host].gossiped;
         let was_gossiped = gossiped.contains(&(tip, true)) || gossiped.contains(&(tip, false));
@@ -521,7 +522,7 @@ impl World {
             return;
         }
         let tip = self.block_store.height(&listener.chain.tip());
-        let oldest = listener.chain.active_at(oldest_news(tip));
+        let oldest = listener.chain.active_at(min_relay_height(tip));
         if self.block_store.work(&header.prev_block) < self.block_store.work(&oldest) {
             return;
         }
@@ -541,7 +542,9 @@ impl World {
         let before = self.hosts[host].chain.tip();
         let chain = &mut self.hosts[host].chain;
         let taken = match whole {
-            true => chain.accept_body(&self.block_store, &hash, now) == BlockVerdict::Accepted,
+            true => {
+                chain.accept_body(&self.block_store, &hash, now) == BlockValidationResult::Accepted
+            }
             false => chain.accept_header(&self.block_store, &hash, now).is_ok(),
         };
         let end = taken.then_some(hash);

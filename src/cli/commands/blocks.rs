@@ -191,7 +191,7 @@ impl Import<'_> {
                     return Ok(false);
                 }
                 // No fsync per block: closing the chain syncs once at the end of the import.
-                let sent = chain.send(block.followed());
+                let sent = chain.send(block.defer_sync());
                 sent.or_fail_to(format!("import block {hash}"))
             }
         };

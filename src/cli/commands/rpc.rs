@@ -65,8 +65,8 @@ fn remote_client(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>>
         return Ok(None);
     };
     let password = rpc_password(args.password_file.as_deref(), user)?;
-    let client = Client::elsewhere(host, user, &password).or_bad("--connect")?;
-    if !client.is_on_this_machine() {
+    let client = Client::remote(host, user, &password).or_bad("--connect")?;
+    if !client.is_loopback() {
         context.out.note(format!(
             "warning: the password and responses are exchanged with {host} unencrypted; on an untrusted network, use an `ssh -L` tunnel"
         ));

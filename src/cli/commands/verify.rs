@@ -55,16 +55,17 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
     } else {
         None
     };
-    let consistent = audit.is_sound() && revalidation.as_ref().is_none_or(|it| it.is_sound());
+    let consistent =
+        audit.is_consistent() && revalidation.as_ref().is_none_or(|it| it.is_consistent());
     let columns: Vec<_> = audit
         .columns
         .iter()
         .map(|column| {
             (
                 column.column,
-                column.is_sound(),
-                column.stored.rows(),
-                column.recomputed.rows(),
+                column.is_consistent(),
+                column.stored.entries(),
+                column.recomputed.entries(),
             )
         })
         .collect();
@@ -83,7 +84,7 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
                 .iter()
                 .map(|row| json!({ "column": row.column, "key": row.key, "what": row.what }));
             json!({
-                "sound": it.is_sound(),
+                "sound": it.is_consistent(),
                 "height": it.validated.height,
                 "invalid_blocks": it.invalid,
                 "missing_blocks": it.missing,
@@ -141,7 +142,7 @@ format!(
         );
         lines.extend(format_list(&audit.faults, audit.fault_count));
         if let Some(full) = &revalidation {
-            lines.push(if full.is_sound() {
+            lines.push(if full.is_consistent() {
 format!("All blocks up to height {} are valid", full.validated.height)
 } else {
 format!(

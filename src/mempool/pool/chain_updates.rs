@@ -8,8 +8,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::Pool;
-use crate::chain::{MempoolEvent, RemovalReason};
 use crate::consensus::{ChainSpec, RuleError};
+use crate::events::{MempoolEvent, RemovalReason};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{Candidate, Entry};
 use crate::mempool::error::{RejectClass, RejectError};

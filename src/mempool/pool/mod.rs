@@ -19,8 +19,8 @@ use super::priority::{FeeDeltas, Priority, TooManyPriorities};
 use super::rbf::Pair;
 use super::reorg::ReorgQueue;
 use super::short_ids;
-use crate::chain::{MempoolEvent, RemovalReason};
 use crate::consensus::ChainSpec;
+use crate::events::{MempoolEvent, RemovalReason};
 use crate::primitives::{
     Amount, BlockHash, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
 };

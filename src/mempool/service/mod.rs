@@ -19,11 +19,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinError;
 
-use crate::chain::{
-    ChainEvent, ChainHandle, ChainReader, Clock, Event, EventReader, Lagged, PeerEvent,
-    SignatureCache, Tip,
-};
+use crate::chain::{ChainHandle, ChainReader, Clock, SignatureCache, Tip};
 use crate::consensus::{RuleError, ScriptChecks};
+use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent};
 use crate::mempool::admission::ChainView;
 use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
 use crate::mempool::error::MempoolError;
@@ -439,7 +437,7 @@ impl Task {
     }
 
     fn revalidate(&mut self) -> Result<(), MempoolError> {
-        let (moves, tip) = (self.reader.moves(), self.reader.tip());
+        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
         let spec = self.reader.spec();
         self.pool
             .prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
@@ -447,7 +445,7 @@ impl Task {
     }
 
     fn readmit(&mut self) -> Result<(), MempoolError> {
-        let (moves, tip) = (self.reader.moves(), self.reader.tip());
+        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
         self.run_revalidation(moves, &tip, Pool::readmit)
     }
 
@@ -461,7 +459,7 @@ impl Task {
         // counter.
         let stats = self.reader.coin_stats();
         let read = stats.map_err(|error| MempoolError::Storage(error.to_string()))?;
-        if read.tip != tip.hash || self.reader.moves() != moves {
+        if read.tip != tip.hash || self.reader.tip_change_count() != moves {
             return Ok(());
         }
         let (reader, cache) = (&self.reader, self.chain.signature_cache());

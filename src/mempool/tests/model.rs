@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::super::pool::Pool;
 use super::super::{Candidate, ChainView, MempoolEvent, Package, Policy, RejectError};
-use crate::consensus::{ChainSpec, RuleError, SpendContext, check_transaction_in_utxo_context};
+use crate::consensus::{ChainSpec, RuleError, SpendContext, check_transaction_inputs};
 use crate::primitives::{
     Amount, Block, BlockHash, Coin, Encode, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
     Script, Transaction, TxIn, TxOut, Txid,
@@ -393,7 +393,7 @@ impl Model {
             median_time_at: view.median_time_at,
         };
         for tx in transactions {
-            check_transaction_in_utxo_context(&self.spec, tx, &context, &coins).unwrap();
+            check_transaction_inputs(&self.spec, tx, &context, &coins).unwrap();
             for input in &tx.inputs {
                 coins.remove(&input.previous_output);
             }

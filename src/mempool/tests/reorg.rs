@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::chain::testing::{TestChain, coinbase_coin, pay};
-use crate::chain::{ChainEvent, Event};
 use crate::consensus::ChainSpec;
+use crate::events::{ChainEvent, Event};
 use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{

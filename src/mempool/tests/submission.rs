@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use super::reorg::Node;
 use crate::chain::testing::{coinbase_coin, pay};
-use crate::chain::{Event, PeerEvent};
 use crate::consensus::RuleError;
+use crate::events::{Event, PeerEvent};
 use crate::mempool::orphanage::BATCH_SIZE;
 use crate::mempool::{MempoolEvent, Policy, RejectError, TxSource, TxSubmission};
 use crate::primitives::{Block, COIN, OutPoint, Transaction};

@@ -21,7 +21,8 @@ use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
-use crate::chain::{BlockAccepted, ChainHandle, Clock, EventReader};
+use crate::chain::{BlockAccepted, ChainHandle, Clock};
+use crate::events::EventReader;
 use crate::mempool::MempoolHandle;
 use crate::miner::pending_template::{
     ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,

@@ -10,7 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::jobs::Work;
 use super::stats::Stats;
-use crate::chain::{ChainHandle, Clock, EventReader};
+use crate::chain::{ChainHandle, Clock};
+use crate::events::EventReader;
 use crate::mempool::MempoolHandle;
 use crate::miner::pending_template::{
     ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,

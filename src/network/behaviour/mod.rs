@@ -3,29 +3,25 @@
 #[cfg(test)]
 mod tests;
 
-use libp2p::{
-    PeerId, StreamProtocol, Swarm, SwarmBuilder,
-    core::upgrade,
-    identify,
-    identity::Keypair,
-    mdns, ping,
-    request_response::{self, ProtocolSupport},
-    swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
-};
+use libp2p::core::upgrade;
+use libp2p::identity::Keypair;
+use libp2p::request_response::{self, ProtocolSupport};
+use libp2p::swarm::NetworkBehaviour;
+use libp2p::swarm::behaviour::toggle::Toggle;
+use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping};
 
-use super::{
-    NetworkConfig, NetworkError,
-    discovery::{DuplicateIdDetector, Kademlia},
-    gossip::{self, MeshSize, NoIpTracking, Topics},
-    limits::{
-        DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
-        max_streams, request_timeout,
-    },
-    peers::ConnectionGate,
-    req_resp::Codec,
-    transport::{self, Bandwidth, NetworkKey},
+use super::discovery::{DuplicateIdDetector, Kademlia};
+use super::gossip::{self, MeshSize, NoIpTracking, Topics};
+use super::limits::{
+    DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
+    max_streams, request_timeout,
 };
-use crate::{primitives::ChainId, wire::Protocol};
+use super::peers::ConnectionGate;
+use super::req_resp::Codec;
+use super::transport::{self, Bandwidth, NetworkKey};
+use super::{NetworkConfig, NetworkError};
+use crate::primitives::ChainId;
+use crate::wire::Protocol;
 
 /// All protocols of the node.
 ///

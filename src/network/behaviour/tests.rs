@@ -1,23 +1,22 @@
 //! Tests of the combined behaviour, using real swarms on loopback.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
+use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::{
-    PeerId, Swarm,
-    identity::Keypair,
-    request_response::{Event as RequestEvent, Message},
-    swarm::SwarmEvent,
-};
+use libp2p::identity::Keypair;
+use libp2p::request_response::{Event as RequestEvent, Message};
+use libp2p::swarm::SwarmEvent;
+use libp2p::{PeerId, Swarm};
 
 use super::{Behaviour, BehaviourEvent, build};
-use crate::{
-    network::{
-        NetworkConfig, gossip::MeshSize, limits::max_streams, testing::listen, transport::Bandwidth,
-    },
-    primitives::{BlockHash, ChainId},
-    wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response},
-};
+use crate::network::NetworkConfig;
+use crate::network::gossip::MeshSize;
+use crate::network::limits::max_streams;
+use crate::network::testing::listen;
+use crate::network::transport::Bandwidth;
+use crate::primitives::{BlockHash, ChainId};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response};
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -3,10 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::{
-    primitives::{Block, BlockHeader, Encode, Transaction},
-    wire::limits::MAX_BLOCK_BYTES,
-};
+use crate::primitives::{Block, BlockHeader, Encode, Transaction};
+use crate::wire::limits::MAX_BLOCK_BYTES;
 
 /// Builds the block, or returns `None` if it is oversized, mutated or has the wrong merkle root.
 pub(crate) fn assemble(header: BlockHeader, transactions: &[Arc<Transaction>]) -> Option<Block> {

@@ -1,20 +1,14 @@
 //! The state machine that tracks each compact block under reconstruction.
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::{
-    network::{
-        limits::{block_transactions_quota, max_streams},
-        sync::PeerKey,
-    },
-    primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction},
-    util::TokenBucket,
-    wire::{BlockTransactionsRequest, CompactBlock, Protocol},
-};
+use crate::network::limits::{block_transactions_quota, max_streams};
+use crate::network::sync::PeerKey;
+use crate::primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey, Transaction};
+use crate::util::TokenBucket;
+use crate::wire::{BlockTransactionsRequest, CompactBlock, Protocol};
 
 /// Maximum concurrent reconstructions; each may hold a maximum-size block. Further blocks are
 /// downloaded in full.

@@ -4,18 +4,16 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::{
-    Action, CompactBlocks, ReconstructionId, assemble, machine::MAX_REQUESTS_PER_PEER, pick,
-};
+use super::machine::MAX_REQUESTS_PER_PEER;
+use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
+use crate::network::sync::PeerKey;
 use crate::network::testing::ms;
-use crate::{
-    network::sync::PeerKey,
-    primitives::{
-        Block, BlockHash, BlockHeader, CompactTarget, MerkleRoot, OutPoint, Script, Transaction,
-        TxIn, TxOut, UncheckedAmount,
-    },
-    wire::{BlockGossip, CompactBlock, limits::MAX_GOSSIP_BLOCK},
+use crate::primitives::{
+    Block, BlockHash, BlockHeader, CompactTarget, MerkleRoot, OutPoint, Script, Transaction, TxIn,
+    TxOut, UncheckedAmount,
 };
+use crate::wire::limits::MAX_GOSSIP_BLOCK;
+use crate::wire::{BlockGossip, CompactBlock};
 
 const PEER: PeerKey = PeerKey(1);
 
@@ -124,7 +122,7 @@ proptest! {
         if let Some(Action::Request { fill: at, request }) = &action {
             prop_assert_eq!(*at, fill(&block));
             prop_assert_eq!(request.block(), hash);
-            let missing = pick(&block, request.places());
+            let missing = pick(&block, request.indexes());
             prop_assert_eq!(missing.len(), known.iter().filter(|known| !**known).count());
             action = compact.on_response(ms(0), fill(&block), missing);
         } else {
@@ -189,7 +187,7 @@ fn empty_mempool_result_requests_all_transactions() {
     );
     let action = compact.matched(ms(0), fill(&block), Vec::new());
     assert!(
-        matches!(action, Some(Action::Request { request, .. }) if request.places() == [1, 2, 3])
+        matches!(action, Some(Action::Request { request, .. }) if request.indexes() == [1, 2, 3])
     );
 }
 

@@ -6,20 +6,16 @@
 //! detects the duplicate. That instance has no addresses and announces nothing. It also sees our
 //! own announcements, so the service dials each address to check it.
 
-use std::{
-    task::{Context, Poll},
-    time::{Duration, Instant},
-};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
-use libp2p::{
-    Multiaddr, PeerId,
-    core::{Endpoint, transport::PortUse},
-    mdns,
-    swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm, dummy,
-    },
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm, dummy,
 };
+use libp2p::{Multiaddr, PeerId, mdns};
 
 use super::multiaddr::ip_of;
 

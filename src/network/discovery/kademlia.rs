@@ -6,21 +6,19 @@
 //!
 //! No records are stored, and the routing table holds only connected peers.
 
-use std::{
-    collections::HashMap,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::collections::HashMap;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
-use libp2p::{
-    Multiaddr, PeerId, StreamProtocol,
-    core::{Endpoint, transport::PortUse},
-    kad::{self, store::MemoryStore},
-    swarm::{
-        ConnectionDenied, ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour,
-        THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
-    },
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::kad::store::MemoryStore;
+use libp2p::kad::{self};
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour, THandler,
+    THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
+use libp2p::{Multiaddr, PeerId, StreamProtocol};
 
 use crate::primitives::ChainId;
 

@@ -16,8 +16,7 @@ mod peers_file;
 
 pub(super) use address_book::{NetGroup, Scope, advertisable};
 pub(super) use duplicate_id::DuplicateIdDetector;
-pub(super) use kademlia::protocol_id as kademlia_protocol_id;
-pub(super) use kademlia::{DiscoveredPeer, Kademlia};
+pub(super) use kademlia::{DiscoveredPeer, Kademlia, protocol_id as kademlia_protocol_id};
 pub(super) use multiaddr::{
     Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
     socket_address, socket_text, strip_peer_id,

@@ -1,11 +1,10 @@
 //! Parsing of peer addresses, and helpers for multiaddrs.
 
-use std::{
-    fmt::{self, Display},
-    net::{IpAddr, Ipv6Addr, SocketAddr},
-};
+use std::fmt::{self, Display};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId};
 
 use crate::network::error::AddressError;
 

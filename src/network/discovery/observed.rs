@@ -1,16 +1,12 @@
 //! Discovers our public address from the addresses that peers observe via identify.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use libp2p::Multiaddr;
 
-use super::{
-    address_book::NetGroup,
-    multiaddr::{ip_of, is_dialable},
-};
+use super::address_book::NetGroup;
+use super::multiaddr::{ip_of, is_dialable};
 
 /// Distinct netgroups that must report an address, so that one attacker cannot set it.
 const WITNESSES: usize = 3;

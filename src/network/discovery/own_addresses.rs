@@ -1,6 +1,7 @@
 //! Our own addresses: configured, observed by peers, or found by dialing ourselves.
 
-use std::{collections::HashSet, net::IpAddr};
+use std::collections::HashSet;
+use std::net::IpAddr;
 
 use libp2p::Multiaddr;
 

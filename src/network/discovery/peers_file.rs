@@ -3,10 +3,8 @@
 //! The file is not essential: if it is corrupt, it is renamed with a warning and the node starts
 //! with an empty one. All its lists are bounded.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
@@ -181,7 +179,8 @@ fn read(path: &Path) -> io::Result<Option<File>> {
 mod tests {
     use super::*;
     use crate::network::peers::Connection;
-    use libp2p::{Multiaddr, swarm::ConnectionId};
+    use libp2p::Multiaddr;
+    use libp2p::swarm::ConnectionId;
 
     fn address(last: u8) -> Multiaddr {
         format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()

@@ -8,7 +8,8 @@
 
 use std::cell::RefCell;
 
-use libp2p::{PeerId, gossipsub::TopicHash};
+use libp2p::PeerId;
+use libp2p::gossipsub::TopicHash;
 
 /// Maximum deliveries recorded per poll. One poll normally handles only a few messages.
 const MAX_NOTED: usize = 1_024;

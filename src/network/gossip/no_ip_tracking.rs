@@ -4,20 +4,17 @@
 //! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
 //! IPs are used only for the colocation penalty (gossipsub's P6), which is disabled.
 
-use std::{
-    ops::{Deref, DerefMut},
-    task::{Context, Poll},
-};
+use std::ops::{Deref, DerefMut};
+use std::task::{Context, Poll};
 
-use libp2p::{
-    Multiaddr, PeerId,
-    core::{ConnectedPoint, Endpoint, transport::PortUse},
-    gossipsub,
-    swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
-    },
+use libp2p::core::transport::PortUse;
+use libp2p::core::{ConnectedPoint, Endpoint};
+use libp2p::swarm::behaviour::ConnectionEstablished;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm,
 };
+use libp2p::{Multiaddr, PeerId, gossipsub};
 
 use super::GossipBehaviour;
 

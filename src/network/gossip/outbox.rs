@@ -1,19 +1,14 @@
 //! Outgoing gossip: batches transactions and holds messages that could not be published.
 
-use std::{
-    collections::{HashSet, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{recent::Form, settings::MAX_TRANSACTION_MESSAGE};
-use crate::{
-    primitives::{Block, BlockHash, Encode, Transaction},
-    wire::{
-        BlockGossip, encode_transaction_batch,
-        limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS},
-    },
-};
+use super::recent::Form;
+use super::settings::MAX_TRANSACTION_MESSAGE;
+use crate::primitives::{Block, BlockHash, Encode, Transaction};
+use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
+use crate::wire::{BlockGossip, encode_transaction_batch};
 
 /// A batch is published this long after its first transaction was added, or when it is full.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
@@ -168,10 +163,8 @@ impl Outbox {
 mod tests {
     use super::*;
     use crate::network::testing::ms;
-    use crate::{
-        primitives::{OutPoint, Script, TxIn, TxOut, UncheckedAmount},
-        wire::decode_transaction_batch,
-    };
+    use crate::primitives::{OutPoint, Script, TxIn, TxOut, UncheckedAmount};
+    use crate::wire::decode_transaction_batch;
 
     fn transaction(tag: usize, script: usize) -> Arc<Transaction> {
         Arc::new(Transaction {

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::{primitives::BlockHash, wire::BlockGossip};
+use crate::primitives::BlockHash;
+use crate::wire::BlockGossip;
 
 /// Cache size: far more than the blocks found during gossipsub's two-minute duplicate cache.
 const MAX_RECENT: usize = 512;

@@ -1,6 +1,7 @@
 //! Gossipsub topics, configuration and peer scoring.
 
-use std::{collections::HashSet, time::Duration};
+use std::collections::HashSet;
+use std::time::Duration;
 
 use libp2p::gossipsub::{
     Behaviour, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, Message,
@@ -9,11 +10,9 @@ use libp2p::gossipsub::{
 };
 
 use super::deliveries::record_delivery;
-use crate::{
-    network::NetworkError,
-    primitives::{ChainId, sha256},
-    wire::limits::{MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK},
-};
+use crate::network::NetworkError;
+use crate::primitives::{ChainId, sha256};
+use crate::wire::limits::{MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK};
 
 /// Gossipsub with a filter that allows only our topics and limits subscriptions per request.
 pub(crate) type GossipBehaviour =

@@ -1,12 +1,16 @@
 //! Tests of our gossipsub settings, using real swarms on loopback.
 
-use std::{collections::HashSet, time::Duration};
+use std::collections::HashSet;
+use std::time::Duration;
 
-use futures::{StreamExt, stream::SelectAll};
-use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, swarm::SwarmEvent, tcp, yamux};
+use futures::StreamExt;
+use futures::stream::SelectAll;
+use libp2p::swarm::SwarmEvent;
+use libp2p::{PeerId, Swarm, SwarmBuilder, gossipsub, noise, tcp, yamux};
 
 use super::{GossipBehaviour, MeshSize, Topics, build};
-use crate::{network::testing::listen, primitives::ChainId};
+use crate::network::testing::listen;
+use crate::primitives::ChainId;
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(60);

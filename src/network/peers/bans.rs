@@ -3,12 +3,10 @@
 //! Bans are manual or for misbehavior (1 h, 12 h, then 24 h). The caller supplies the time, and the
 //! peers file stores the list.
 
-use std::{
-    collections::BTreeMap,
-    fmt::{self, Display},
-    net::IpAddr,
-    str::FromStr,
-};
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::net::IpAddr;
+use std::str::FromStr;
 
 use libp2p::PeerId;
 use serde::{Deserialize, Serialize};

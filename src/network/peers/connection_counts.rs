@@ -5,9 +5,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use libp2p::{PeerId, swarm::ConnectionId};
+use libp2p::PeerId;
+use libp2p::swarm::ConnectionId;
 
-use super::{Slots, connection_gate::Denied};
+use super::Slots;
+use super::connection_gate::Denied;
 use crate::network::limits::{
     INBOUND_OVERFLOW, MAX_OUTBOUND, MAX_PENDING_INBOUND, MAX_PENDING_OUTBOUND, MAX_PER_PEER,
 };

@@ -4,32 +4,25 @@
 //! limits are checked once the ID is known. The gate must be the swarm's first behaviour, because
 //! earlier behaviours would leak state for denied connections.
 
-use std::{
-    collections::HashMap,
-    convert::Infallible,
-    net::IpAddr,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
-use libp2p::{
-    Multiaddr, PeerId,
-    core::{ConnectedPoint, Endpoint, transport::PortUse},
-    swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm, dummy,
-    },
+use libp2p::core::transport::PortUse;
+use libp2p::core::{ConnectedPoint, Endpoint};
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm, dummy,
 };
+use libp2p::{Multiaddr, PeerId};
 
 use super::connection_counts::{ConnectionCounts, Direction};
 use super::{BanTarget, Slots, Subnet};
-use crate::{
-    network::{
-        discovery::{ip_of, is_local},
-        limits::{MAX_PER_IP, MAX_PER_SUBNET},
-    },
-    primitives::unix_now,
-};
+use crate::network::discovery::{ip_of, is_local};
+use crate::network::limits::{MAX_PER_IP, MAX_PER_SUBNET};
+use crate::primitives::unix_now;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;

@@ -5,7 +5,10 @@
 //! latency, first relay of transactions or blocks, and connection age. Of the rest, the youngest in
 //! the netgroup with the most connections is evicted.
 
-use std::{cmp::Reverse, collections::HashMap, hash::BuildHasher, time::Duration};
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::time::Duration;
 
 use crate::network::discovery::NetGroup;
 

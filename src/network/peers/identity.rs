@@ -1,13 +1,12 @@
 //! The node's libp2p identity key, stored in a file with mode 0600.
 
-use std::{fs, io, path::Path};
+use std::path::Path;
+use std::{fs, io};
 
 use libp2p::identity::{KeyType, Keypair};
 
-use crate::{
-    network::NetworkError,
-    os::files::{Readers, write_whole},
-};
+use crate::network::NetworkError;
+use crate::os::files::{Readers, write_whole};
 
 /// Loads the key from `path`, or generates and saves one if the file is missing.
 ///

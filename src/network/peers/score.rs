@@ -1,6 +1,7 @@
 //! Misbehavior scores. Public so that whole networks can be simulated with them.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
+use std::time::Duration;
 
 use libp2p::PeerId;
 

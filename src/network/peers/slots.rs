@@ -1,15 +1,11 @@
 //! Inbound and outbound connection slots. An attacker cannot choose our outbound peers, so they
 //! make up at least a quarter of all connections.
 
-use std::{
-    collections::HashMap,
-    hash::{BuildHasher, Hash},
-};
+use std::collections::HashMap;
+use std::hash::{BuildHasher, Hash};
 
-use crate::network::{
-    discovery::NetGroup,
-    limits::{MAX_INBOUND, MAX_OUTBOUND, OUTBOUND_TARGET},
-};
+use crate::network::discovery::NetGroup;
+use crate::network::limits::{MAX_INBOUND, MAX_OUTBOUND, OUTBOUND_TARGET};
 
 /// Maximum inbound connections per outbound connection.
 const SHARE: usize = 3;

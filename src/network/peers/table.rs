@@ -1,27 +1,23 @@
 //! The state of connected peers.
 
-use std::{
-    collections::{HashMap, VecDeque},
-    net::IpAddr,
-    time::Duration,
-};
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
+use std::time::Duration;
 
-use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
+use libp2p::swarm::ConnectionId;
+use libp2p::{Multiaddr, PeerId};
 
-use super::{dialer::DisconnectReason, eviction::EvictionCandidate};
-use crate::{
-    network::{
-        discovery::{NetGroup, ip_of, is_local},
-        limits::{
-            HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota,
-            ignored_quota, mempool_quota, status_quota,
-        },
-        sync::PeerKey,
-    },
-    primitives::BlockHash,
-    util::TokenBucket,
-    wire::Status,
+use super::dialer::DisconnectReason;
+use super::eviction::EvictionCandidate;
+use crate::network::discovery::{NetGroup, ip_of, is_local};
+use crate::network::limits::{
+    HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota, ignored_quota,
+    mempool_quota, status_quota,
 };
+use crate::network::sync::PeerKey;
+use crate::primitives::BlockHash;
+use crate::util::TokenBucket;
+use crate::wire::Status;
 
 /// If a public outbound peer disconnects within this time, we assume that it had no free slot.
 const SHORT_CONNECTION: Duration = Duration::from_secs(60);

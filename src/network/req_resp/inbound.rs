@@ -1,21 +1,17 @@
 //! Tracks inbound requests from their arrival until the peer has read the response.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
+use std::time::Duration;
 
-use libp2p::{
-    PeerId,
-    request_response::{InboundRequestId, ResponseChannel},
-};
+use libp2p::PeerId;
+use libp2p::request_response::{InboundRequestId, ResponseChannel};
 
 use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
-use crate::{
-    network::{discovery::NetGroup, sync::PeerKey},
-    primitives::{Block, BlockHash, BlockHeader, Decode, Encode},
-    wire::{
-        BlockTransactionsRequest, Bookmark, HeadersRequest, Protocol, Response,
-        limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_WAITING_BYTES},
-    },
-};
+use crate::network::discovery::NetGroup;
+use crate::network::sync::PeerKey;
+use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_WAITING_BYTES};
+use crate::wire::{BlockTransactionsRequest, Bookmark, HeadersRequest, Protocol, Response};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
@@ -62,7 +58,7 @@ impl Query {
 
 /// Total size of the requested transactions of `block`.
 fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize {
-    let indexes = request.places().iter();
+    let indexes = request.indexes().iter();
     let indexes = indexes.filter_map(|index| usize::try_from(*index).ok());
     let transactions = indexes.filter_map(|index| block.transactions.get(index));
     transactions.map(Encode::encoded_len).sum()
@@ -200,7 +196,8 @@ impl InboundRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{chain::testing::TestChain, wire::limits::MAX_BLOCK_BYTES};
+    use crate::chain::testing::TestChain;
+    use crate::wire::limits::MAX_BLOCK_BYTES;
 
     #[test]
     fn response_sizes_fit_the_wire_limits() {

@@ -5,16 +5,12 @@ use std::time::Duration;
 use libp2p::PeerId;
 
 use super::context::Context;
-use crate::{
-    network::{
-        BanInfo,
-        discovery::{PeerStore, ip_of},
-        limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES},
-        peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores},
-    },
-    primitives::unix_now,
-    util::{LogLimiter, millis},
-};
+use crate::network::BanInfo;
+use crate::network::discovery::{PeerStore, ip_of};
+use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
+use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores};
+use crate::primitives::unix_now;
+use crate::util::{LogLimiter, millis};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;

@@ -3,18 +3,14 @@
 use std::cmp::Reverse;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::{
-    chain::{ChainReader, HeaderInfo},
-    network::{
-        limits::MISSING_WINDOW,
-        sync::{
-            CandidateTips, ChainSnapshot, HeadersPresync, PeerStatus, PresyncError, PresyncOutcome,
-            check_headers_work, min_relay_height,
-        },
-    },
-    primitives::{BlockHash, BlockHeader, Work},
-    wire::limits::MAX_LOCATOR,
+use crate::chain::{ChainReader, HeaderInfo};
+use crate::network::limits::MISSING_WINDOW;
+use crate::network::sync::{
+    CandidateTips, ChainSnapshot, HeadersPresync, PeerStatus, PresyncError, PresyncOutcome,
+    check_headers_work, min_relay_height,
 };
+use crate::primitives::{BlockHash, BlockHeader, Work};
+use crate::wire::limits::MAX_LOCATOR;
 
 /// The smallest unit of work.
 const ONE_HASH: Work = {
@@ -185,7 +181,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::{task_result::TaskResult, validation::validate_headers};
+    use super::super::task_result::TaskResult;
+    use super::super::validation::validate_headers;
     use super::*;
     use crate::chain::testing::TestChain;
     use crate::network::sync::{HeadersValidationResult, PeerKey};

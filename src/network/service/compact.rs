@@ -1,16 +1,13 @@
 //! Drives compact block reconstruction: performs its mempool lookups, requests and assembly.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{
-    context::{Context, Effect, Outgoing},
-    gossip::GossipRelay,
-    task_result::TaskResult,
-};
-use crate::{
-    network::compact::{Action, CompactBlocks, assemble},
-    wire::Request,
-};
+use super::context::{Context, Effect, Outgoing};
+use super::gossip::GossipRelay;
+use super::task_result::TaskResult;
+use crate::network::compact::{Action, CompactBlocks, assemble};
+use crate::wire::Request;
 
 /// Owns the reconstruction state machine and performs its actions.
 #[derive(Default)]
@@ -45,7 +42,7 @@ impl CompactDriver {
                 let hash = fill.block;
                 match ctx.peers.by_key(fill.peer) {
                     Some(peer) => {
-                        tracing::debug!(%peer, block = %hash, missing = request.places().len(), "requesting missing transactions of a compact block");
+                        tracing::debug!(%peer, block = %hash, missing = request.indexes().len(), "requesting missing transactions of a compact block");
                         let purpose = Outgoing::BlockTransactions(fill);
                         ctx.send_request(peer, Request::BlockTransactions(request), purpose);
                     }

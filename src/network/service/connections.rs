@@ -1,24 +1,19 @@
 //! Established connections: registration, inbound eviction, duplicates and dead links.
 
-use std::{hash::RandomState, time::Duration};
+use std::hash::RandomState;
+use std::time::Duration;
 
-use libp2p::{
-    PeerId,
-    core::ConnectedPoint,
-    ping,
-    swarm::{ConnectionError, ConnectionId, ListenError},
-};
+use libp2p::core::ConnectedPoint;
+use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
+use libp2p::{PeerId, ping};
 
-use super::{clock::Timer, context::Context};
-use crate::{
-    chain::{Event as NodeEvent, PeerEvent},
-    network::{
-        discovery::{socket_text, strip_peer_id},
-        handle::PeerChoice,
-        peers::{Connection, Peer, Slots, evict},
-    },
-    util::millis,
-};
+use super::clock::Timer;
+use super::context::Context;
+use crate::chain::{Event as NodeEvent, PeerEvent};
+use crate::network::discovery::{socket_text, strip_peer_id};
+use crate::network::handle::PeerChoice;
+use crate::network::peers::{Connection, Peer, Slots, evict};
+use crate::util::millis;
 
 /// A peer that accidentally opened a second connection closes it within this time.
 const DUPLICATE_GRACE: Duration = Duration::from_secs(3);

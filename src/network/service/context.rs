@@ -1,33 +1,26 @@
 //! The resources that all components share, and the effects by which they notify each other.
 
-use std::{
-    collections::{HashMap, VecDeque},
-    time::Duration,
-};
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
 
-use libp2p::{
-    PeerId, Swarm,
-    request_response::{OutboundRequestId, ResponseChannel},
-};
+use libp2p::request_response::{OutboundRequestId, ResponseChannel};
+use libp2p::{PeerId, Swarm};
 use tokio::task::JoinSet;
 
-use super::{clock::Clock, task_result::TaskResult};
-use crate::{
-    chain::ChainHandle,
-    mempool::MempoolHandle,
-    network::{
-        NetworkConfig,
-        behaviour::Behaviour,
-        compact::ReconstructionId,
-        limits::UNTRUSTED_LOG_LINES,
-        peers::{Misbehavior, PeerTable},
-        req_resp::HEADER_BYTES,
-        sync::{Event as SyncEvent, PeerKey, RequestId},
-    },
-    primitives::{BlockHash, ChainId, Encode},
-    util::{LogLimiter, millis},
-    wire::{CompactBlock, Protocol, Request, Response, Status},
-};
+use super::clock::Clock;
+use super::task_result::TaskResult;
+use crate::chain::ChainHandle;
+use crate::mempool::MempoolHandle;
+use crate::network::NetworkConfig;
+use crate::network::behaviour::Behaviour;
+use crate::network::compact::ReconstructionId;
+use crate::network::limits::UNTRUSTED_LOG_LINES;
+use crate::network::peers::{Misbehavior, PeerTable};
+use crate::network::req_resp::HEADER_BYTES;
+use crate::network::sync::{Event as SyncEvent, PeerKey, RequestId};
+use crate::primitives::{BlockHash, ChainId, Encode};
+use crate::util::{LogLimiter, millis};
+use crate::wire::{CompactBlock, Protocol, Request, Response, Status};
 
 /// The purpose of an outbound request, which selects the component that gets its response.
 #[derive(Debug, Clone, Copy)]

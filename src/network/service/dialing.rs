@@ -1,27 +1,29 @@
 //! Outbound connections: dials due targets, resolves DNS names, and handles mDNS and dial errors.
 
-use std::{
-    collections::HashMap, error::Error, hash::RandomState, io, net::SocketAddr, time::Duration,
-};
+use std::collections::HashMap;
+use std::error::Error;
+use std::hash::RandomState;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
 
-use libp2p::{
-    Multiaddr, PeerId,
-    core::ConnectedPoint,
-    mdns,
-    swarm::{ConnectionId, DialError, behaviour::toggle::Toggle, dial_opts::DialOpts},
-};
+use libp2p::core::ConnectedPoint;
+use libp2p::swarm::behaviour::toggle::Toggle;
+use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::{ConnectionId, DialError};
+use libp2p::{Multiaddr, PeerId, mdns};
 
-use super::{context::Context, discovery::Discovery, task_result::TaskResult};
-use crate::{
-    network::{
-        AddedPeer,
-        discovery::{NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id},
-        handle::RemoveTarget,
-        limits::MAX_MDNS_PEERS,
-        peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus},
-    },
-    primitives::unix_now,
+use super::context::Context;
+use super::discovery::Discovery;
+use super::task_result::TaskResult;
+use crate::network::AddedPeer;
+use crate::network::discovery::{
+    NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id,
 };
+use crate::network::handle::RemoveTarget;
+use crate::network::limits::MAX_MDNS_PEERS;
+use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
+use crate::primitives::unix_now;
 
 /// Maximum addresses dialed per DNS name.
 const MAX_RESOLVED: usize = 16;
@@ -511,10 +513,9 @@ fn innermost<'a>(
 
 #[cfg(test)]
 mod tests {
-    use libp2p::{
-        core::transport::TransportError,
-        swarm::{ConnectionDenied, dial_opts::PeerCondition},
-    };
+    use libp2p::core::transport::TransportError;
+    use libp2p::swarm::ConnectionDenied;
+    use libp2p::swarm::dial_opts::PeerCondition;
 
     use super::*;
 

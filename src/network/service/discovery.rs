@@ -1,28 +1,25 @@
 //! Address discovery: address exchange, identify and Kademlia, and saving the peers file.
 
-use std::{collections::HashMap, net::IpAddr, time::Duration};
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId, identify};
 
-use super::{
-    context::{Context, Outgoing},
-    task_result::TaskResult,
+use super::context::{Context, Outgoing};
+use super::task_result::TaskResult;
+use crate::network::KnownPeer;
+use crate::network::discovery::{
+    Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
+    kademlia_protocol_id, reachable, strip_peer_id,
 };
-use crate::{
-    network::{
-        KnownPeer,
-        discovery::{
-            Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
-            kademlia_protocol_id, reachable, strip_peer_id,
-        },
-        limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET},
-        peers::{Dialer, Peer, Slots, Source},
-    },
-    os::files::{Readers, write_whole},
-    primitives::unix_now,
-    util::millis,
-    wire::{PeerAddress, Request, limits::MAX_ADDRESSES},
-};
+use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
+use crate::network::peers::{Dialer, Peer, Slots, Source};
+use crate::os::files::{Readers, write_whole};
+use crate::primitives::unix_now;
+use crate::util::millis;
+use crate::wire::limits::MAX_ADDRESSES;
+use crate::wire::{PeerAddress, Request};
 
 /// Interval between address requests to a peer when we have enough outbound connections.
 const ADDRESS_REQUEST_INTERVAL: Duration = Duration::from_secs(1_800);

@@ -1,33 +1,28 @@
 //! Relay of blocks and transactions: validates incoming gossip, forwards it, and publishes our own.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use libp2p::{
-    PeerId,
-    gossipsub::{self, MessageId, PublishError, TopicHash},
-};
+use libp2p::PeerId;
+use libp2p::gossipsub::{self, MessageId, PublishError, TopicHash};
 
-use super::{
-    chain_snapshot::{SnapshotSource, exceeds_tip_work},
-    clock::Timer,
-    context::{Context, Effect},
-    sync::SyncDriver,
-    task_result::{AnnouncementResult, BatchResult, Relay, TaskResult},
-    tx_validation, validation,
+use super::chain_snapshot::{SnapshotSource, exceeds_tip_work};
+use super::clock::Timer;
+use super::context::{Context, Effect};
+use super::sync::SyncDriver;
+use super::task_result::{AnnouncementResult, BatchResult, Relay, TaskResult};
+use super::{tx_validation, validation};
+use crate::network::gossip::{
+    Delivery, Form, Outbox, Publication, RecentBlocks, Topics, ValidationQuota,
 };
-use crate::{
-    network::{
-        gossip::{Delivery, Form, Outbox, Publication, RecentBlocks, Topics, ValidationQuota},
-        limits::{
-            MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota,
-            side_blocks_quota,
-        },
-        sync::{BlockValidationResult, ChainSnapshot, Event as SyncEvent, PeerStatus},
-    },
-    primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction},
-    util::TokenBucket,
-    wire::{BlockGossip, limits::MAX_GOSSIP_BLOCK},
+use crate::network::limits::{
+    MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota, side_blocks_quota,
 };
+use crate::network::sync::{BlockValidationResult, ChainSnapshot, Event as SyncEvent, PeerStatus};
+use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction};
+use crate::util::TokenBucket;
+use crate::wire::BlockGossip;
+use crate::wire::limits::MAX_GOSSIP_BLOCK;
 
 /// Maximum own transactions per rebroadcast. The remainder follows in later rounds.
 const MAX_REBROADCAST: usize = 1_000;

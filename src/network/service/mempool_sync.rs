@@ -1,23 +1,19 @@
 //! Drives mempool sync: requests pages of peers' mempools, and builds pages of ours.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use libp2p::PeerId;
 
-use super::{
-    context::{Context, Outgoing},
-    gossip::GossipRelay,
-    tx_validation,
-};
-use crate::{
-    mempool::{Cursor, MempoolHandle},
-    network::{
-        peers::Misbehavior,
-        sync::{MempoolSync, PeerKey},
-    },
-    primitives::Transaction,
-    wire::{Bookmark, Request, Response, WaitingTransactions, limits::MAX_WAITING_BYTES},
-};
+use super::context::{Context, Outgoing};
+use super::gossip::GossipRelay;
+use super::tx_validation;
+use crate::mempool::{Cursor, MempoolHandle};
+use crate::network::peers::Misbehavior;
+use crate::network::sync::{MempoolSync, PeerKey};
+use crate::primitives::Transaction;
+use crate::wire::limits::MAX_WAITING_BYTES;
+use crate::wire::{Bookmark, Request, Response, WaitingTransactions};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.

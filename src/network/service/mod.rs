@@ -40,32 +40,28 @@ mod task_result;
 mod tx_validation;
 mod validation;
 
-use std::{io::ErrorKind, sync::Arc, time::Duration};
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::{
-    PeerId, Swarm, identify,
-    request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel},
-    swarm::SwarmEvent,
-};
+use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
+use libp2p::swarm::SwarmEvent;
+use libp2p::{PeerId, Swarm, identify};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    chain::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent},
-    network::{
-        NetworkError,
-        behaviour::{Behaviour, BehaviourEvent},
-        compact::{Action as CompactAction, CompactBlocks},
-        gossip::{Delivery, drain_deliveries},
-        handle::Command,
-        peers::{Misbehavior, Peer, Source},
-        req_resp::{Query, Received},
-        sync::{Event as SyncEvent, RequestFailure},
-    },
-    primitives::BlockHash,
-    wire::{Protocol, Request, Response},
-};
+use crate::chain::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
+use crate::network::NetworkError;
+use crate::network::behaviour::{Behaviour, BehaviourEvent};
+use crate::network::compact::{Action as CompactAction, CompactBlocks};
+use crate::network::gossip::{Delivery, drain_deliveries};
+use crate::network::handle::Command;
+use crate::network::peers::{Misbehavior, Peer, Source};
+use crate::network::req_resp::{Query, Received};
+use crate::network::sync::{Event as SyncEvent, RequestFailure};
+use crate::primitives::BlockHash;
+use crate::wire::{Protocol, Request, Response};
 use bans::BanManager;
 use clock::Timer;
 use compact::CompactDriver;

@@ -1,18 +1,19 @@
 //! Reports the network status and peer details to handles.
 
-use libp2p::{Multiaddr, multiaddr::Protocol};
+use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
 use tokio::sync::watch;
 
-use super::{
-    bans::BanManager, context::Context, discovery::Discovery, gossip::GossipRelay, sync::SyncDriver,
-};
-use crate::{
-    network::{
-        NetworkMetrics, NetworkStatus, PeerInfo, discovery::peer_id_of, transport::Bandwidth,
-    },
-    primitives::unix_now,
-    util::millis,
-};
+use super::bans::BanManager;
+use super::context::Context;
+use super::discovery::Discovery;
+use super::gossip::GossipRelay;
+use super::sync::SyncDriver;
+use crate::network::discovery::peer_id_of;
+use crate::network::transport::Bandwidth;
+use crate::network::{NetworkMetrics, NetworkStatus, PeerInfo};
+use crate::primitives::unix_now;
+use crate::util::millis;
 
 /// Owns the status channel and the bandwidth counters.
 pub(super) struct Reporter {

@@ -1,33 +1,28 @@
 //! Serves peers' requests for headers, blocks and transactions, within their quotas and the
 //! response memory budget.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use libp2p::{
-    PeerId,
-    request_response::{InboundRequestId, ResponseChannel},
-};
+use libp2p::PeerId;
+use libp2p::request_response::{InboundRequestId, ResponseChannel};
 
-use super::{
-    context::{Context, response_bytes},
-    mempool_sync,
-    task_result::TaskResult,
-    validation,
+use super::context::{Context, response_bytes};
+use super::task_result::TaskResult;
+use super::{mempool_sync, validation};
+use crate::chain::ChainReader;
+use crate::network::NetworkError;
+use crate::network::compact::{CompactBlocks, pick};
+use crate::network::discovery::NetGroup;
+use crate::network::limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost};
+use crate::network::peers::{Misbehavior, Peer};
+use crate::network::req_resp::{
+    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket,
 };
-use crate::{
-    chain::ChainReader,
-    network::{
-        NetworkError,
-        compact::{CompactBlocks, pick},
-        discovery::NetGroup,
-        limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost},
-        peers::{Misbehavior, Peer},
-        req_resp::{BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket},
-        sync::PeerKey,
-    },
-    primitives::{Block, BlockHash},
-    wire::{BlockTransactionsRequest, Protocol, Request, Response, limits::MAX_BLOCK_BYTES},
-};
+use crate::network::sync::PeerKey;
+use crate::primitives::{Block, BlockHash};
+use crate::wire::limits::MAX_BLOCK_BYTES;
+use crate::wire::{BlockTransactionsRequest, Protocol, Request, Response};
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
@@ -315,11 +310,11 @@ fn block_transactions(
     request: &BlockTransactionsRequest,
 ) -> Result<Response, NetworkError> {
     let transactions = match in_memory {
-        Some(block) => pick(block, request.places()),
+        Some(block) => pick(block, request.indexes()),
         None => reader
             .block(&request.block())
             .map_err(|error| NetworkError::Chain(error.to_string()))?
-            .map_or_else(Vec::new, |block| pick(&block, request.places())),
+            .map_or_else(Vec::new, |block| pick(&block, request.indexes())),
     };
     Ok(Response::BlockTransactions(transactions))
 }
@@ -329,15 +324,12 @@ mod tests {
     use libp2p::swarm::ConnectionId;
 
     use super::*;
-    use crate::{
-        chain::testing::TestChain,
-        network::{
-            discovery::socket_address,
-            peers::{Connection, PeerTable},
-        },
-        primitives::{BlockHash, ChainId, Encode, Work},
-        wire::{Status, limits::MAX_BLOCKS},
-    };
+    use crate::chain::testing::TestChain;
+    use crate::network::discovery::socket_address;
+    use crate::network::peers::{Connection, PeerTable};
+    use crate::primitives::{BlockHash, ChainId, Encode, Work};
+    use crate::wire::Status;
+    use crate::wire::limits::MAX_BLOCKS;
 
     /// With only the flat 1 KiB request cost, a peer could trigger 16 million lookups of unknown
     /// blocks in 10 s.

@@ -1,42 +1,44 @@
 //! Startup: validates the configuration, builds the swarm and spawns the network task.
 
-use std::{
-    io::ErrorKind,
-    net::{SocketAddr, TcpListener, UdpSocket},
-    sync::Arc,
-    time::Duration,
-};
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
 
 use libp2p::Multiaddr;
-use tokio::{
-    sync::{mpsc, watch},
-    task::JoinHandle,
-};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use super::{
-    MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service, bans::BanManager, chain_snapshot::SnapshotSource,
-    clock::Timer, compact::CompactDriver, connections::ConnectionManager, context::Context,
-    dialing::DialManager, discovery::Discovery, gossip::GossipRelay,
-    mempool_sync::MempoolSyncDriver, reporter::Reporter, serving::RequestServer,
-    status_exchange::StatusExchange, sync::SyncDriver,
+use super::bans::BanManager;
+use super::chain_snapshot::SnapshotSource;
+use super::clock::Timer;
+use super::compact::CompactDriver;
+use super::connections::ConnectionManager;
+use super::context::Context;
+use super::dialing::DialManager;
+use super::discovery::Discovery;
+use super::gossip::GossipRelay;
+use super::mempool_sync::MempoolSyncDriver;
+use super::reporter::Reporter;
+use super::serving::RequestServer;
+use super::status_exchange::StatusExchange;
+use super::sync::SyncDriver;
+use super::{MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service};
+use crate::chain::ChainHandle;
+use crate::mempool::MempoolHandle;
+use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
+use crate::network::gossip::MeshSize;
+use crate::network::limits::COMMAND_BUFFER;
+use crate::network::peers::{Dialer, Source, load_or_create_identity};
+use crate::network::sync::SyncState;
+use crate::network::transport::{Bandwidth, NetworkKey};
+use crate::network::{
+    AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
+    behaviour,
 };
-use crate::{
-    chain::ChainHandle,
-    mempool::MempoolHandle,
-    network::{
-        AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
-        behaviour,
-        discovery::{PeerStore, Route, is_dialable, quic_address, socket_address},
-        gossip::MeshSize,
-        limits::COMMAND_BUFFER,
-        peers::{Dialer, Source, load_or_create_identity},
-        sync::SyncState,
-        transport::{Bandwidth, NetworkKey},
-    },
-    primitives::unix_now,
-};
+use crate::primitives::unix_now;
 
 /// Starts the network task. Must be called inside a tokio runtime.
 ///

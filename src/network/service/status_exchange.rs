@@ -4,22 +4,16 @@ use std::time::Duration;
 
 use libp2p::{PeerId, identify};
 
-use super::{
-    chain_snapshot::chain_up_to,
-    clock::Timer,
-    context::{Context, Effect},
-    gossip::GossipRelay,
-    sync::SyncDriver,
-};
-use crate::{
-    chain::{Event as NodeEvent, PeerEvent},
-    network::{
-        behaviour::protocol_id,
-        peers::Peer,
-        sync::{Event as SyncEvent, PeerStatus},
-    },
-    wire::{Protocol, Status},
-};
+use super::chain_snapshot::chain_up_to;
+use super::clock::Timer;
+use super::context::{Context, Effect};
+use super::gossip::GossipRelay;
+use super::sync::SyncDriver;
+use crate::chain::{Event as NodeEvent, PeerEvent};
+use crate::network::behaviour::protocol_id;
+use crate::network::peers::Peer;
+use crate::network::sync::{Event as SyncEvent, PeerStatus};
+use crate::wire::{Protocol, Status};
 
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -4,22 +4,16 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::{
-    chain_snapshot::SnapshotSource,
-    context::{Context, Effect, Outgoing},
-    validation::{self, SubmitOrder},
+use super::chain_snapshot::SnapshotSource;
+use super::context::{Context, Effect, Outgoing};
+use super::validation::{self, SubmitOrder};
+use crate::network::peers::Misbehavior;
+use crate::network::sync::{
+    Action, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId, Sync,
 };
-use crate::{
-    network::{
-        peers::Misbehavior,
-        sync::{
-            Action, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId, Sync,
-        },
-    },
-    primitives::BlockHash,
-    util::millis,
-    wire::{HeadersRequest, Request},
-};
+use crate::primitives::BlockHash;
+use crate::util::millis;
+use crate::wire::{HeadersRequest, Request};
 
 /// Owns the sync state machine and keeps it supplied with chain snapshots.
 pub(super) struct SyncDriver {

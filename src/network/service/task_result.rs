@@ -1,27 +1,23 @@
 //! The results that background tasks return to the event loop.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use libp2p::{
-    PeerId,
-    gossipsub::{MessageAcceptance, MessageId},
-    request_response::ResponseChannel,
-};
+use libp2p::PeerId;
+use libp2p::gossipsub::{MessageAcceptance, MessageId};
+use libp2p::request_response::ResponseChannel;
 
-use crate::{
-    network::{
-        compact::ReconstructionId,
-        gossip::{Form, Publication},
-        peers::{Misbehavior, TargetId},
-        req_resp::Ticket,
-        sync::{
-            BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
-            PeerStatus,
-        },
-    },
-    primitives::{Block, BlockHash, Transaction},
-    wire::{BlockGossip, Bookmark, Protocol, Response},
+use crate::network::compact::ReconstructionId;
+use crate::network::gossip::{Form, Publication};
+use crate::network::peers::{Misbehavior, TargetId};
+use crate::network::req_resp::Ticket;
+use crate::network::sync::{
+    BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
+    PeerStatus,
 };
+use crate::primitives::{Block, BlockHash, Transaction};
+use crate::wire::{BlockGossip, Bookmark, Protocol, Response};
 
 /// The result of a background task.
 #[derive(Debug)]

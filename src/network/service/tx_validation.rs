@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use libp2p::{PeerId, gossipsub::MessageId};
+use libp2p::PeerId;
+use libp2p::gossipsub::MessageId;
 
 use super::task_result::{BatchResult, Relay, TaskResult};
-use crate::{
-    mempool::{Accepted, MempoolHandle, RejectError, TxSource},
-    network::peers::Misbehavior,
-    primitives::Transaction,
-    wire::{WaitingTransactions, decode_transaction_batch},
-};
+use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
+use crate::network::peers::Misbehavior;
+use crate::primitives::Transaction;
+use crate::wire::{WaitingTransactions, decode_transaction_batch};
 
 /// Validates a gossiped transaction batch.
 ///
@@ -92,7 +91,7 @@ fn summarize(
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
-                if error.is_senders_fault() {
+                if error.is_misbehavior() {
                     tracing::debug!(%error, "batch contains an invalid transaction");
                     misbehavior = Some(Misbehavior::InvalidTransaction);
                 }
@@ -128,17 +127,15 @@ fn batch_result(
 
 /// Fetches the mempool transactions that were submitted locally.
 pub(super) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
-    TaskResult::OwnTransactions(mempool.own_transactions().await)
+    TaskResult::OwnTransactions(mempool.local_transactions().await)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        chain::testing::{TestChain, coinbase_coin, pay},
-        mempool::testing::Running,
-        primitives::{Amount, OutPoint, Txid},
-    };
+    use crate::chain::testing::{TestChain, coinbase_coin, pay};
+    use crate::mempool::testing::Running;
+    use crate::primitives::{Amount, OutPoint, Txid};
 
     fn result_of(results: Vec<Result<Accepted, RejectError>>) -> BatchResult {
         let transaction = Arc::new(Transaction {

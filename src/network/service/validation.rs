@@ -5,31 +5,24 @@
 
 use std::sync::Arc;
 
-use libp2p::{PeerId, gossipsub::MessageId};
+use libp2p::PeerId;
+use libp2p::gossipsub::MessageId;
 use tokio::sync::oneshot;
 
-use super::{
-    chain_snapshot::{SnapshotSource, chain_up_to},
-    task_result::{AnnouncementResult, TaskResult},
+use super::chain_snapshot::{SnapshotSource, chain_up_to};
+use super::task_result::{AnnouncementResult, TaskResult};
+use crate::chain::{BlockAccepted, ChainHandle, ChainReader, SubmitError};
+use crate::consensus::RuleError;
+use crate::network::NetworkError;
+use crate::network::gossip::Form;
+use crate::network::peers::Misbehavior;
+use crate::network::sync::{
+    BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
+    PresyncError,
 };
-use crate::{
-    chain::{BlockAccepted, ChainHandle, ChainReader, SubmitError},
-    consensus::RuleError,
-    network::{
-        NetworkError,
-        gossip::Form,
-        peers::Misbehavior,
-        sync::{
-            BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
-            PresyncError,
-        },
-    },
-    primitives::{Block, BlockHash, BlockHeader, Work},
-    wire::{
-        BlockGossip, HeadersRequest, Response,
-        limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS},
-    },
-};
+use crate::primitives::{Block, BlockHash, BlockHeader, Work};
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS};
+use crate::wire::{BlockGossip, HeadersRequest, Response};
 
 /// Runs [`SnapshotSource::read`] on a blocking thread.
 async fn read_snapshot(

@@ -1,19 +1,17 @@
 //! Block download: assigns missing blocks to peers and handles responses and validation results.
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{
-    constants::{STALL_TIMEOUT, retry_after},
-    downloads::BlockSource,
-    machine::Sync,
-    peer::{NextHeaders, Peer},
-    types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior},
-};
-use crate::{
-    network::limits::blocks_request_cost,
-    primitives::{Block, BlockHash},
-    wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS},
-};
+use super::constants::{STALL_TIMEOUT, retry_after};
+use super::downloads::BlockSource;
+use super::machine::Sync;
+use super::peer::{NextHeaders, Peer};
+use super::types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior};
+use crate::network::limits::blocks_request_cost;
+use crate::primitives::{Block, BlockHash};
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
 /// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;

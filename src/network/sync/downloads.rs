@@ -1,12 +1,11 @@
 //! The block download window: the state of each missing block and the peers tried for it.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{constants::retry_after, types::PeerKey};
+use super::constants::retry_after;
+use super::types::PeerKey;
 use crate::primitives::{Block, BlockHash, Encode};
 
 /// Maximum bytes of blocks buffered or in flight. The next block in order is always fetched.

@@ -2,18 +2,14 @@
 
 use std::time::Duration;
 
-use super::{
-    constants::stall_timeout,
-    machine::Sync,
-    peer::{HeaderState, NextHeaders, Peer},
-    presync::HeadersPresync,
-    types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior},
-};
-use crate::{
-    network::limits::REQUEST_COST,
-    primitives::{BlockHeader, Decode},
-    wire::limits::MAX_HEADERS,
-};
+use super::constants::stall_timeout;
+use super::machine::Sync;
+use super::peer::{HeaderState, NextHeaders, Peer};
+use super::presync::HeadersPresync;
+use super::types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior};
+use crate::network::limits::REQUEST_COST;
+use crate::primitives::{BlockHeader, Decode};
+use crate::wire::limits::MAX_HEADERS;
 
 /// Maximum concurrent header requests to peers that claim more work. Two, so that one lying or slow
 /// peer cannot delay sync; more would mostly return duplicates.

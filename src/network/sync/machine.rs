@@ -1,16 +1,15 @@
 //! The sync state machine: peers, requests in flight and event dispatch.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::{
-    downloads::Downloads,
-    peer::{HeaderState, NextHeaders, Peer},
-    types::{
-        Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure,
-        RequestId, SyncMisbehavior, SyncState,
-    },
-    unavailable_blocks::UnavailableBlocks,
+use super::downloads::Downloads;
+use super::peer::{HeaderState, NextHeaders, Peer};
+use super::types::{
+    Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure, RequestId,
+    SyncMisbehavior, SyncState,
 };
+use super::unavailable_blocks::UnavailableBlocks;
 use crate::primitives::{BlockHash, Work};
 
 /// Safety bound on requests in flight, far above what the download windows allow.

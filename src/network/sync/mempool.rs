@@ -5,13 +5,13 @@
 //! IBD or a healed partition we therefore download the mempools of a few peers, page by page. A
 //! peer is queried only once it has our tip, so that both mempools build on the same blocks.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::PeerKey;
-use crate::{network::limits::mempool_quota, util::TokenBucket, wire::Bookmark};
+use crate::network::limits::mempool_quota;
+use crate::util::TokenBucket;
+use crate::wire::Bookmark;
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
 const PEERS_PER_PERIOD: u64 = 4;

@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
-use super::{
-    constants::{WITHHOLD_TIMEOUT, stall_timeout},
-    presync::HeadersPresync,
-    types::PeerStatus,
-};
-use crate::{
-    network::limits,
-    primitives::{BlockHash, Work},
-    util::TokenBucket,
-};
+use super::constants::{WITHHOLD_TIMEOUT, stall_timeout};
+use super::presync::HeadersPresync;
+use super::types::PeerStatus;
+use crate::network::limits;
+use crate::primitives::{BlockHash, Work};
+use crate::util::TokenBucket;
 
 /// How long an unproven work claim affects the sync state: the time for one headers request.
 const CLAIM_GRACE: Duration = Duration::from_secs(15);

@@ -13,13 +13,12 @@
 //! - A [`HeadersPresync`] never holds more than [`HeadersPresync::MAX_BYTES`] bytes.
 //! - The most-work chain always passes, if it proves enough work within 67 million headers.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use crate::{
-    consensus::{ChainSpec, HeaderChain, RuleError, check_header_in_isolation},
-    primitives::{BlockHash, BlockHeader, Work, sha256},
-    wire::limits::MAX_HEADERS,
-};
+use crate::consensus::{ChainSpec, HeaderChain, RuleError, check_header_in_isolation};
+use crate::primitives::{BlockHash, BlockHeader, Work, sha256};
+use crate::wire::limits::MAX_HEADERS;
 
 /// One commitment bit is stored per this many headers.
 const COMMITMENT_PERIOD: u32 = 64;

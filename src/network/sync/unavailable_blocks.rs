@@ -4,7 +4,8 @@
 //! looks better than it is and would cost a long timeout. We therefore record the block itself, not
 //! the chains that contain it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::constants::WITHHOLD_TIMEOUT;
 use crate::primitives::BlockHash;

@@ -3,22 +3,16 @@
 //! Counts the stream data of authenticated connections, including framing and protocol negotiation.
 //! Overhead from Noise, Yamux, TCP and IP is excluded, as are failed handshakes.
 
-use std::{
-    collections::HashMap,
-    io,
-    pin::Pin,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
-        atomic::{AtomicU64, Ordering},
-    },
-    task::{Context, Poll},
-};
+use std::collections::HashMap;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite, ready};
-use libp2p::{
-    PeerId,
-    core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox},
-};
+use libp2p::PeerId;
+use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox};
 use serde::Serialize;
 
 use crate::primitives::unix_now;
@@ -223,7 +217,8 @@ impl AsyncWrite for CountedStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::{AsyncReadExt, AsyncWriteExt, io::Cursor};
+    use futures::io::Cursor;
+    use futures::{AsyncReadExt, AsyncWriteExt};
 
     /// A muxer whose streams each contain 5 bytes.
     struct Five;

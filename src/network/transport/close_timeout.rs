@@ -3,12 +3,10 @@
 //! On close, Yamux first flushes pending data and a GoAway frame. Without a timeout, a peer that
 //! stops reading would hold those buffers and its connection slot forever, even when banned.
 
-use std::{
-    io,
-    pin::Pin,
-    task::{Context, Poll, ready},
-    time::Duration,
-};
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use tokio::time::Sleep;

@@ -3,17 +3,14 @@
 //! Yamux sends that frame on a protocol violation and then waits for the peer to disconnect, which
 //! a malicious peer never does.
 
-use std::{
-    io, iter,
-    pin::Pin,
-    task::{Context, Poll, ready},
-};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::{io, iter};
 
-use futures::{AsyncRead, AsyncWrite, future::Ready};
-use libp2p::{
-    core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo},
-    yamux,
-};
+use futures::future::Ready;
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
+use libp2p::yamux;
 
 /// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
 const HEADER_LEN: usize = 12;

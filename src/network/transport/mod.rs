@@ -7,20 +7,16 @@ mod go_away;
 mod psk;
 
 use futures::future::Either;
-use libp2p::{
-    PeerId, Transport as _,
-    core::{muxing::StreamMuxerBox, transport::Boxed, upgrade},
-    identity::Keypair,
-    noise,
-    pnet::PnetError,
-    quic, tcp, yamux,
-};
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::Boxed;
+use libp2p::core::upgrade;
+use libp2p::identity::Keypair;
+use libp2p::pnet::PnetError;
+use libp2p::{PeerId, Transport as _, noise, quic, tcp, yamux};
 
-use super::{
-    NetworkError,
-    limits::{
-        CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
-    },
+use super::NetworkError;
+use super::limits::{
+    CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
 };
 use close_timeout::CloseTimeout;
 use go_away::Yamux;

@@ -4,12 +4,10 @@
 //! The file has libp2p's `swarm.key` format, with three lines: `/key/swarm/psk/1.0.0/`, `/base16/`
 //! and 64 hexadecimal digits.
 
-use std::{
-    fmt,
-    fs::{self, File, OpenOptions},
-    io::{self, Read, Write},
-    path::{Path, PathBuf},
-};
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
 
 use libp2p::pnet::{PnetConfig, PreSharedKey};
 use zeroize::Zeroizing;

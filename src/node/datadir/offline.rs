@@ -10,12 +10,12 @@ use super::NetworkDir;
 use super::open::{self, OpenError};
 use super::reindex::{self, RebuildError};
 use crate::chain::{
-    Audit, BlockAccepted, BlockAnswer, ChainError, ChainHandle, ChainOptions, ChainReader,
-    ChainWriter, PreparedBlock, Revalidation, SubmitError, Tip, WriterFailure, system_clock,
+    Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
+    PendingBlockResult, PreparedBlock, Revalidation, SubmitError, Tip, WriterFailure, system_clock,
 };
 use crate::consensus::ChainSpec;
 use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
-use crate::miner::{self, GenerateError, Wanted};
+use crate::miner::{self, GenerateError, GenerateOptions};
 use crate::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
 use crate::storage::StorageError;
 
@@ -64,7 +64,7 @@ pub enum RevalidateError {
 
 /// A handle for the validation result of a submitted block.
 #[derive(Debug)]
-pub struct PendingBlock(BlockAnswer);
+pub struct PendingBlock(PendingBlockResult);
 
 impl PendingBlock {
     /// Blocks until the chain writer has processed the block.
@@ -243,13 +243,13 @@ impl OfflineChain {
     ) -> Result<Vec<BlockHash>, GenerateError> {
         let never = AtomicBool::new(false);
         let clock = system_clock();
-        let wanted = Wanted {
+        let wanted = GenerateOptions {
             payout,
             count,
             more,
             tries: u64::MAX,
         };
-        miner::generate_within_blocking(self.chain(), None, &wanted, &clock, &never)
+        miner::generate_with_options_blocking(self.chain(), None, &wanted, &clock, &never)
     }
 
     /// Flushes and closes the database.

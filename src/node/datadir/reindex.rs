@@ -25,7 +25,7 @@ use super::lock::{DatabaseLock, lock_holder};
 use crate::chain::{self, ChainError, Outcome, ReindexError, Reindexed};
 use crate::consensus::ChainSpec;
 use crate::rpc::NodeFile;
-use crate::storage::{StorageError, tells_of_disk};
+use crate::storage::{StorageError, mentions_disk_failure};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
 pub(crate) const BACKUP_PREFIX: &str = "db.damaged-";
@@ -249,7 +249,7 @@ fn build(
     let mut result = chain::reindex(&source, salvage, &target, spec, progress);
     if let Err(ReindexError::Target(error)) = &result
         && !matches!(error, ChainError::Storage(StorageError::InUse(_)))
-        && !tells_of_disk(&error.to_string())
+        && !mentions_disk_failure(&error.to_string())
     {
         // The partial database of an earlier run is corrupt or from another version, so start over.
         // It is kept if the error came from the disk itself.
@@ -262,7 +262,7 @@ fn build(
     match result {
         // Not even the genesis block was recovered. Swapping would falsely suggest a successful
         // repair.
-        Ok(Outcome::Done(reindexed)) if salvage && reindexed.has_nothing() => {
+        Ok(Outcome::Done(reindexed)) if salvage && reindexed.source_was_empty() => {
             Err(RebuildError::NothingLeft("no blocks were found".to_owned()))
         }
         Ok(Outcome::Done(reindexed)) => Ok(reindexed),

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use super::{Diagnosis, move_aside_command};
-use crate::mempool::damaged_files;
+use crate::mempool::corrupt_files;
 use crate::network::{NetworkConfig, check_peers_file};
 use crate::node::datadir::NetworkDir;
-use crate::rpc::check_startup_wallets;
+use crate::wallet_service::check_startup_wallets;
 
 /// Checks the list of wallets to load at startup.
 pub(super) fn check_datadir(found: &mut Diagnosis, dir: &Path) {
@@ -26,7 +26,7 @@ pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
         found.note(what, why, Some(move_aside_command(&peers)));
     }
     let waiting = dir.mempool_file();
-    for (path, damage) in damaged_files(&waiting) {
+    for (path, damage) in corrupt_files(&waiting) {
         let why = if path == waiting {
             "the node loads only the transactions before the corruption, and rewrites the file at shutdown"
         } else {

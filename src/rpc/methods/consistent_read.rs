@@ -41,13 +41,13 @@ pub(crate) fn read_at_tip<T>(
     // compare the tip change counter, because the chain may have reorged away and back.
     let state = || {
         for _ in 0..MAX_ATTEMPTS {
-            let (moves, tip) = (reader.moves(), reader.tip());
+            let (moves, tip) = (reader.tip_change_count(), reader.tip());
             if tip.hash == db_read(reader.coin_stats())?.tip {
                 return Ok((moves, tip));
             }
             sleep(POLL_INTERVAL);
         }
-        Ok((reader.moves(), reader.tip()))
+        Ok((reader.tip_change_count(), reader.tip()))
     };
     let (found, _) = read_consistent(state, || read(&reader.tip()))?;
     Ok(found)

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::json;
 
 use crate::keys::Address;
-use crate::miner::{GenerateError, Wanted, generate_block_blocking, generate_within_blocking};
+use crate::miner::{
+    GenerateError, GenerateOptions, generate_block_blocking, generate_with_options_blocking,
+};
 use crate::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
@@ -113,7 +115,7 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
 
 fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
-    let wanted = Wanted {
+    let wanted = GenerateOptions {
         payout,
         count,
         more: call.args.integer("more")?.unwrap_or(0),
@@ -121,7 +123,7 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     };
     let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_within_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
+        generate_with_options_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
     })?;
     Ok(json!(found))
 }

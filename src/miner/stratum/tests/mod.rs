@@ -12,7 +12,7 @@ use self::rig::{MINER, NODE, Rig, Share, parent, work_on};
 use super::difficulty::Difficulty;
 use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS};
 use super::session::{Event, SessionOutput};
-use crate::consensus::{ChainSpec, ParentContext, check_block_in_isolation};
+use crate::consensus::{ChainSpec, ParentContext, check_block_context_free};
 use crate::keys::Address;
 use crate::primitives::{Block, BlockHash, CompactTarget, Script};
 
@@ -39,7 +39,7 @@ fn share_meeting_block_target_yields_valid_block() {
         block.transactions[0].outputs[0].script_pubkey,
         Script::p2pkh(&MINER)
     );
-    check_block_in_isolation(&spec, Arc::new(block)).expect("the block is valid");
+    check_block_context_free(&spec, Arc::new(block)).expect("the block is valid");
 }
 
 #[test]

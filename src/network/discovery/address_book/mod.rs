@@ -11,11 +11,10 @@
 //!
 //! Times are Unix seconds. Timestamps from peers are capped.
 
-use std::{
-    collections::{BTreeMap, HashMap, hash_map::DefaultHasher},
-    hash::{Hash, Hasher},
-    net::IpAddr,
-};
+use std::collections::hash_map::DefaultHasher;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{Hash, Hasher};
+use std::net::IpAddr;
 
 use libp2p::{Multiaddr, PeerId};
 use serde::{Deserialize, Serialize};

@@ -10,22 +10,17 @@
 
 mod target;
 
-use std::{
-    collections::{BTreeMap, HashMap, HashSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::{slots::Slots, stale_tip::StaleTip};
-use crate::{
-    network::{
-        discovery::{NetGroup, Route},
-        limits::{CONNECT_TO_ALL, OUTBOUND_TARGET},
-    },
-    primitives::BlockHash,
-    util::millis,
-};
+use super::slots::Slots;
+use super::stale_tip::StaleTip;
+use crate::network::discovery::{NetGroup, Route};
+use crate::network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
+use crate::primitives::BlockHash;
+use crate::util::millis;
 use target::{FAST, LOST_URGENCY, Target};
 
 pub(crate) use target::{DisconnectReason, Source};

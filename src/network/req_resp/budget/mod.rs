@@ -34,19 +34,15 @@
 //! - Call [`ResponseBudget::next`] until it returns `None`, after each of those calls and a few
 //!   times per second.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use crate::{
-    network::{
-        discovery::NetGroup,
-        limits::{MAX_CONCURRENT_BUILDS, MAX_SERVING_BYTES, SMALL_RESPONSE_BYTES, UNREAD_TIMEOUT},
-        sync::PeerKey,
-    },
-    wire::limits::MAX_BLOCK_BYTES,
+use crate::network::discovery::NetGroup;
+use crate::network::limits::{
+    MAX_CONCURRENT_BUILDS, MAX_SERVING_BYTES, SMALL_RESPONSE_BYTES, UNREAD_TIMEOUT,
 };
+use crate::network::sync::PeerKey;
+use crate::wire::limits::MAX_BLOCK_BYTES;
 
 /// Combined limit for all unproven peers.
 const HALF: usize = MAX_SERVING_BYTES / 2;

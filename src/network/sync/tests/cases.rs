@@ -1,14 +1,10 @@
 //! Sync scenarios with honest, slow and malicious peers.
 
-use super::{
-    node::{branch, work},
-    peer::Behavior,
-    simulation::Simulation,
-};
-use crate::{
-    network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState},
-    primitives::BlockHash,
-};
+use super::node::{branch, work};
+use super::peer::Behavior;
+use super::simulation::Simulation;
+use crate::network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState};
+use crate::primitives::BlockHash;
 
 #[test]
 fn ibd_downloads_from_all_peers() {

@@ -1,10 +1,8 @@
 //! Sync tests with `invalidateblock` and `reconsiderblock`.
 
-use super::{
-    node::{branch, flat},
-    peer::Behavior,
-    simulation::Simulation,
-};
+use super::node::{branch, flat};
+use super::peer::Behavior;
+use super::simulation::Simulation;
 use crate::network::sync::Event;
 
 /// Each new tip on an invalid chain doubles the peer's backoff, up to a minute. After

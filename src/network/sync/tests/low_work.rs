@@ -4,16 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use proptest::prelude::*;
 
-use super::{
-    node::{NOW, branch, flat, grow, steep, work},
-    peer::Behavior,
-    simulation::Simulation,
-};
-use crate::{
-    consensus::HeaderChain,
-    network::sync::{HeadersPresync, PresyncError, SyncMisbehavior},
-    primitives::BlockHeader,
-};
+use super::node::{NOW, branch, flat, grow, steep, work};
+use super::peer::Behavior;
+use super::simulation::Simulation;
+use crate::consensus::HeaderChain;
+use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
+use crate::primitives::BlockHeader;
 
 /// Minimum number of headers that the attacker sends in each test.
 const FLOOD: usize = 100_000;
@@ -24,7 +20,7 @@ fn honest() -> &'static [BlockHeader] {
     static CHAIN: OnceLock<Vec<BlockHeader>> = OnceLock::new();
     CHAIN.get_or_init(|| {
         let spec = steep();
-        let mut end = HeaderChain::of_genesis(&spec);
+        let mut end = HeaderChain::from_genesis(&spec);
         let mut chain = grow(&spec, &mut end, 1, 1, 80);
         chain.extend(grow(&spec, &mut end, 1, 10, 340));
         chain
@@ -34,7 +30,7 @@ fn honest() -> &'static [BlockHeader] {
 /// A single long chain with on-schedule timestamps, which keeps it at minimum difficulty.
 fn flood() -> Vec<BlockHeader> {
     let spec = steep();
-    grow(&spec, &mut HeaderChain::of_genesis(&spec), 2, 10, FLOOD)
+    grow(&spec, &mut HeaderChain::from_genesis(&spec), 2, 10, FLOOD)
 }
 
 /// Runs until `peer` has sent the flood.
@@ -110,7 +106,7 @@ fn h05_slow_floods_do_not_delay_honest_peers() {
 fn h05_minimum_chain_work_protects_a_new_node() {
     let mut sim = Simulation::with_spec(steep());
     let spec = steep();
-    let mut known = HeaderChain::of_genesis(&spec);
+    let mut known = HeaderChain::from_genesis(&spec);
     for header in &honest()[..400] {
         known.extend(&spec, header, &header.hash(), NOW).unwrap();
     }
@@ -221,7 +217,7 @@ fn long() -> &'static [BlockHeader] {
 
 fn presync(min_work: usize, salt: [u8; 32]) -> HeadersPresync {
     let spec = flat();
-    let start = HeaderChain::of_genesis(&spec);
+    let start = HeaderChain::from_genesis(&spec);
     HeadersPresync::new(Arc::new(spec), salt, work(min_work as u64), start)
 }
 

@@ -1,18 +1,12 @@
 //! A minimal chain for the node under test, and generators of valid headers.
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
-use crate::{
-    consensus::{BLOCK_VERSION, ChainSpec, HeaderChain, Retarget, required_bits},
-    network::{
-        limits::MISSING_WINDOW,
-        sync::{CandidateTips, ChainSnapshot},
-    },
-    primitives::{BlockHash, BlockHeader, MerkleRoot, Work},
-};
+use crate::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain, Retarget, required_bits};
+use crate::network::limits::MISSING_WINDOW;
+use crate::network::sync::{CandidateTips, ChainSnapshot};
+use crate::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
 /// The Unix time on all nodes, later than every header's timestamp.
 pub(super) const NOW: u64 = 4_000_000_000;
@@ -54,13 +48,13 @@ pub(super) fn grow(
     root[..8].copy_from_slice(&tag.to_le_bytes());
     (0..length)
         .map(|_| {
-            let time = start.end().latest_time + spacing;
+            let time = start.tip_context().latest_time + spacing;
             let mut header = BlockHeader {
                 version: BLOCK_VERSION,
                 prev_block: start.hash(),
                 merkle_root: MerkleRoot::from_bytes(root),
                 time,
-                bits: required_bits(spec, start.end(), time).bits,
+                bits: required_bits(spec, start.tip_context(), time).bits,
                 nonce: 0,
             };
             let target = header.bits.to_target().unwrap();
@@ -76,7 +70,7 @@ pub(super) fn grow(
 /// Mines `length` regtest headers on top of the genesis block and the headers in `after`.
 pub(super) fn branch(after: &[BlockHeader], tag: u64, length: usize) -> Vec<BlockHeader> {
     let spec = flat();
-    let mut start = HeaderChain::of_genesis(&spec);
+    let mut start = HeaderChain::from_genesis(&spec);
     for header in after {
         start.extend(&spec, header, &header.hash(), NOW).unwrap();
     }
@@ -99,7 +93,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(spec: ChainSpec) -> Self {
-        let chain = HeaderChain::of_genesis(&spec);
+        let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
         Self {
             spec: Arc::new(spec),

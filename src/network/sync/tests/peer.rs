@@ -3,11 +3,9 @@
 use std::collections::HashMap;
 
 use super::node::{grow, work};
-use crate::{
-    consensus::{ChainSpec, HeaderChain},
-    network::sync::PeerStatus,
-    primitives::{BlockHash, BlockHeader, Work},
-};
+use crate::consensus::{ChainSpec, HeaderChain};
+use crate::network::sync::PeerStatus;
+use crate::primitives::{BlockHash, BlockHeader, Work};
 
 /// The behavior of a simulated peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +83,7 @@ impl SimPeer {
         spec: &ChainSpec,
         locator: &[BlockHash],
     ) -> Vec<BlockHeader> {
-        let mut start = HeaderChain::of_genesis(spec);
+        let mut start = HeaderChain::from_genesis(spec);
         let genesis = start.hash();
         if self.behavior == Behavior::Branches {
             self.headers_sent += 2_000;

@@ -1,23 +1,17 @@
 //! Runs a [`Sync`] with a minimal chain against simulated peers. Times are milliseconds.
 
-use std::{
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 
-use super::{
-    node::{NOW, Node, branch, flat},
-    peer::{Behavior, SimPeer},
+use super::node::{NOW, Node, branch, flat};
+use super::peer::{Behavior, SimPeer};
+use crate::consensus::ChainSpec;
+use crate::network::sync::{
+    Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
+    PeerKey, PeerStatus, PresyncError, PresyncOutcome, RequestFailure, RequestId, Sync,
+    SyncMisbehavior, check_headers_work,
 };
-use crate::{
-    consensus::ChainSpec,
-    network::sync::{
-        Action, BlockValidationResult, CandidateTips, Event, HeadersPresync,
-        HeadersValidationResult, PeerKey, PeerStatus, PresyncError, PresyncOutcome, RequestFailure,
-        RequestId, Sync, SyncMisbehavior, check_headers_work,
-    },
-    primitives::{Block, BlockHash, BlockHeader, Work},
-};
+use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
 /// The node under test, its peers and the event queue.
 pub(super) struct Simulation {

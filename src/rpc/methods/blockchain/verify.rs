@@ -7,8 +7,7 @@ use serde_json::json;
 
 use crate::chain::ChainReader;
 use crate::consensus::{
-    CheckedBlock, ConnectContext, check_block_in_isolation, check_block_in_parent_context,
-    connect_block,
+    CheckedBlock, ConnectContext, check_block_context_free, check_block_contextual, connect_block,
 };
 use crate::primitives::{BlockUndo, Coin, OutPoint, Txid};
 use crate::rpc::methods::consistent_read::read_at_tip;
@@ -96,7 +95,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyErro
         return Ok(());
     }
     let spec = reader.spec();
-    let checked = check_block_in_isolation(spec, block).map_err(|error| broken(&error))?;
+    let checked = check_block_context_free(spec, block).map_err(|error| broken(&error))?;
     if level < 2 {
         return Ok(());
     }
@@ -109,8 +108,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), VerifyErro
     let median_time_past = reader
         .header_info(&parent)
         .map_or(0, |info| info.median_time_past);
-    check_block_in_parent_context(&checked, height, median_time_past)
-        .map_err(|error| broken(&error))?;
+    check_block_contextual(&checked, height, median_time_past).map_err(|error| broken(&error))?;
     let coins = spent_coins(&checked, &undo)
         .ok_or_else(|| invalid("the undo data does not match the block".to_owned()))?;
     let context = ConnectContext {

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::chain::ProposalError;
 use crate::consensus::ChainSpec;
-use crate::miner::{CoinbaseRoom, Template, build_roomy_template_blocking};
+use crate::miner::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
 use crate::primitives::{Block, BlockHash, Decode, Encode, PubkeyHash, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read};
@@ -63,7 +63,7 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
         let message = "Quarry is not connected!";
         return Err(RpcError::new(code::CLIENT_NOT_CONNECTED, message));
     }
-    if status.sync.is_catching_up() {
+    if status.sync.is_initial_block_download() {
         let message = "Quarry is in initial sync and waiting for blocks...";
         return Err(RpcError::new(code::CLIENT_IN_INITIAL_DOWNLOAD, message));
     }
@@ -99,12 +99,12 @@ fn template(call: &Call<'_>) -> RpcResult {
     // Read the counter before building, so that a concurrent change ends a long poll on this ID.
     let changes = *context.mempool.changed().borrow();
     // The miner builds its own coinbase, so this payout address is never used.
-    let template = build_roomy_template_blocking(
+    let template = build_template_with_reserve_blocking(
         context.reader(),
         Some(&context.mempool),
         PubkeyHash::ZERO,
         now,
-        CoinbaseRoom::FOREIGN,
+        CoinbaseReserve::EXTERNAL,
     )
     .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
     Ok(describe_template(context.spec(), &template, changes, now))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use crate::mempool::{Accepted, FeeRate, Offer, PackageAnswer, RejectError};
+use crate::mempool::{Accepted, FeeRate, PackageResult, RejectError, TxSubmission};
 use crate::primitives::{Amount, Decode, Encode, OutPoint, Transaction, Txid};
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::json::amount::amount;
@@ -149,7 +149,7 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageAnswer) -> Value {
+fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageResult) -> Value {
     let accepted = match response {
         Ok(accepted) => accepted,
         Err(error) => {
@@ -173,7 +173,7 @@ fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &Packa
 }
 
 /// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.
-fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
+fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
     let max_fee_rate = max_fee_rate(call)?;
     let list = call.args.list(name).unwrap_or_default();
     if list.is_empty() || list.len() > MAX_COUNT {
@@ -194,7 +194,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
         };
         let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
         let tx = Transaction::from_bytes(&bytes).map_err(|_| failed())?;
-        Ok(Offer {
+        Ok(TxSubmission {
             tx: Arc::new(tx),
             max_fee_rate,
         })
@@ -203,7 +203,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<Offer>, RpcError> {
 }
 
 /// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject reason.
-fn package_error(offers: &[Offer], txids: &[Txid]) -> Option<&'static str> {
+fn package_error(offers: &[TxSubmission], txids: &[Txid]) -> Option<&'static str> {
     if offers.len() < 2 {
         return None;
     }
@@ -235,12 +235,12 @@ fn package_error(offers: &[Offer], txids: &[Txid]) -> Option<&'static str> {
 }
 
 /// Whether the last transaction spends from all the others, and no parent spends from another.
-fn is_child_with_parents(offers: &[Offer], txids: &[Txid]) -> bool {
+fn is_child_with_parents(offers: &[TxSubmission], txids: &[Txid]) -> bool {
     let Some(((child, parents), (_, parent_ids))) = offers.split_last().zip(txids.split_last())
     else {
         return false;
     };
-    let sources = |offer: &Offer| -> HashSet<Txid> {
+    let sources = |offer: &TxSubmission| -> HashSet<Txid> {
         let inputs = offer.tx.inputs.iter();
         inputs.map(|input| input.previous_output.txid).collect()
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::chain::TxLocation;
-use crate::mempool::{Offer, RejectClass, RejectError, TxSource};
+use crate::mempool::{RejectClass, RejectError, TxSource, TxSubmission};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
@@ -120,7 +120,7 @@ fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
         return Ok(found);
     }
     let unconfirmed = mempool
-        .glimpse(txid)
+        .get_cached(txid)
         .or_else(|| mempool.get_blocking(*txid));
     if let Some(tx) = unconfirmed {
         let tx = (*tx).clone();
@@ -202,11 +202,13 @@ pub(crate) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
     let Some(first) = calls.first() else {
         return Vec::new();
     };
-    let offers: Vec<Result<Offer, RpcError>> = calls.iter().map(offer).collect();
+    let offers: Vec<Result<TxSubmission, RpcError>> = calls.iter().map(offer).collect();
     let sent = offers.iter().flatten().cloned().collect();
     let mempool = &first.context.mempool;
-    let mut outcomes = mempool.offer_blocking(sent, TxSource::Local).into_iter();
-    let response = |offer: Result<Offer, RpcError>| {
+    let mut outcomes = mempool
+        .submit_with_fee_limits_blocking(sent, TxSource::Local)
+        .into_iter();
+    let response = |offer: Result<TxSubmission, RpcError>| {
         offer?;
         match outcomes.next() {
             Some(Ok(accepted)) => Ok(json!(accepted.txid)),
@@ -217,7 +219,7 @@ pub(crate) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
     offers.into_iter().map(response).collect()
 }
 
-fn offer(call: &Call<'_>) -> Result<Offer, RpcError> {
+fn offer(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
     const FAILED: &str = "TX decode failed. Make sure the tx has at least one input.";
     let bytes = call.args.required_hex("hexstring", FAILED)?;
     let max_fee_rate = max_fee_rate(call)?;
@@ -225,7 +227,7 @@ fn offer(call: &Call<'_>) -> Result<Offer, RpcError> {
     let tx = Transaction::from_bytes(&bytes).map_err(|error| {
         RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
     })?;
-    Ok(Offer {
+    Ok(TxSubmission {
         tx: Arc::new(tx),
         max_fee_rate,
     })

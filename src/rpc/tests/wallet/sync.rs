@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::chain::testing::{coinbase_coin, key, pay};
-use crate::chain::{ChainEvent, Event};
+use crate::events::{ChainEvent, Event};
 use crate::keys::sign_input;
 use crate::os::files::unfinished;
 use crate::primitives::{COIN, Encode, OutPoint};

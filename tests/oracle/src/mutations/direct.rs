@@ -47,7 +47,7 @@ fn transaction(inputs: Vec<TxIn>) -> Transaction {
 
 #[cfg(test)]
 mod tests {
-    use quarry::consensus::{ChainSpec, check_transaction_in_isolation};
+    use quarry::consensus::{ChainSpec, check_transaction_context_free};
     use quarry::primitives::Encode;
 
     use super::*;
@@ -57,7 +57,7 @@ mod tests {
     fn both_accept_the_unmutated_transaction() {
         let tx = transaction(vec![input(100)]);
         assert_eq!(
-            check_transaction_in_isolation(&ChainSpec::regtest(), &tx),
+            check_transaction_context_free(&ChainSpec::regtest(), &tx),
             Ok(())
         );
         assert!(kernel::accepts_transaction(&tx.to_bytes()));

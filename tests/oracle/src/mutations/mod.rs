@@ -10,7 +10,7 @@ mod transactions;
 
 pub use scripts::high_s;
 
-use quarry::consensus::{ChainSpec, check_transaction_in_isolation};
+use quarry::consensus::{ChainSpec, check_transaction_context_free};
 use quarry::primitives::{Block, Encode, Transaction};
 
 use crate::factory::{Factory, TxSpec, finish, mine};
@@ -241,7 +241,7 @@ impl Mutation {
                 .map_or(Ok(()), |outcome| self.check_outcome(outcome)),
             How::Direct(make) => {
                 let tx = make();
-                let ours = check_transaction_in_isolation(&ChainSpec::regtest(), &tx);
+                let ours = check_transaction_context_free(&ChainSpec::regtest(), &tx);
                 let is_accepted = kernel::accepts_transaction(&tx.to_bytes());
                 match ours {
                     Err(rule) if rule.name() == self.rule && !is_accepted => Ok(()),
